@@ -89,7 +89,7 @@ func (a *Agent) Kinds() []string {
 		kinds = append(kinds, record.FeatureStartCheck, record.FeaturePostpone)
 	}
 	if a.cfg.PredictAfter != nil {
-		kinds = append(kinds, record.FeatureUnpredicted)
+		kinds = append(kinds, record.FeatureUnpredicted, record.FeatureAnnounced)
 	}
 	if a.cfg.Settings != nil {
 		kinds = append(kinds, record.FeatureSettings)

@@ -91,6 +91,7 @@ type work struct {
 		RunRetries        *int              `json:"run_retries"` // nil if the control plane does not know record.FeaturePostpone
 
 		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // what other nodes have shown
+		Announced   []record.SettingChange     `json:"announced"`   // what the run has announced for this node
 	}
 	inPlace  bool // true if a primary skips its hand-over; see decideInPlace
 	underWay bool // true once the action has gone too far to be postponed
@@ -121,7 +122,12 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 		d.acting.Lock()
 		defer d.acting.Unlock()
 		defer w.progress.publish(ctx, call.Wait)()
-		return run(w, ctx)
+		began := time.Now()
+		err := run(w, ctx)
+		if err == nil && !w.closing() {
+			w.passOnWarnings(began)
+		}
+		return err
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -109,6 +110,9 @@ func (w *work) checkStart(ctx context.Context) error {
 	if len(report.Unpredicted) > 0 {
 		w.call.Warn(unpredictedWarning(report.Unpredicted))
 	}
+	if len(report.Unchanged) > 0 {
+		w.call.Warn("the restart has not made the announced change of " + machine.Some(report.Unchanged))
+	}
 	return nil
 }
 
@@ -141,9 +145,28 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 		return &record.StartReport{NotChecked: cmp.Or(before.Missing, missing)}, nil
 	}
 	report := w.review(before.Snapshot, after)
+	report.Unchanged = w.unchanged(before, after.Settings)
 	report.Unpredicted, err = w.noteUnpredicted(ctx, before, &status, after)
 	explainHarms(report.Harms, report.Unpredicted)
 	return report, err
+}
+
+// unchanged names the settings that have kept their old values, although the run has announced a change. The prediction before the stop
+// does not show that, because it reads the files as they are by then. The run does not know a hidden value, so for such a setting the
+// value before the stop counts as the old one.
+func (w *work) unchanged(before *baseline, after driver.Settings) (names []string) {
+	for _, c := range w.args.Announced {
+		old := driver.Public(c.Before)
+		if c.Hidden {
+			old = before.Snapshot.Settings[c.Name]
+		}
+		_, covered := before.Predicted[c.Name]
+		byRole := !covered && slices.Contains(w.Datastore.kind.Individual, c.Name)
+		if now, known := after[c.Name]; known && now.Equal(old) && !byRole {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }
 
 // awaitSnapshot waits until the restarted server has loaded its data, and returns its status, and a snapshot or the reason why there

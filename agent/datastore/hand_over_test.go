@@ -29,10 +29,11 @@ import (
 // primary is an agent with a fake driver, whose server is a primary.
 type primary struct {
 	driver.Plain
-	t     *testing.T
-	dir   string
-	store *datastore.Datastore
-	agent wire.Agent
+	t         *testing.T
+	dir       string
+	store     *datastore.Datastore
+	agent     wire.Agent
+	stopAgent func()
 
 	mu                 sync.Mutex
 	obstacle, failure  error // what keeps a hand-over from beginning, and how a begun one ends
@@ -94,28 +95,42 @@ func (*primary) Close()                                          {}
 func (p *primary) start(t *testing.T) *primary {
 	t.Parallel()
 	p.t, p.dir = t, t.TempDir()
-	var err error
-	p.store, err = datastore.New(datastore.Config{DataDir: p.dir, Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),
-		File: config.Datastore{Driver: "redis", Address: filepath.Join(p.dir, "s"), Timeout: time.Minute, Allow: []string{"hand_over"}}})
-	if err != nil {
-		t.Fatal(err)
+	p.startAgent()
+	t.Cleanup(func() { p.stopAgent() })
+	return p
+}
+
+// startAgent starts the agent, in place of any earlier one.
+func (p *primary) startAgent() {
+	if p.stopAgent != nil {
+		p.stopAgent()
 	}
-	p.store.UseDriver(p)
+	t := p.t
+	p.openStore()
 	a := agent.New(agent.Config{NodeID: "n", ClusterID: "c", DataDir: p.dir, NoMachine: true, Builtins: p.store.Builtins()})
 	if err := a.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	server := httptest.NewServer(a.Handler())
 	p.agent.URL = server.URL
-	t.Cleanup(func() {
+	p.stopAgent = func() {
 		_ = a.Close()
 		server.Close()
-	})
-	return p
+	}
+}
+
+func (p *primary) openStore() {
+	var err error
+	p.store, err = datastore.New(datastore.Config{DataDir: p.dir, Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),
+		File: config.Datastore{Driver: "redis", Address: filepath.Join(p.dir, "s"), Timeout: time.Minute, Allow: []string{"hand_over"}}})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.store.UseDriver(p)
 }
 
 // want runs an action of the run "r". It checks the error code, and how often writes have been paused in all.
-func (p *primary) want(kind, args, code string, pauses int) {
+func (p *primary) want(kind, args, code string, pauses int) wire.State {
 	p.t.Helper()
 	request := wire.ActionRequest{ID: uuid.NewString(), Kind: kind, Args: json.RawMessage(args), Metadata: map[string]string{wire.MetaRun: "r"}}
 	action, err := client.New(client.Config{}).Post(p.t.Context(), p.agent, request, 30*time.Second)
@@ -126,6 +141,7 @@ func (p *primary) want(kind, args, code string, pauses int) {
 	if err != nil || !action.State.Phase.Ended() || failure.Code != code || paused != pauses {
 		p.t.Fatalf("want the code %q after %d pauses; got %s %+v after %d, %v", code, pauses, action.State.Phase, failure, paused, err)
 	}
+	return action.State
 }
 
 func (p *primary) facts() agent.Info {

@@ -44,8 +44,8 @@ const sideSettles = 20 * time.Second
 
 // sideAge remembers since when the server has been on its current side.
 type sideAge struct {
-	shard, id string
-	since     time.Time
+	Shard, ID string
+	Since     time.Time
 }
 
 // complete fills in the parts of a side that drivers leave open. A shard's name from the agent's file counts as an origin, because the
@@ -57,10 +57,10 @@ func (a *sideAge) complete(f *driver.Facts, namedShard string, now time.Time) {
 	}
 	side := *f.Side
 	side.ID = cmp.Or(side.ID, f.StartID)
-	if side.Shard != a.shard || side.ID != a.id {
+	if side.Shard != a.Shard || side.ID != a.ID {
 		*a = sideAge{side.Shard, side.ID, now}
 	}
-	side.Settled = now.Sub(a.since) >= sideSettles
+	side.Settled = now.Sub(a.Since) >= sideSettles
 	side.Origins = slices.DeleteFunc(append([]string{namedShard}, side.Origins...), func(origin string) bool { return origin == "" })
 	side.Origins = side.Origins[:min(len(side.Origins), record.MaxOrigins)]
 	f.Side = &side

@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"sync"
 	"time"
 
@@ -35,7 +37,10 @@ type pendingWork struct {
 	// HandOver is set from the start of a hand-over until a hand-over succeeds.
 	HandOver *handOverRecord `json:"hand_over,omitempty"`
 	// Memory is explained at driver.Facts.
-	Memory string `json:"memory,omitempty"`
+	Memory  string  `json:"memory,omitempty"`
+	Learned learned `json:"learned,omitzero"`
+	// Warnings lists the driver's warnings that may not have reached a run.
+	Warnings []warning `json:"warnings,omitempty"`
 }
 
 // stop records that the agent has ordered a restart or a reboot, or has taken the node out of service for a hold.
@@ -132,15 +137,21 @@ func (f *pendingFile) Set(key, value string) error {
 	})
 }
 
-func (f *pendingFile) memory() string {
-	now, _ := f.read() // status checks report a damaged file themselves
-	return now.Memory
+// peek is read() without filling the cache. Before the agent has locked its directory, the previous agent may still write the file.
+func (f *pendingFile) peek() pendingWork {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	now, _ := (&pendingFile{path: f.path, cached: f.cached}).load() // status checks report a damaged file themselves
+	return now
 }
 
-// remember saves a driver's memory if it has changed.
-func (f *pendingFile) remember(memory string) error {
-	if memory == "" || memory == f.memory() {
-		return nil
+func (f *pendingFile) memory() string { return f.peek().Memory }
+
+// remember saves the memories of the driver and the agent if they have changed. If the driver's memory is empty, the earlier one stays.
+func (f *pendingFile) remember(memory string, l learned) error {
+	now, err := f.read()
+	if err != nil || (memory == "" || memory == now.Memory) && reflect.DeepEqual(l, now.Learned) {
+		return nil // status checks report a damaged file themselves
 	}
-	return f.change(func(p *pendingWork) { p.Memory = memory })
+	return f.change(func(p *pendingWork) { p.Memory, p.Learned = cmp.Or(memory, p.Memory), l })
 }

@@ -3,7 +3,9 @@ package datastore
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -35,18 +37,20 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		Explained: status.Explained, Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, GoesLate: status.GoesLate,
 		Switchover: d.switchoverLimits(&status), Updates: d.updates.Latest(), StopsInPlace: status.Role == record.RolePrimary && d.stopsInPlace(&status),
 		Individual: slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })}
-	if err := d.server.files.Save(); err != nil {
-		d.log.Warn("the agent will forget the watched files when it restarts", "error", err)
-	}
-	if err := d.pending.remember(status.Memory); err != nil {
-		d.log.Warn("the agent cannot save what its driver has learned", "error", err)
-	}
+	d.saveLearned()
 	// Ignore a read error here, because settle() reports it.
 	todo, _ := d.pending.read()
 	status.Upkeep.NeedsRestart = agent.JoinReasons(status.Upkeep.NeedsRestart, todo.Runtime.reason())
 	status.Upkeep.Unpredicted = todo.Unpredicted.export("")
 	if todo.Stop.pending(status.StartID) {
 		status.Upkeep.LeftFor = todo.Stop.RunID
+	}
+	status.Warnings = append(slices.Clip(status.Warnings), unreported(todo.Warnings, time.Now())...)
+	if status.learning != "" {
+		status.MarkUnsafe("%s", status.learning)
+		if d.handsOver(&status) {
+			status.Upkeep.HandOverBlocked = cmp.Or(status.Upkeep.HandOverBlocked, status.learning)
+		}
 	}
 	// Stopping this server before a hand-over could lose data, so report the stop as unsafe.
 	if status.Loss != "" && !d.stopsInPlace(&status) {
@@ -94,7 +98,7 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 		case todo.Stop.pending(status.StartID):
 			status.Degrade(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
 		case todo.Finish:
-			if err := d.finishNotes(ctx, func(text string) { d.log.Warn(text) }); err != nil {
+			if err := d.finish(ctx); err != nil {
 				status.Degrade(wire.StatusUnhealthy, "%s", err)
 			} else {
 				status, _ = d.server.check(ctx) // if the check fails, the status is UNKNOWN
@@ -131,20 +135,21 @@ func (d *Datastore) tend(ctx context.Context, status *serverStatus) {
 	})
 }
 
-// finish calls the driver's Finish during an action, and adds the driver's warning to that action.
-func (w *work) finish(ctx context.Context) error { return w.finishNotes(ctx, w.call.Warn) }
-
-// finishNotes calls the driver's Finish, and clears the driver's notes if Finish succeeds. The caller must hold d.acting.
-func (d *Datastore) finishNotes(ctx context.Context, warn func(string)) error {
+// finish calls the driver's Finish. If that succeeds, it clears the driver's notes, and keeps their warning. The caller must hold d.acting.
+func (d *Datastore) finish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
 	if err := d.server.with(func(dr driver.Driver) error { return dr.Finish(ctx, d.pending) }); err != nil {
 		return err
 	}
-	if text := d.pending.Get(driver.NoteWarning); text != "" {
-		warn(text)
+	text := d.pending.Get(driver.NoteWarning)
+	if text != "" {
+		d.log.Warn(text)
 	}
-	return d.pending.change(func(p *pendingWork) { p.Finish, p.Notes = false, nil })
+	return d.pending.change(func(p *pendingWork) {
+		p.Finish, p.Warnings = false, withWarning(p.Warnings, text, time.Now())
+		maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.Lasting) })
+	})
 }
 
 // handsOver reports whether the server is a primary whose role is handed over before a stop.

@@ -51,6 +51,11 @@ type server struct {
 	side        sideAge
 	writes      writesMemory
 	workAges    workAges
+
+	// See learned.go.
+	learned      learned
+	watchedSince time.Time // when the server first answered the current driver
+	outageSince  time.Time // when the server began to report that writes are down
 }
 
 // process caches the server's PID. The cache is valid until the server's start ID changes.
@@ -95,6 +100,9 @@ type serverStatus struct {
 	files watched.Result
 	// writesDownAt is when a status check last found writes down.
 	writesDownAt time.Time
+	// learning says why a new agent cannot tell yet whether a stop is safe. It is usually empty.
+	learning string
+	learned  learned
 }
 
 // answers reports whether the server itself has reported its status.
@@ -111,7 +119,8 @@ func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendin
 		log: newLogSearch(&c.File, c.Reaper)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
-		Notes: notes, Memory: notes.memory, OwnHandOver: c.File.Replace.HandOver != ""}
+		Notes: notes, Memory: notes.memory, OwnHandOver: c.File.Replace.HandOver != "", LagDoubt: new(driver.LagDoubt), DataDir: c.DataDir}
+	s.recall(notes.peek().Learned)
 	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
 		s.driver = probed{}
 		return s, nil
@@ -162,6 +171,7 @@ func (s *server) renew() error {
 	}
 	s.driver.Close()
 	s.driver = opened
+	s.beginWatch()
 	return nil
 }
 
@@ -169,7 +179,8 @@ func (s *server) renew() error {
 func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	s.checking.Lock()
 	defer s.checking.Unlock()
-	status.Facts, err = s.ask(ctx)
+	var lagUnknown bool
+	status.Facts, lagUnknown, err = s.askExcusingLag(ctx)
 	switch {
 	case err != nil:
 		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error()}}
@@ -188,8 +199,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.findProcess(&status)
 		s.last = start{status.StartID, status.PID}
 		status.Marks = s.marks.with(status.Marks, time.Now())
-		s.side.complete(&status.Facts, s.config.Options["shard"], time.Now())
-		s.workAges.complete(status.OtherWork, time.Now())
+		s.learn(&status, lagUnknown, time.Now())
 	}
 	s.down = status.Status == wire.StatusUnavailable
 	status.primaryAt, status.primaryDuty = s.primaryAt, s.primaryDuty
@@ -200,6 +210,8 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.askOthers(ctx, &status)
 	}
 	s.writes.complete(&status, &s.kind)
+	s.learned.PrimaryDuty, s.learned.TookWrites = s.primaryDuty, s.writes.tookWrites
+	status.learned = s.learned
 	s.log.observe(&status)
 	s.latest.Store(new(status))
 	return status, err

@@ -38,8 +38,16 @@ const (
 )
 
 // recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
-// status. Work that the driver marks as harmless stays pending, together with its notes.
+// status once the agent can judge a stop. Work that the driver marks as harmless stays pending, together with its notes.
 func (w *work) recovered(ctx context.Context) (serverStatus, error) {
+	status, err := w.finishEarlier(ctx)
+	if err != nil || status.learning == "" {
+		return status, err
+	}
+	return w.awaitLearned(ctx)
+}
+
+func (w *work) finishEarlier(ctx context.Context) (serverStatus, error) {
 	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 	todo, err := w.pending.read()
 	if err != nil || !todo.Finish || !status.answers() || todo.Stop.pending(status.StartID) {
@@ -157,6 +165,7 @@ func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
 	if what := w.workInTheWay(&status); what != "" {
 		return status, w.postpone(what)
 	}
+	w.saveLearned() // after a reboot, the next agent has to know in which role the server has stopped
 	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !status.answers() {
 		return status, err
 	}

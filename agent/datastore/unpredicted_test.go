@@ -233,3 +233,23 @@ func TestAServerThatRejectsTheDriverAfterARebootEndsTheStartCheck(t *testing.T) 
 		t.Errorf("want the settings not checked; got %s and %s", end.StartReport, end.Error)
 	}
 }
+
+func TestAStartIsComparedWithWhatTheRunHasAnnounced(t *testing.T) {
+	const args = `{"start_check": "refuse", "announced": [{"name": "size", "before": "1", "after": "2"}, {"name": "password", "hidden": true},
+		{"name": "/etc/watched.conf", "hidden": true}]}`
+	for name, c := range map[string]struct{ size, effect, want string }{
+		"both edits are undone":    {"1", "true", "size password"},
+		"the restart changes both": {"1", "echo 2 >size; echo secret >password", ""},
+		"a reload has changed one": {"2", "echo secret >password", ""},
+	} {
+		n := coveredNode(t)
+		n.write("configured", "")
+		n.write("size", c.size)
+		n.write("restart.sh", c.effect+"; echo 1 >start.new && mv start.new start_id")
+		end, _ := n.run(record.ActionRestart, args)
+		var report record.StartReport
+		if err := json.Unmarshal(end.StartReport, &report); err != nil || strings.Join(report.Unchanged, " ") != c.want || (end.Warning == "") != (c.want == "") {
+			t.Errorf("%s: want [%s] unchanged; got %s, the warning %q and %s", name, c.want, end.StartReport, end.Warning, end.Error)
+		}
+	}
+}

@@ -116,24 +116,29 @@ func (Plain) Prepare(context.Context, Notes) error { return nil }
 // Finish implements Driver.
 func (Plain) Finish(context.Context, Notes) error { return nil }
 
-// Notes is a driver's key-value store, which survives agent crashes and reboots. The agent clears it once Finish has succeeded.
+// Notes is a driver's key-value store, which survives agent crashes and reboots. Once Finish has succeeded, the agent clears all
+// notes except those whose key begins with Lasting.
 type Notes interface {
 	Get(key string) string
 	// Set stores a note, and blocks until the note is on disk.
 	Set(key, value string) error
 }
 
+// Lasting begins the key of a note that outlasts Finish, because a later stop depends on it.
+const Lasting = "lasting."
+
 // NoteWarning is the key of the note that Warn writes.
 const NoteWarning = "warning"
 
 // Warn records a problem that will not go away by waiting, but does not keep the server from serving. Once Finish has succeeded,
-// the agent adds the warning to the running action, or logs it if no action is running. Duplicate warnings are recorded once.
+// the agent adds the warning to the running action, or else to the node's status until the next action.
+// Duplicate warnings are recorded once. The newest comes first, because a long text is cut off at its end.
 func Warn(notes Notes, format string, args ...any) error {
 	noted, text := notes.Get(NoteWarning), fmt.Sprintf(format, args...)
 	if strings.Contains(noted, text) {
 		return nil
 	}
-	return notes.Set(NoteWarning, agent.JoinReasons(noted, text))
+	return notes.Set(NoteWarning, agent.JoinReasons(text, noted))
 }
 
 // Facts are the result of a driver's status check. The texts are clauses for operators, such as "it is the only copy".
@@ -193,6 +198,9 @@ type Facts struct {
 	NoSuccessor string
 	// Memory is kept on the node's disk for Config.Memory, unless it is empty. It should change rarely.
 	Memory string
+	// WatchFor is how long the driver has to watch this server before it can rule out other work. It is at most 15 seconds. A new agent
+	// lets no hand-over or stop begin until then. Whatever takes longer to learn belongs into Memory.
+	WatchFor time.Duration
 	// Unknown is set by NotKnown. The agent then ignores the other facts, except that it remembers a primary.
 	Unknown string
 	// Writes is nil if the driver cannot tell whether the shard takes writes. See WritesUp and WritesDown.
@@ -266,6 +274,10 @@ type Config struct {
 	Memory func() string
 	// OwnHandOver is true if a command from the agent's file replaces the driver's HandOver.
 	OwnHandOver bool
+	// LagDoubt belongs into each Measurement. It may be nil in tests.
+	LagDoubt *LagDoubt
+	// DataDir is the agent's own directory.
+	DataDir string
 }
 
 // Network returns "unix" for the path of a socket, and otherwise "tcp".

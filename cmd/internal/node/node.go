@@ -45,6 +45,8 @@ type Config struct {
 type Node struct {
 	config Config
 	agent  *agent.Agent
+	// checked gets a signal after each status check that has changed the facts. It buffers one signal.
+	checked chan struct{}
 
 	mu            sync.Mutex
 	reported      membership.Node // the content of the node's key
@@ -63,7 +65,7 @@ type registrar interface {
 
 // New creates a node. Call Run to start it.
 func New(config Config) *Node {
-	n := &Node{config: config, reported: membership.Node{
+	n := &Node{config: config, checked: make(chan struct{}, 1), reported: membership.Node{
 		NodeID: config.Agent.NodeID, ClusterID: config.Agent.ClusterID, AgentURL: config.URL,
 		Attributes: config.Agent.Attributes, Status: wire.StatusUnknown,
 		AgentVersion: config.Version, StartTS: time.Now().UTC().Truncate(time.Millisecond),
@@ -102,6 +104,9 @@ func (n *Node) Handler() http.Handler { return n.agent.Handler() }
 // Agent returns the node's agent. Use it with agent.Mount to serve many agents from one HTTP server.
 func (n *Node) Agent() *agent.Agent { return n.agent }
 
+// firstCheckTimeout is how long the registration waits for the first status check. A key without that check makes the node UNKNOWN.
+const firstCheckTimeout = 5 * time.Second
+
 // Run runs the agent and keeps the node registered until ctx ends. It registers the node only after the agent is ready.
 func (n *Node) Run(ctx context.Context) error {
 	work, ctx := errgroup.WithContext(ctx)
@@ -116,6 +121,12 @@ func (n *Node) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-n.agent.Ready():
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-n.checked:
+		case <-time.After(firstCheckTimeout):
 		}
 		var dialer *tunnel.Dialer
 		if n.config.URL == wire.NoPort {
@@ -195,6 +206,10 @@ func (n *Node) publish(info agent.Info) {
 	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
 	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies
 	n.reported.UnsafeToStop, n.reported.Hangs, n.reported.Upkeep = info.UnsafeToStop, info.Hangs, info.Upkeep
+	select {
+	case n.checked <- struct{}{}:
+	default:
+	}
 	if n.registrar != nil {
 		n.registrar.Update(n.reported)
 	}

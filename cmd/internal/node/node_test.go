@@ -61,6 +61,9 @@ func TestTheKeyOfANodeSaysWhatItsProbeAndItsMachineReport(t *testing.T) {
 					if key.MachineID != "machine" || key.Machine == "" {
 						t.Errorf("the key does not say on which machine the agent runs: %s", event.Kv.Value)
 					}
+					if key.Status != wire.StatusHealthy {
+						t.Errorf("want no key before the first status check; got %s", event.Kv.Value)
+					}
 					if key.StartID == want.StartID {
 						if key.UnsafeToStop != "busy" || key.MinHealthyCopies != 3 || fmt.Sprint(key.Effects) != "map[halt:stop]" {
 							t.Errorf("want the probe's objection and need, and one effect; got %s", event.Kv.Value)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -80,11 +79,7 @@ func open(c driver.Config) (driver.Driver, error) {
 		}
 		m.size = size
 	}
-	var known relatives
-	if c.Memory != nil {
-		_ = json.Unmarshal([]byte(c.Memory()), &known) // a new agent has no memory
-	}
-	m.relatives.Store(&known)
+	m.recall(driver.Recall[memory](c))
 	m.clients.Open = func(address string) *sql.DB {
 		settings := gomysql.NewConfig()
 		settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, c.TLSFor(address)
@@ -108,8 +103,7 @@ func (m *mysql) Status(ctx context.Context) (driver.Facts, error) {
 	f := judge(a, m.options(), &m.history, now)
 	known := m.relatives.Load().with(a, m.size)
 	m.relatives.Store(&known)
-	memory, _ := json.Marshal(known) // encoding strings cannot fail
-	f.Memory = string(memory)
+	f.Remember(m.memory(now))
 	return f, nil
 }
 

@@ -265,3 +265,26 @@ func TestAServerWithoutReplicasIsAlone(t *testing.T) {
 		}
 	})
 }
+
+func TestALateFinishLeavesWhatAPersonHasSetSinceTheStart(t *testing.T) {
+	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
+		l := replicated(in, f, true, "", "")
+		for _, c := range []struct {
+			node              *node
+			statements, names string
+			writable          bool
+		}{
+			{l.nodes[1], "STOP REPLICA; SET GLOBAL read_only = OFF", "read_only and the state of replication", true},
+			{l.nodes[0], "SET GLOBAL read_only = ON", "read_only", false},
+		} {
+			w := c.node.watch()
+			w.restart(func() {})
+			c.node.do("%s", c.statements)
+			w.finish("")
+			if got := w.Get(driver.NoteWarning); !strings.Contains(got, c.names) || c.node.writable(l.Context()) != c.writable {
+				l.Errorf("want %q left in effect, with a warning; got %q", c.statements, got)
+			}
+		}
+		l.nodes[1].watch().sees("its replication is stopped")
+	})
+}

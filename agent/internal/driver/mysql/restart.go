@@ -94,6 +94,9 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 	case verifyPromotion:
 		return m.checkPromoted(ctx, own, was.Source, notes)
 	}
+	if *was, err = was.withoutChanged(ctx, own, notes); err != nil {
+		return err
+	}
 	for _, guard := range was.On {
 		if err := own.turnOn(ctx, guard, was.valueToRestore(guard, own), notes); err != nil {
 			return err
@@ -128,6 +131,11 @@ func (was savedState) startReplication(ctx context.Context, own *server, notes d
 		}
 	}
 	stop, start := was.planThreads(own)
+	if len(stop) > 0 {
+		if err := notes.Set(noteOwnStop, own.startID()); err != nil {
+			return err
+		}
+	}
 	if err := own.controlThreads(ctx, "STOP", stop); err != nil {
 		return fmt.Errorf("make its replication semi-synchronous again: %w", err)
 	}
@@ -165,8 +173,11 @@ func (m *mysql) checkPromoted(ctx context.Context, own *server, address string, 
 	return err
 }
 
-// makeWritable makes a restarted primary writable again, unless one of its replicas may have been promoted.
+// makeWritable makes a restarted primary writable again, unless it was fenced, or one of its replicas may have been promoted.
 func (was savedState) makeWritable(ctx context.Context, own *server, connected []member, replicas []reply) error {
+	if was.fenced {
+		return nil
+	}
 	if err := was.checkStillPrimary(own, connected, replicas); err != nil || !own.isReadOnly() {
 		return err
 	}

@@ -33,6 +33,8 @@ type savedState struct {
 	Source string `json:"source,omitempty"`
 	// Threads lists the replication threads that were running.
 	Threads []string `json:"threads,omitempty"`
+
+	fenced bool // true if somebody has made the primary read-only since its start
 }
 
 // stateOf returns the state to save, given the replies of the server's connected replicas.

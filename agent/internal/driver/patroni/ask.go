@@ -72,7 +72,7 @@ func (p *patroni) askCluster(ctx context.Context, a *answers) {
 		a.ClusterError = err.Error()
 		return
 	}
-	a.Edited = p.edits.note(c.settings, a.Own.Version, c.asked)
+	a.Edited = p.noteEdits(c.settings, a.Own, c.asked)
 	p.justEdited.Store(len(a.Edited) > 0)
 	p.listens = cmp.Or(p.addressOf(c, c.self), p.listens)
 	a.Cluster, a.Listens = c, p.listens
@@ -143,7 +143,7 @@ func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.La
 		address, fresh = p.api.own+"/patroni", reached(now, leader.Log.Written)
 	}
 	lag, behind, err := p.known[m.Name].lag.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
-		History: leader.System + "/" + strconv.Itoa(leader.Timeline), Position: leader.Log.Written, Asked: c.asked,
+		History: leader.System + "/" + strconv.Itoa(leader.Timeline), Position: leader.Log.Written, Asked: c.asked, Doubt: p.config.LagDoubt,
 		Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
 			if !fresh {
 				now, err = p.api.status(ctx, address)

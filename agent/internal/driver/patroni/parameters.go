@@ -3,6 +3,7 @@ package patroni
 import (
 	"bytes"
 	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -89,29 +90,36 @@ func (s settings) slotSettings(version int) pg.SlotSettings {
 // edits tracks the changes of /config that need a restart. Patroni processes a change at its next loop, and does not show whether
 // it has done so. Until then it reports no pending_restart, and would restart PostgreSQL with the old values.
 type edits struct {
-	last  settings
-	until map[string]time.Time // by parameter: when Patroni must have processed the change
+	last   settings
+	Loop   string               // loop_wait at the last call of note()
+	Values map[string]string    // the hashes of the parameters that need a restart; nil before the first call of note()
+	Until  map[string]time.Time // by parameter: when Patroni must have processed the change
 }
 
 // note compares the settings with those of the last call. It returns the parameters that Patroni may not have processed yet.
 func (e *edits) note(s settings, version int, now time.Time) []string {
 	const usualLoop, reload = 10, 3 // seconds
-	if e.until == nil {
-		e.last, e.until = s, map[string]time.Time{}
+	values := map[string]string{}
+	for name, value := range s.PostgreSQL.Parameters {
+		if value != nil && (isPlainAtStart(name, version) || slices.Contains(textAtStart, name)) {
+			values[name] = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, value)))
+		}
 	}
-	loop, err := strconv.Atoi(fmt.Sprint(e.last.LoopWait))
+	if e.Values == nil || e.Until == nil {
+		e.Values, e.Until = values, map[string]time.Time{}
+	}
+	loop, err := strconv.Atoi(e.Loop)
 	if err != nil {
 		loop = usualLoop
 	}
-	was, is := e.last.PostgreSQL.Parameters, s.PostgreSQL.Parameters
-	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(is)) {
-		if (isPlainAtStart(name, version) || slices.Contains(textAtStart, name)) && fmt.Sprint(was[name]) != fmt.Sprint(is[name]) {
-			e.until[name] = now.Add(time.Duration(loop+reload) * time.Second)
+	for _, name := range slices.AppendSeq(slices.Collect(maps.Keys(e.Values)), maps.Keys(values)) {
+		if e.Values[name] != values[name] {
+			e.Until[name] = now.Add(time.Duration(loop+reload) * time.Second)
 		}
 	}
-	e.last = s
-	maps.DeleteFunc(e.until, func(_ string, until time.Time) bool { return now.After(until) })
-	return slices.Sorted(maps.Keys(e.until))
+	e.last, e.Loop, e.Values = s, fmt.Sprint(s.LoopWait), values
+	maps.DeleteFunc(e.Until, func(_ string, until time.Time) bool { return now.After(until) })
+	return slices.Sorted(maps.Keys(e.Until))
 }
 
 const unprocessed = "Patroni may not have processed the latest change of its configuration yet"

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -90,5 +91,26 @@ func TestOnlyTheHolderOfTheLeaderLockRestartsInPlace(t *testing.T) {
 	a.Cluster.leader = nil
 	if _, err := judgeRestart(a.Own, a.Cluster, true); err == nil {
 		t.Error("want the restart refused without the lock")
+	}
+}
+
+func TestANewDriverNoticesWhatHasChangedWhileNoAgentWasWatching(t *testing.T) {
+	now := time.Now()
+	first := &patroni{known: map[string]*known{}, listens: "db:5432"}
+	first.noteEdits(configWith(t, `"max_connections": 90`), &status{Started: "first", Version: 150000}, now)
+	first.remember(&cluster{Members: []*member{{Name: "a"}, {Name: "b"}}, asked: now})
+	var f driver.Facts
+	f.Remember(first.memory(now))
+	for started, want := range map[string]string{"first": "max_connections", "second": ""} {
+		opened, err := open(driver.Config{Login: driver.Login{Address: "db:8008"}, Memory: func() string { return f.Memory }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, later := opened.(*patroni), time.Now().Add(time.Second)
+		edited := p.noteEdits(configWith(t, `"max_connections": 99`), &status{Started: started, Version: 150000}, later)
+		away := p.remember(&cluster{Members: []*member{{Name: "a"}}, asked: later})
+		if strings.Join(edited, " ") != want || len(away) != 1 || p.listens != first.listens {
+			t.Errorf("with the %s process, want [%s] edited, b missed and the address known; got %v, %v and %q", started, want, edited, away, p.listens)
+		}
 	}
 }

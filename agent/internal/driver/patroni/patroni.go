@@ -48,6 +48,8 @@ type patroni struct {
 
 	// Only Status uses the fields below.
 	edits    edits
+	started  string // see noteEdits
+	recalled bool   // true while edits comes from the previous agent
 	writes   writesMemory
 	known    map[string]*known // by member name
 	listens  string            // the address of PostgreSQL; "" until it is known
@@ -66,7 +68,9 @@ func open(c driver.Config) (driver.Driver, error) {
 	if _, _, err := net.SplitHostPort(listens); err != nil && listens != "" && driver.Network(listens) != "unix" {
 		return nil, fmt.Errorf("the option postgresql must be HOST:PORT or the path of a socket, not %q", listens)
 	}
-	return &patroni{config: c, api: newAPI(c), known: map[string]*known{}, listens: listens}, nil
+	p := &patroni{config: c, api: newAPI(c), known: map[string]*known{}, listens: listens}
+	p.recall(driver.Recall[memory](c))
+	return p, nil
 }
 
 func (p *patroni) Close() {
@@ -83,6 +87,7 @@ func (p *patroni) reportedWork() []record.OtherWork {
 }
 
 func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
+	began := time.Now()
 	a, err := p.ask(ctx)
 	if err != nil {
 		return driver.Facts{}, err
@@ -93,6 +98,7 @@ func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
 		p.writes.soften(f.Writes, p.handsOver(), time.Now())
 	}
 	p.reported.Store(slices.Clone(f.OtherWork))
+	f.Remember(p.memory(began))
 	return f, nil
 }
 

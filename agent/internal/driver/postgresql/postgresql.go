@@ -48,6 +48,12 @@ type postgresql struct {
 	consumers  pg.Consumers
 }
 
+// memory is what the driver passes on to the next agent.
+type memory struct {
+	Standby driver.LastSeen `json:"standby,omitzero"`
+	Primary string          `json:"primary,omitempty"`
+}
+
 func open(c driver.Config) (driver.Driver, error) {
 	p := &postgresql{config: c, peers: strings.Fields(strings.ReplaceAll(c.Options["peers"], ",", " "))}
 	for _, address := range append([]string{c.Address}, p.peers...) {
@@ -55,6 +61,8 @@ func open(c driver.Config) (driver.Driver, error) {
 			return nil, err
 		}
 	}
+	earlier := driver.Recall[memory](c)
+	p.hadStandby, p.primary = earlier.Standby.Time(), earlier.Primary
 	p.servers.Open = func(address string) *pg.Client { return pg.NewClient(c, address) }
 	p.servers.Close = (*pg.Client).Close
 	return p, nil
@@ -74,6 +82,7 @@ func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
 	if f.Role == record.RolePrimary && len(a.Own.standbys()) > 0 {
 		p.hadStandby = now
 	}
+	f.Remember(memory{driver.SeenAt(p.hadStandby, now), p.primary})
 	return f, nil
 }
 

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -12,11 +13,14 @@ import (
 // After a hand-over under Sentinel, the old primary must start as a replica. Otherwise it accepts writes until Sentinel demotes it,
 // and then drops them.
 
-// demotion remembers that this agent has handed its server's role over. Treat it as immutable.
+// demotion remembers that the driver has handed its server's role over.
 type demotion struct {
-	runID string
-	saved bool // true if the server or the driver has written the successor into the file
+	RunID string
+	Saved bool // true if the server or the driver has written the successor into the file
 }
+
+// noteDemotion holds the last demotion as JSON.
+const noteDemotion = driver.Lasting + "demotion"
 
 // noteDemoted is set while a server that would start as a second primary is being stopped.
 const noteDemoted = "demoted"
@@ -28,7 +32,12 @@ func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Not
 		return err
 	}
 	err = r.rewriteFile(ctx, successor, notes)
-	r.demotion.Store(&demotion{runID: own.Info.text("run_id"), saved: err == nil})
+	if err := noteJSON(notes, noteDemotion, demotion{RunID: own.Info.text("run_id"), Saved: err == nil}); err != nil {
+		return err
+	}
+	if errors.Is(err, errEditedSince) || errors.Is(err, errSettingsRefused) { // restoreFile warns of that, and addReturnCaveat of a missing replicaof
+		return nil
+	}
 	if !isRefusal(err) {
 		return err
 	}
@@ -59,9 +68,9 @@ func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) stri
 	}
 }
 
-// demoted returns nil unless this agent has made this very process a replica.
+// demoted returns nil unless the driver has made this very process a replica.
 func (r *redis) demoted(own *server) *demotion {
-	if d := r.demotion.Load(); d != nil && d.runID == own.Info.text("run_id") && !own.isPrimary() {
+	if d := notedJSON[demotion](r.config.Notes, noteDemotion); d != nil && d.RunID == own.Info.text("run_id") && !own.isPrimary() {
 		return d
 	}
 	return nil
@@ -71,7 +80,7 @@ func (r *redis) demoted(own *server) *demotion {
 func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Facts) {
 	why := ""
 	if d := r.demoted(own); d != nil {
-		why = r.secondPrimary(ctx, own, d.saved)
+		why = r.secondPrimary(ctx, own, d.Saved)
 	} else if r.handsOver(f) && own.Info.text("config_file") == "" {
 		why = r.secondPrimary(ctx, own, false)
 	}
@@ -84,7 +93,7 @@ func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Fact
 func (r *redis) prepareReturn(ctx context.Context, own *server, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if d := r.demoted(own); d == nil || r.secondPrimary(ctx, own, d.saved) == "" {
+	if d := r.demoted(own); d == nil || r.secondPrimary(ctx, own, d.Saved) == "" {
 		return nil
 	}
 	return notes.Set(noteDemoted, "yes")

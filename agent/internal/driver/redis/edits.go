@@ -43,6 +43,7 @@ type savedFile struct {
 	Link     bool
 	Logins   []string // see conf.Files.UnsavedLogins
 	Edited   []string // the settings in which the files differ from the running server
+	Running  string   // the result of settingsDigest; empty in the notes of an older agent
 
 	// These fields describe the file and the server when the driver last checked them. They tell a later rewrite from a later edit.
 	RunID     string
@@ -66,23 +67,47 @@ func (f *savedFile) read() error {
 func (f *savedFile) note(notes driver.Notes, own *server) error {
 	text, _, _ := machine.ReadFile(f.Path) // putBack reports a file that cannot be read
 	f.RunID, f.Rewrites, f.Digest = own.Info.text("run_id"), own.calls("config|rewrite"), sha256.Sum256(text)
-	encoded, _ := json.Marshal(f) // these field types always encode
-	return notes.Set(noteFile, string(encoded))
+	return noteJSON(notes, noteFile, f)
 }
 
-// notedFile returns nil if the notes have no file.
-func notedFile(notes driver.Notes) (f *savedFile) {
-	if json.Unmarshal([]byte(notes.Get(noteFile)), &f) != nil {
+func noteJSON(notes driver.Notes, key string, value any) error {
+	encoded, _ := json.Marshal(value) // the types of the notes always encode
+	return notes.Set(key, string(encoded))
+}
+
+// notedJSON returns nil if the notes are nil, or lack the key.
+func notedJSON[T any](notes driver.Notes, key string) (value *T) {
+	if notes == nil || json.Unmarshal([]byte(notes.Get(key)), &value) != nil {
 		return nil
 	}
-	return f
+	return value
 }
 
 func (f *savedFile) rewrittenSince(own *server) bool {
 	return own.Info.text("run_id") == f.RunID && own.calls("config|rewrite") > f.Rewrites
 }
 
-var errEditedSince = errors.New("the file has changed again during the hand-over")
+var errEditedSince = errors.New("somebody has changed the file since the hand-over began")
+
+// settingsDigest changes if somebody changes a setting or a user of the running server. The role does not count.
+func settingsDigest(own *server) string {
+	values := own.values()
+	delete(values, "replicaof")
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, values, own.successes("acl|setuser", "acl|deluser"))))
+}
+
+// changedSince reports whether the current text of the file has a change that neither the driver nor a mere rewrite has made. A rewrite
+// that saves somebody's CONFIG SET is such a change. The argument own must come from readSettings.
+func (f *savedFile) changedSince(own *server, current []byte) bool {
+	if sha256.Sum256(current) == f.Digest || bytes.Equal(current, f.Text) || bytes.Equal(current, conf.Restore(f.Text, current, f.Logins)) {
+		return false
+	}
+	counted := f.rewrittenSince(own) || !own.countsRewrites()
+	return !counted || f.Running != "" && f.Running != settingsDigest(own) || !conf.OnlyRewritten(own.version(), f.Text, current, own.Settings)
+}
+
+// countsRewrites is false before Redis 7, which has one counter for all CONFIG commands.
+func (s *server) countsRewrites() bool { return s.calls("config") == 0 }
 
 // putBack undoes the rewrites of the file in one step. It is safe to repeat, and never overwrites a later edit.
 func (f *savedFile) putBack(own *server) error {
@@ -91,7 +116,7 @@ func (f *savedFile) putBack(own *server) error {
 	switch {
 	case err != nil || bytes.Equal(current, f.Text) || bytes.Equal(current, restored):
 		return err
-	case sha256.Sum256(current) != f.Digest && !f.rewrittenSince(own):
+	case f.changedSince(own, current):
 		return errEditedSince
 	}
 	return f.write(restored)
@@ -155,7 +180,6 @@ func (p *prediction) expectRewrite() {
 func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	r.restored = nil
 	p, err := r.compareFiles(ctx)
 	if errors.Is(err, errSettingsRefused) || errors.Is(err, errOtherFiles) {
 		return nil
@@ -163,7 +187,8 @@ func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 		return err
 	}
 	delete(p.next, "replicaof")
-	f := savedFile{Path: p.own.Info.text("config_file"), Logins: p.files.UnsavedLogins(r.config.User, p.now["masteruser"].Text), Edited: changedNames(p.changes())}
+	f := savedFile{Path: p.own.Info.text("config_file"), Logins: p.files.UnsavedLogins(r.config.User, p.now["masteruser"].Text), Edited: changedNames(p.changes()),
+		Running: settingsDigest(p.own)}
 	if f.read() != nil {
 		return nil
 	}
@@ -214,14 +239,22 @@ func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *predi
 }
 
 // rewriteFile makes the server write its new role into its file. If the server cannot, the driver tries to add the line itself.
+// It returns errEditedSince if it has left the file alone.
 func (r *redis) rewriteFile(ctx context.Context, successor string, notes driver.Notes) error {
-	f := notedFile(notes)
+	f := notedJSON[savedFile](notes, noteFile)
 	if f != nil {
-		own, err := readStatistics(ctx, r.own())
-		if err != nil || f.Rewritten {
+		if f.Rewritten {
+			return nil
+		}
+		own, err := readSettings(ctx, r.own())
+		if err != nil {
 			return err
 		}
-		if !f.rewrittenSince(own) && f.read() == nil { // the operator may have edited the file during the hand-over
+		switch current, _, unread := machine.ReadFile(f.Path); {
+		case unread != nil || sha256.Sum256(current) != f.Digest && !f.changedSince(own, current):
+		case f.changedSince(own, current) && (f.rewrittenSince(own) || !own.countsRewrites()): // the saved text may have other edits
+			return errEditedSince
+		case !f.rewrittenSince(own) && f.read() == nil: // an edit during the hand-over adds to the saved text
 			_ = f.note(notes, own) // a full disk must not prolong the pause, and the earlier copy remains
 		}
 	}
@@ -241,48 +274,70 @@ func (r *redis) rewriteFile(ctx context.Context, successor string, notes driver.
 // restoredFile is a file that the driver has put back.
 type restoredFile struct {
 	savedFile
-	roleChanges int64
-	at          time.Time
+	RoleChanges int64
+	At          time.Time
 }
+
+// noteRestored holds a restoredFile as JSON, from a hand-over until the next stop.
+const noteRestored = driver.Lasting + "restored"
 
 // restoreFile puts the saved file back. Call it after the pause has ended, because a Sentinel's CONFIG REWRITE may be waiting for that.
 func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
-	f := notedFile(notes)
+	f := notedJSON[savedFile](notes, noteFile)
 	if f == nil {
 		return nil
 	}
-	own, err := readStatistics(ctx, r.own())
-	if err != nil {
+	own, err := readSettings(ctx, r.own())
+	if err != nil && !errors.Is(err, errSettingsRefused) {
 		return err
+	} else if err == nil {
+		err = f.putBack(own)
 	}
-	if err := f.putBack(own); err != nil {
-		if len(f.Edited) == 0 {
-			return nil
-		}
-		return driver.Warn(notes, "the driver has not put %s back after the failover (%s); check %s in that file", f.Path, err, machine.Some(f.Edited))
+	if err != nil {
+		return errors.Join(r.leaveFile(f, err, notes), notes.Set(noteRestored, ""))
 	}
 	f.Rewrites = own.calls("config|rewrite")
-	r.restored = &restoredFile{*f, own.calls("replicaof", "slaveof"), time.Now()}
+	if err := noteJSON(notes, noteRestored, restoredFile{*f, own.calls("replicaof", "slaveof"), time.Now()}); err != nil {
+		return err
+	}
 	if _, err := os.Readlink(f.Path); err != nil && f.Link {
 		return driver.Warn(notes, "CONFIG REWRITE has replaced the symbolic link %s with a file; that file has your edits", f.Path)
 	}
 	return nil
 }
 
-// restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. Unlike an operator, a Sentinel sends
-// REPLICAOF together with CONFIG REWRITE.
-func (r *redis) restoreAgain(ctx context.Context) error {
-	const lateRewrites = 10 * time.Minute
-	f := r.restored
-	r.restored = nil
-	if f == nil || time.Since(f.at) > lateRewrites {
+// leaveFile keeps the saved text of a file that the driver does not put back, and warns. The copy is named after its content, so that
+// it replaces no other copy.
+func (r *redis) leaveFile(f *savedFile, why error, notes driver.Notes) error {
+	if len(f.Edited) == 0 && !errors.Is(why, errEditedSince) {
 		return nil
 	}
-	own, err := readStatistics(ctx, r.own())
-	if err != nil || !f.rewrittenSince(own) || own.calls("replicaof", "slaveof")-f.roleChanges < own.calls("config|rewrite")-f.Rewrites {
+	kept := filepath.Join(r.config.DataDir, fmt.Sprintf("%s.saved-%.4x", filepath.Base(f.Path), sha256.Sum256(f.Text)))
+	if err := atomicfile.Write(kept, f.Text, 0o600); err != nil {
+		return fmt.Errorf("keep the saved copy of %s: %w", f.Path, err)
+	}
+	return driver.Warn(notes, "the driver has not put %s back after the failover (%s), and has kept its copy as %s; check %s in both files",
+		f.Path, why, kept, cmp.Or(machine.Some(f.Edited), "your edits"))
+}
+
+// restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. Unlike an operator, a Sentinel sends
+// REPLICAOF together with CONFIG REWRITE.
+func (r *redis) restoreAgain(ctx context.Context, notes driver.Notes) error {
+	const lateRewrites = 10 * time.Minute
+	f := notedJSON[restoredFile](notes, noteRestored)
+	if f == nil {
+		return nil
+	}
+	if err := notes.Set(noteRestored, ""); err != nil || time.Since(f.At) > lateRewrites {
 		return err
 	}
-	if err := f.putBack(own); err != nil {
+	own, err := readSettings(ctx, r.own())
+	if err != nil || !f.rewrittenSince(own) || own.calls("replicaof", "slaveof")-f.RoleChanges < own.calls("config|rewrite")-f.Rewrites {
+		return err
+	}
+	if err := f.putBack(own); errors.Is(err, errEditedSince) {
+		return r.leaveFile(&f.savedFile, err, notes)
+	} else if err != nil {
 		return fmt.Errorf("put %s back after Sentinel's rewrite: %w", f.Path, err)
 	}
 	return nil

@@ -67,15 +67,13 @@ type redis struct {
 
 	// The remaining fields are used only under Sentinel.
 	otherSentinels driver.Pool[*goredis.Client]
-	demotion       atomic.Pointer[demotion]
-	// Only HandOver, Prepare and Finish use these fields, and they never overlap.
-	restored   *restoredFile // set between a hand-over and the stop
-	quietSince time.Time     // since when a requested failover has seemed to be over
+	// quietSince is since when a requested failover has seemed to be over. Only HandOver and Finish use it, and they never overlap.
+	quietSince time.Time
 }
 
 func open(c driver.Config) (driver.Driver, error) {
 	logging.Disable() // go-redis would log each refused connection
-	r := &redis{config: c, names: renamesOf(c)}
+	r := &redis{config: c, names: renamesOf(c), rivalSince: recall(c).RivalSince}
 	r.servers.Open = func(address string) *goredis.Client {
 		return newClient(c, driver.Login{Address: address, User: c.User, Password: c.Password}, r.names)
 	}
@@ -146,6 +144,9 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 	if a.Cluster != nil {
 		judgeElectionWrites(notedElection(r.config.Notes), r.stall.Load(), a.Own, asked, &f)
 		judgeStream(a, &r.heartbeat, asked, &f)
+		if a.Own.isPrimary() {
+			f.WatchFor = reshardingQuiet
+		}
 	}
 	if a.Sentinel != nil {
 		if primary := a.primary(); primary != nil {
@@ -190,7 +191,7 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 	case err != nil || own.Info.is("cluster_enabled"):
 		return err
 	case r.sentinel != nil:
-		if err := r.restoreAgain(ctx); err != nil {
+		if err := r.restoreAgain(ctx, notes); err != nil {
 			return err
 		}
 		return r.prepareReturn(ctx, own, notes)
@@ -216,7 +217,7 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 	if notes.Get(noteFollows)+notes.Get(noteReplicas)+notes.Get(noteDemoted) == "" {
 		return nil
 	}
-	own, err := readInfo(ctx, r.own())
+	own, err := readStatistics(ctx, r.own())
 	if err != nil || !own.isPrimary() {
 		return err
 	}
@@ -224,6 +225,9 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 		return r.demoteReturned(ctx, own)
 	}
 	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // if the server has replicas, somebody promoted it on purpose
+		if own.successes("replicaof", "slaveof") > 0 {
+			return driver.Warn(notes, "it was a replica of %s, but somebody has made it a primary since its start, so the driver has left it so", primary)
+		}
 		if err := r.followAgain(ctx, primary); err != nil {
 			return fmt.Errorf("it has started as a primary; add replicaof to its file: %w", err)
 		}

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -13,17 +12,13 @@ import (
 // past is what the driver remembers of the server's files and relatives. Redis itself forgets its relatives: a primary
 // without replicas drops its replication IDs after repl-backlog-ttl, and CLUSTER RESET drops all members.
 type past struct {
-	Marks  []string // the newest mark is last
-	Peers  []string // the last known primary or replicas
-	Loaded loaded   `json:",omitzero"`
+	Marks      []string  // the newest mark is last
+	Peers      []string  // the last known primary or replicas
+	Loaded     loaded    `json:",omitzero"`
+	RivalSince time.Time `json:",omitzero"` // see askRivals
 }
 
-func recall(c driver.Config) (p past) {
-	if c.Memory != nil {
-		_ = json.Unmarshal([]byte(c.Memory()), &p) // the memory is empty at first
-	}
-	return p
-}
+func recall(c driver.Config) past { return driver.Recall[past](c) }
 
 // with returns the past after a status check that has found these marks.
 func (p past) with(own *server, marks []string) past {
@@ -77,14 +72,14 @@ func (r *redis) askRivals(ctx context.Context, a *answers) {
 	default:
 		a.Stray = time.Since(r.rivalSince) > strayAfter
 	}
+	a.past.RivalSince = r.rivalSince
 }
 
 // judgeSide sets Side and Memory. Call it after the writes have been judged.
 func judgeSide(a *answers, f *driver.Facts) {
 	own, known := a.Own, a.past.with(a.Own, f.Marks)
 	if len(known.Marks) > 0 || known.Loaded.RunID != "" {
-		encoded, _ := json.Marshal(known) // these field types always encode
-		f.Memory = string(encoded)
+		f.Remember(known)
 	}
 	var direct driver.Facts // f.Writes is nil if Sentinel sends clients elsewhere
 	own.judgeWrites(&direct)

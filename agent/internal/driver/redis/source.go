@@ -19,7 +19,9 @@ import (
 // members returns the endpoints of the servers that replicate with this server. It returns nil if some may be missing.
 func (r *redis) members(ctx context.Context, own *server) []string {
 	addresses := append(own.replicaAddresses(), r.config.Address)
-	if !own.isPrimary() {
+	if own.isPrimary() {
+		addresses = append(addresses, recall(r.config).Peers...) // a stray no longer knows its former primary
+	} else {
 		primary, err := r.primaryOf(ctx, own)
 		if err != nil {
 			return nil
