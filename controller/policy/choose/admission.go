@@ -84,7 +84,7 @@ func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder
 		if n == nil || !n.Fact.NeverHealthy {
 			a.add(id, n, true)
 		}
-		if n != nil && holder.Hold != nil {
+		if n != nil && isHold(holder) {
 			a.held = append(a.held, n)
 		}
 	}

@@ -53,15 +53,3 @@ func (a *admission) awaitsHold(n *ledger.Node) *shortage {
 	}
 	return nil
 }
-
-// withBlockedRun adds to the wait of a hold that a rollback waits for this hold, so that the two may be waiting for each other. The wait
-// may be nil.
-func withBlockedRun(v *View, w *record.Wait) *record.Wait {
-	if w == nil || v.BlockedRollback == "" || v.Run.Hold.Is(record.HoldGranted) || v.Ending() || v.Ended() || w.Data["unhealthy"] == int64(0) {
-		return w
-	}
-	shown := *w
-	shown.Data = record.Document{"blocks": map[string]any{"rollback": v.BlockedRollback, "run": v.Run.ID}}
-	maps.Copy(shown.Data, w.Data)
-	return &shown
-}

@@ -190,6 +190,21 @@ func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 	return &shown
 }
 
+// withBlockedRun adds to the wait of a hold that a rollback waits for this hold, so that the two may be waiting for each other. The wait
+// may be nil.
+func withBlockedRun(v *View, w *record.Wait) *record.Wait {
+	if w == nil || v.BlockedRollback == "" || v.Run.Hold.Is(record.HoldGranted) || v.Ending() || v.Ended() || w.Data["unhealthy"] == int64(0) {
+		return w
+	}
+	shown := *w
+	shown.Data = record.Document{"blocks": map[string]any{"rollback": v.BlockedRollback, "run": v.Run.ID}}
+	maps.Copy(shown.Data, w.Data)
+	return &shown
+}
+
+// isHold reports whether the run that has locked a node is known to be a hold.
+func isHold(holder reservation.Holder) bool { return holder.Hold != nil }
+
 // aheadWait returns a wait that names another run with priority over this run. The wait also shows if either run is a hold.
 func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
 	data := record.Document{"run": holder.RunID}
