@@ -2,6 +2,7 @@ package controller_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 var campaignSeeds = flag.Uint("campaigns", 12, "how many random histories of campaigns to judge")
@@ -589,6 +591,18 @@ func TestACampaignsConfirmationAndItsChildrensApprovalsDoNotStandForEachOther(t 
 			h.want(time.Hour, "DONE: DONE")
 		})
 	}
+}
+
+func TestACampaignNamesTheClustersInWhichAnAnnouncedChangeHasNotHappened(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.fleet.started = map[string]json.RawMessage{"http://k2.1": json.RawMessage(`{"unchanged": ["maxmemory"]}`)}
+		h.document("Playbook", "some", `final_check: 1m, stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]`)
+		h.begin(`stages: [{name: a, run: {playbook: some}}]`)
+		h.want(time.Hour, "DONE: DONE DONE")
+		if c := text.ForConclusion(h.read(h.run).Conclusion); c == nil || c.Message != "announced, but not changed: maxmemory on nodes of k2" {
+			t.Errorf("want the setting and cluster k2 named; got %+v", c)
+		}
+	})
 }
 
 func TestACampaignNamesTheClustersInWhichNodesWereLeftOut(t *testing.T) {

@@ -36,9 +36,10 @@ type fleet struct {
 	payload map[string]string
 	changed chan struct{} // closed and replaced whenever an action ends
 
-	kinds      map[string][]string      // the actions that each agent reports, if any
-	hangs      map[string]bool          // agents that hang when asked for their actions
-	reports    map[string]wire.NodeInfo // overrides the usual status response, by node
+	kinds      map[string][]string        // the actions that each agent reports, if any
+	hangs      map[string]bool            // agents that hang when asked for their actions
+	reports    map[string]wire.NodeInfo   // overrides the usual status response, by node
+	started    map[string]json.RawMessage // the start report of each action, by node
 	kindsAsked int
 	infosAsked int
 	maxAge     time.Duration // the highest wire.MaxAge of all status requests
@@ -136,6 +137,7 @@ func (f *fleet) Post(ctx context.Context, at wire.Agent, request wire.ActionRequ
 		defer f.mu.Unlock()
 		if action.state.Phase == wire.PhaseRunning {
 			action.state.Phase, action.state.Payload = wire.PhaseDone, json.RawMessage(f.payload[url])
+			action.state.StartReport = f.started[url]
 			if f.fails[url] {
 				action.state.Phase = wire.PhaseFailed
 				action.state.Error = json.RawMessage(`{"code":"exit","message":"exit status 1"}`)

@@ -283,7 +283,7 @@ func TestARollbackOrACleanupStopsNoNodeThatAHoldMakesIndispensable(t *testing.T)
 func TestARollbackAndAHoldThatWaitForEachOtherNameTheSameWayOut(t *testing.T) {
 	withShard(t, restartsAndRollsBack, func(s *shard) {
 		held := s.holdBeforeFailure(2)
-		s.publish("node-2", func(n *membership.Node) { n.Status = "UNHEALTHY" })
+		s.publish("node-2", func(n *membership.Node) { n.Status = "UNAVAILABLE" })
 		s.free(held)
 		s.pass(10 * time.Second)
 		for _, run := range []string{s.run, held.run.ID} {
@@ -295,8 +295,12 @@ func TestARollbackAndAHoldThatWaitForEachOtherNameTheSameWayOut(t *testing.T) {
 			s.t.Fatal(err)
 		}
 		s.pass(10 * time.Second)
-		if got := s.touched(); got != "node-2 node-2 node-3 node-3" {
-			s.t.Errorf("want the rollback to go on; got actions on [%s]", got)
+		if got := s.touched(); got != "node-2 node-2 node-3" {
+			s.t.Errorf("want the node that is down rolled back first; got actions on [%s]", got)
+		}
+		s.heal("node-2")
+		if got := s.await(s.run, record.RunFailed).Rollback; got.State != record.RollbackDone {
+			s.t.Errorf("want a complete rollback; got %+v", got)
 		}
 	})
 }

@@ -291,3 +291,19 @@ func TestOnlyAnAgentThatAnswersDecidesWhetherARestartIsNeeded(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHoldOfASilentStrayNeedsTheSameOverrideAndCanBeGivenUp(t *testing.T) {
+	withShard(t, restarts, func(s *shard) {
+		s.publish("node-3", leads(1, true), dangers["data loss"].appears)
+		s.switchOff("node-3")
+		_, err := s.try("ann", "node-3", record.HoldRequest{})
+		s.wantRefusal(err, "would lose data")
+		held := s.hold("ann", "node-3", record.HoldRequest{Override: []record.Rule{record.RuleDataLoss}, Reason: "saved"})
+		s.pass(30 * time.Second)
+		s.want(held, record.HoldGranted)
+		s.free(held)
+		s.pass(5 * time.Second)
+		s.run = held.run.ID
+		s.wantSaid("after the release", "replictl run cancel --kill "+s.run)
+	})
+}

@@ -247,7 +247,7 @@ const (
 	CauseFailover = "failover"
 	// A shard [is split](../datastores/splits.md): it takes writes on several sides. Data: shard, sides (each with the `nodes` that
 	// take writes, and their `count`), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
-	// be a hand-over), silent (a node that no longer reports), silent_ts (since when), cluster (with silent, in a wait), next (the node to take out).
+	// be a hand-over), silent (a node that no longer reports), silent_ts (since when), cluster (with silent), next (the node to take out).
 	CauseSplit = "split"
 	// A shard took writes when the run began, and [has an alarm](../datastores/writes.md#what-a-run-does-about-it) because it takes none now.
 	// Data: shard, since, witness (the node that reports the cause), cause, advice, next (the node to take out).

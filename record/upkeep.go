@@ -239,6 +239,9 @@ func (u *Upkeep) Urgency() (urgency string) {
 	if len(u.OtherWork) > 0 {
 		urgency += "work "
 	}
+	if u.HandOverBlocked != "" {
+		urgency += "blocked "
+	}
 	if u.RestartCures {
 		urgency += "cure "
 	}

@@ -85,8 +85,7 @@ func ForConclusion(c *record.Conclusion) *record.Conclusion {
 	}
 	if len(c.Unchanged) > 0 {
 		clauses = append(clauses, unchangedClause(c))
-		text.Notes = append(text.Notes, "Something has undone the edit since the run began, such as a failover that rewrites the server's file. "+
-			"Repeat the edit on those nodes, and restart them.")
+		text.Notes = append(text.Notes, "A person or a program has undone the edit since the run began. If you still want it, repeat it on those nodes, and restart them.")
 	}
 	if len(leftOut) > 0 {
 		clauses = append(clauses, "left out "+strings.Join(leftOut, ", "))

@@ -9,6 +9,7 @@ import (
 const (
 	releaseCommand = "replictl node release {node} -c {cluster}"
 	giveUpCommand  = "replictl run cancel --kill {run}"
+	giveUpIfGone   = "If the node will not come back, give up the hold."
 	releasedBy     = "It was released by {released_by}."
 )
 
@@ -135,7 +136,8 @@ func explainBlockedRollback(v values) draft {
 	return v.headline("the rollback of run {rollback} waits for this hold").advice(giveUpForRollback).command(giveUpCommand)
 }
 
-const giveUpForRollback = "If the hold waits for a node that only the rollback can repair, give up the hold."
+const giveUpForRollback = "Start or repair the node that the hold waits for. If only the rollback can repair it, give up the hold. " +
+	"The rollback then goes on whatever is down, which can stop writes."
 
 // explainOwnHold explains what a hold's own run is waiting for.
 func explainOwnHold(v values) draft {
@@ -144,7 +146,8 @@ func explainOwnHold(v values) draft {
 	case h.text("overdue") != "":
 		return explainHold(h).causeLines(statusLines(v)...)
 	case h.text("state") == string(record.HoldReleased):
-		return v.headline("the hold is released").cause("The run waits for the agent of node {Node} to respond.")
+		return v.with("run", h["run"]).headline("the hold is released").cause("The run waits for the agent of node {Node} to respond.").
+			advice(giveUpIfGone).command(giveUpCommand)
 	}
 	return v.with("Holder", h["holder"]).headline("node {Node} is held by {Holder}").
 		cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).advice("The hold expires at {Until}.")
@@ -166,6 +169,8 @@ func explainHeld(v values) draft {
 	switch {
 	case v.number("count") > 0:
 		return h.with("Holds", Plural(v.number("count"), "hold")).headline("node {node} already has {Holds}").causedBy(explainHold(h))
+	case v.text("verb") == "forget" && h.text("state") == string(record.HoldReleased) && h.text("overdue") == "":
+		return v.headline("forget is not possible during a hold").causedBy(explainHold(h).advice(giveUpIfGone).command(giveUpCommand))
 	case v.text("verb") != "release":
 		return v.headline("{verb} is not possible during a hold").causedBy(explainHold(h))
 	case h.text("replaces") != "" || h.text("overdue") == string(record.OverdueUnsettled):

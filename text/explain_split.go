@@ -9,6 +9,9 @@ import (
 // Splits returns a warning for each split shard among the nodes of one cluster.
 func Splits(nodes []record.Node) (warnings []record.Error) {
 	for _, warning := range record.SplitWarnings(record.SplitsAmong(nodes)) {
+		if warning.Data["silent"] != "" {
+			warning.Data["cluster"] = nodes[0].ClusterID
+		}
 		warnings = append(warnings, *ForError(&warning))
 	}
 	return warnings

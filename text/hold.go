@@ -145,7 +145,7 @@ func ownHoldText(w *record.Wait, v values) string {
 	case h.text("overdue") != "":
 		return holdText(h) + optional("; the node is ", v.text("status")) + optional(": ", Shorten(v.text("status_reason")))
 	case h.text("state") == string(record.HoldReleased):
-		return "the hold is released; the agent of node " + w.Node + " has to answer next"
+		return "the hold is released; the agent of node " + w.Node + " has to answer next; if the node will not come back, use replictl run cancel --kill " + h.text("run")
 	case h["reboot"] == true:
 		return h.text("holder") + " holds node " + w.Node + " until its machine has rebooted; the hold expires at " + Time(*w.Until)
 	default:

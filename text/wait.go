@@ -10,6 +10,8 @@ import (
 // waitText returns the one-line message of a wait.
 func waitText(w *record.Wait) string {
 	switch v := values(w.Data); {
+	case v.object("blocks") != nil, v["rollback"] == true: // a log needs the command that ends these waits too
+		return explainWait(w).oneLine()
 	case w.For == record.WaitHold:
 		return ownHoldText(w, v)
 	case v.hold() == nil:

@@ -78,7 +78,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		t.conn.NoteProxy()
 	}
 	if own, ok := errors.AsType[*hinted](err); ok {
-		corrected.Next = []render.Suggestion{own.next}
+		corrected.Next = own.next
 	} else if corrected.Next == nil {
 		corrected.Next = render.AfterError(answer.Code, cmd.CommandPath(), t.subjects(cmd), t.settings.Cluster)
 	}

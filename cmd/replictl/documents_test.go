@@ -64,6 +64,7 @@ func TestAStartOverridesAFreezeOnlyWithAReason(t *testing.T) {
 	d.ok("apply", "-f", d.file)
 	d.Fail(&record.RejectedError{Code: record.CodeFrozen, Data: record.Document{"cluster": "demo", "freeze": "sales"}})
 	d.fails(exit.Error, "replictl run start restart --cluster demo --override-freeze --reason WHY", "run", "start", "restart", "--cluster", "demo")
+	d.fails(exit.Error, "restart --cluster demo --revision 1 --node node-1 --override-freeze", "run", "start", "restart", "-c", "demo", "--node", "node-1", "--revision", "1")
 	d.Fail(nil)
 	d.fails(exit.Usage, "--override-freeze requires --reason", "run", "start", "restart", "--cluster", "demo", "--override-freeze")
 	d.ok("run", "start", "restart", "--cluster", "demo", "--override-freeze", "--reason", "disk full")

@@ -95,7 +95,10 @@ func refusedBadStart(start record.RunRequest) error {
 // withOverrideHint makes the suggestion after a refused start repeat the request.
 func withOverrideHint(err error, start record.RunRequest) error {
 	if rules := refusingRules(err); rules != nil {
-		return &hinted{err, render.OverrideAtStart(start, rules...)}
+		return &hinted{err, []render.Suggestion{render.OverrideAtStart(start, rules...)}}
+	}
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == record.CodeFrozen {
+		return &hinted{err, render.OverrideFreezeAtStart(start)}
 	}
 	return err
 }
@@ -108,10 +111,10 @@ func refusingRules(err error) []record.Rule {
 	return nil
 }
 
-// hinted is an error of the API with a suggestion that replaces the usual ones.
+// hinted is an error of the API with suggestions that replace the usual ones.
 type hinted struct {
 	error
-	next render.Suggestion
+	next []render.Suggestion
 }
 
 func (h *hinted) Unwrap() error { return h.error }

@@ -84,6 +84,7 @@ func RunFaults(t *testing.T, faults ...Fault) {
 			tr := &FaultTrial{fault: fault, Cluster: fault.Start(lab), Fleet: lab.Attach()}
 			defer tr.ShowIfFailed()
 			tr.AwaitHealthy()
+			tr.awaitWatched()
 			tr.Primary = tr.AwaitPrimaries(tr.Cluster)[0]
 			tr.run()
 		})

@@ -190,6 +190,16 @@ func (f *Fleet) AwaitHealthy() {
 	})
 }
 
+// awaitWatched waits until no agent delays a stop because it has just started. A fault could otherwise be over before a run meets it.
+func (f *Fleet) awaitWatched() {
+	f.T.Helper()
+	f.Timeout.Until(f.T, "the agents have watched their servers", func() bool {
+		return !slices.ContainsFunc(f.Nodes(), func(n record.Node) bool {
+			return n.Upkeep != nil && strings.Contains(n.Upkeep.HandOverBlocked, "has just started")
+		})
+	})
+}
+
 // AwaitPrimaries waits until at least one server answers as a primary, and returns the primaries. Trials call it before their fault.
 func (f *Fleet) AwaitPrimaries(c Cluster) (primaries []*Server) {
 	f.T.Helper()

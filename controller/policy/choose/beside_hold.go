@@ -53,3 +53,22 @@ func (a *admission) awaitsHold(n *ledger.Node) *shortage {
 	}
 	return nil
 }
+
+// missedFirst returns the pending nodes of a rollback whose servers are down, and whose shards cannot spare another copy. If there are
+// none, it returns all pending nodes. A hold that a person has given up can leave such a node, and the usual order would then take the
+// shard out of service.
+func missedFirst(v *View, pending []*ledger.Node) []*ledger.Node {
+	left := newCopies(v, nil)
+	missed := slices.DeleteFunc(slices.Clone(pending), func(n *ledger.Node) bool {
+		if currentStatus(n).Status != record.StatusUnavailable || v.HoldOn(n) != nil {
+			return true
+		}
+		return !slices.ContainsFunc(copiesOn(n), func(s record.Shard) bool {
+			return left.needed(s.ID) > 0 && left.shard(s.ID).serving == left.needed(s.ID)
+		})
+	})
+	if len(missed) == 0 {
+		return pending
+	}
+	return missed
+}

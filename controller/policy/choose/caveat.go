@@ -8,7 +8,11 @@ import (
 // Concerns reports whether a node's caveat applies to a step.
 func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) bool {
 	effect, _ := EffectOf(step, fact)
-	return caveat.AppliesTo(step.CaveatKind(), effect, fact.Status)
+	status := fact.Status
+	if caveat.Code == record.CodeDataLoss && fact.SplitSide != nil { // a silent side of a split may still have writes of its own
+		status = record.StatusUnknown
+	}
+	return caveat.AppliesTo(step.CaveatKind(), effect, status)
 }
 
 // forbidding returns the first of a node's caveats that forbids the step, or nil.

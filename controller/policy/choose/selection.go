@@ -44,7 +44,7 @@ type blockedNode struct {
 func newSelection(v *View, g *ledger.Group, pending []*ledger.Node, try Try) selection {
 	s := selection{view: v, group: g, notAfter: try.NotAfter, byFacts: ReadsFacts(v.StageSpec().OrderBy), queue: v.candidates[:0], rank: rank(v, nil)}
 	if v.Pass.Kind == record.PassRollback {
-		pending = newestBatch(v.Records, pending)
+		pending = newestBatch(v.Records, missedFirst(v, pending))
 		s.size = len(pending)
 	} else {
 		s.size = min(batchSize(v.Records, batchesBefore(v.Records, g)), try.Wanted)

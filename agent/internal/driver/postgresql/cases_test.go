@@ -88,6 +88,18 @@ func TestASlotShowsAMemberThatIsAway(t *testing.T) {
 	})
 }
 
+func TestANewDriverKnowsOfAStandbyThatHasLeftWithoutASlot(t *testing.T) {
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		standby := l.standby(primary.address, false, "")
+		earlier := primary.driver().Await("has a replica", func(f driver.Facts) bool { return f.Duty == driver.CannotHandOver })
+		standby.stop()
+		primary.driver().Await("is alone", func(f driver.Facts) bool { return f.Duty == driver.Alone })
+		config := l.config(primary.address, "replicante", drivertest.Password)
+		config.Memory = func() string { return earlier.Memory }
+		statustest.Open(t, Kind, config).Await("misses its replica", func(f driver.Facts) bool { return f.Duty == driver.CannotHandOver })
+	})
+}
+
 // proxy forwards TCP connections, and numbers them from 1. Connections up to the number in proxy.dead stay open but forward no data.
 type proxy struct {
 	address      string

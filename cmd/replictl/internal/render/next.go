@@ -48,7 +48,7 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	case code == NotFound && group == "run":
 		return []Suggestion{Suggest("see the runs", "run list")}
 	case code == record.CodeFrozen:
-		return []Suggestion{Suggest("see the freezes", "freeze list"), Suggest("start the run anyway", "run start "+subject+" --cluster "+cluster+" --override-freeze --reason WHY")}
+		return []Suggestion{Suggest("see the freezes", "freeze list")}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+cluster)}
 	case code == record.CodeClusterBusy:

@@ -22,6 +22,12 @@ func OverrideAtStart(start record.RunRequest, rules ...record.Rule) Suggestion {
 	return withOverrides(line, start.OverrideFreeze, start.Override, rules)
 }
 
+// OverrideFreezeAtStart suggests what to type after a freeze has refused a start.
+func OverrideFreezeAtStart(start record.RunRequest) []Suggestion {
+	start.OverrideFreeze = true
+	return []Suggestion{Suggest("see the freezes", "freeze list"), OverrideAtStart(start)}
+}
+
 // OverrideAtHold suggests the command that repeats the request for a hold with more overrides.
 func OverrideAtHold(node record.NodeKey, holder string, ask record.HoldRequest, rules ...record.Rule) Suggestion {
 	line := "node hold " + layout.ShellWord(node.Node) + " --cluster " + layout.ShellWord(node.Cluster)
@@ -41,8 +47,10 @@ func withOverrides(line string, freeze bool, given, more []record.Rule) Suggesti
 	for _, rule := range slices.Concat(given, more) {
 		line += " --override " + string(rule)
 	}
-	purpose := overridePurposes[more[0]]
-	if len(more) > 1 {
+	purpose := "start the run anyway"
+	if len(more) == 1 {
+		purpose = overridePurposes[more[0]]
+	} else if len(more) > 1 {
 		purpose = "continue and accept all of that"
 	}
 	return Suggest(purpose, line+" --reason WHY")
@@ -50,6 +58,9 @@ func withOverrides(line string, freeze bool, given, more []record.Rule) Suggesti
 
 func startLine(start record.RunRequest) string {
 	words := []string{"run", "start", start.Playbook, "--cluster", layout.ShellWord(start.Cluster)}
+	if start.Revision != 0 {
+		words = append(words, "--revision", fmt.Sprint(start.Revision))
+	}
 	for _, name := range slices.Sorted(maps.Keys(start.Params)) {
 		words = append(words, "-p", layout.ShellWord(fmt.Sprint(name, "=", start.Params[name])))
 	}
