@@ -91,9 +91,12 @@ var errEditedSince = errors.New("somebody has changed the file since the hand-ov
 
 // settingsDigest changes if somebody changes a setting or a user of the running server. The role does not count.
 func settingsDigest(own *server) string {
-	values := own.values()
-	delete(values, "replicaof")
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, values, own.successes("acl|setuser", "acl|deluser"))))
+	texts := map[string]string{}
+	for name, value := range own.values() {
+		texts[name] = value.Text
+	}
+	delete(texts, "replicaof")
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, texts, own.successes("acl|setuser", "acl|deluser"))))
 }
 
 // changedSince reports whether the current text of the file has a change that neither the driver nor a mere rewrite has made. A rewrite

@@ -250,7 +250,7 @@ func TestASwitchoverWhoseRoleHasMovedBackAdvisesANewRun(t *testing.T) {
 	defer f.ShowIfFailed()
 	f.Do("run", "start", "builtin.switchover", "-p", "to=redis-4", "-p", "settle=10s", "--yes")
 	sees(f, "run get last", "has to stay healthy")
-	l.do(0, "CLUSTER FAILOVER")
+	l.do(0, "CLUSTER FAILOVER TAKEOVER") // a plain failover may time out so soon after another
 	if screen := sees(f, "run get last", ".*has moved again.*"); strings.Contains(screen, "run retry") || strings.Contains(screen, "run resolve") {
 		t.Errorf("want neither a retry nor a resolve advised; got %s", screen)
 	}
