@@ -268,7 +268,7 @@ func TestAServerWithoutReplicasIsAlone(t *testing.T) {
 
 func TestALateFinishLeavesWhatAPersonHasSetSinceTheStart(t *testing.T) {
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
-		l := replicated(in, f, true, "", "")
+		l := replicated(in, f, true, "", "read_only=ON")
 		for _, c := range []struct {
 			node              *node
 			statements, names string
