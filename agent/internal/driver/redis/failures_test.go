@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -137,11 +138,20 @@ func TestWhatCannotBeDoneOrCheckedInPlainReplicationIsReported(t *testing.T) {
 	notes.Warned(t, l.clients[1].Options().Addr, "NOPERM")
 	l.allow(1, "")
 
-	t.Log("a replica has started as a primary, and may not follow")
+	t.Log("somebody has promoted a replica since its start")
 	l.Must(l.clients[1].Do(ctx, "REPLICAOF", "127.0.0.1", l.ports[0]).Err())
 	notes = statustest.Notes{}
 	l.Must(replica.Prepare(ctx, notes))
 	l.Must(l.clients[1].Do(ctx, "REPLICAOF", "NO", "ONE").Err())
+	late := maps.Clone(notes)
+	l.Must(replica.Finish(ctx, late))
+	late.Warned(t, "somebody has made it a primary")
+	if !l.leads(1) {
+		t.Fatal("want the promotion left in effect")
+	}
+
+	t.Log("a replica has started as a primary, and may not follow")
+	l.Must(l.clients[1].ConfigResetStat(ctx).Err()) // a new process has not counted any REPLICAOF
 	l.allow(0, "-info")
 	unasked := replica.Finish(ctx, notes)
 	statustest.Fails(t, unasked, "it has started as a primary", "NOPERM")
