@@ -57,6 +57,7 @@ func leads(size int, settled bool) func(*membership.Node) {
 
 // publish changes a node's facts, and reports them in its key and through its agent.
 func (s *shard) publish(node string, changes ...func(*membership.Node)) {
+	synctest.Wait() // in simulated time, an answer with the old facts would have the same timestamp as the new key
 	n := s.facts[node]
 	for _, change := range changes {
 		change(n)

@@ -156,10 +156,12 @@ func termsAreBounded(t *testing.T, backend Backend) {
 		_, err := s.BeginTerm(t.Context(), floor)
 		wantError(t, fmt.Sprintf("begin a term above %d", floor), err, store.ErrTermOutOfRange)
 	}
-	after, err := s.BeginTerm(t.Context(), math.MinInt64)
+	kept, err := s.Term(t.Context())
 	must(t, err)
-	if after.Term != term+1 {
-		t.Errorf("after refused floors the term after %d is %d", term, after.Term)
+	after, err := s.BeginTerm(t.Context(), math.MinInt64) // skips a term if it retries a write that has timed out
+	must(t, err)
+	if kept.Term != term || after.Term <= term {
+		t.Errorf("want term %d after the refused floors, and then a later one; got %d and %d", term, kept.Term, after.Term)
 	}
 }
 
