@@ -76,6 +76,12 @@ func (s *shard) deliver(change membership.Change) {
 	synctest.Wait()
 }
 
+// switchOff returns once the leader knows that the node's agent is gone.
+func (s *shard) switchOff(node string) {
+	s.holds.switchOff(node)
+	synctest.Wait()
+}
+
 // startAgent registers an agent before its first status check, as an older or a slow agent does.
 func (s *shard) startAgent(node string) {
 	bare := *s.facts[node]
