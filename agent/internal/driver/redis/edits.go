@@ -323,17 +323,24 @@ func (r *redis) leaveFile(f *savedFile, why error, notes driver.Notes) error {
 		f.Path, why, kept, cmp.Or(machine.Some(f.Edited), "your edits"))
 }
 
-// restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. Unlike an operator, a Sentinel sends
-// REPLICAOF together with CONFIG REWRITE.
+// restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. It forgets the saved text only after
+// a success, so that a retry can still restore the file.
 func (r *redis) restoreAgain(ctx context.Context, notes driver.Notes) error {
 	const lateRewrites = 10 * time.Minute
 	f := notedJSON[restoredFile](notes, noteRestored)
 	if f == nil {
 		return nil
 	}
-	if err := notes.Set(noteRestored, ""); err != nil || time.Since(f.At) > lateRewrites {
-		return err
+	if time.Since(f.At) <= lateRewrites {
+		if err := r.undoLateRewrite(ctx, f, notes); err != nil {
+			return err
+		}
 	}
+	return notes.Set(noteRestored, "")
+}
+
+// undoLateRewrite leaves an operator's rewrite alone. Unlike an operator, a Sentinel sends REPLICAOF together with CONFIG REWRITE.
+func (r *redis) undoLateRewrite(ctx context.Context, f *restoredFile, notes driver.Notes) error {
 	own, err := readSettings(ctx, r.own())
 	if err != nil || !f.rewrittenSince(own) || own.calls("replicaof", "slaveof")-f.RoleChanges < own.calls("config|rewrite")-f.Rewrites {
 		return err
