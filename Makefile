@@ -28,17 +28,19 @@ SEED ?= 0
 MACHINES ?=
 # Set CAMPAIGNS=1 to include campaigns in `make chaos`.
 CAMPAIGNS ?=
-# The parts to run in `make outside` and `make soak`. By default, all parts run.
+# Set CALM=1 for fewer faults and shorter queues in `make chaos`.
+CALM ?=
+# The parts to run in `make verify`, `make outside` and `make soak`. By default, all parts run.
 PARTS ?=
 # A regular expression that selects the tests for `make lab`. By default, all tests run.
 CASES ?=
 # How many times `make lab LAB_PARTS=patching` patches and reboots its machines.
 ROUNDS ?= 10
-# The Go packages and the extra `go test` flags for `make test`, `make test-long` and `make integration`.
-PKG ?= ./...
+# The Go packages and the extra `go test` flags for the targets that run tests.
+PKG ?=
 ARGS ?=
-# Set SKIP_RACED=1 to make `make test-long` leave out the packages that `make race` runs in full.
-SKIP_RACED ?=
+# Set AGAIN=1 to make `make verify` also run the parts that have passed on this commit.
+AGAIN ?=
 # How many times `make test-loaded` runs the tests.
 TIMES ?= 20
 # How long `make fuzz` runs each fuzz target.
@@ -54,12 +56,12 @@ PROGRAMS := replicore repliagent replictl replibench
 
 # The compiler and the linters are faster with fewer garbage collections.
 COMPILING := GOGC=400 GOMEMLIMIT=8GiB
-PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
-LANES := integration,outside,lab,soak
+MODULES := web/node_modules/.package-lock.json
+TEST_TAGS := integration,outside,lab,soak
 
-.PHONY: help build install packages packagers demo test test-long test-loaded test-deps integration race installations page-test outside soak \
+.PHONY: help build install packages packagers demo test ci verify test-times test-programs test-long test-loaded test-deps integration race installations page-test outside soak \
 	versions upgrade-test upgrade-lab lab drills histories whole-race chaos long-chaos machines fuzz same-histories \
-	check check-go check-others compat snapshot generated web page-shots bench figures
+	check lint audit check-go check-others compat snapshot generated web page-shots bench figures
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
@@ -107,27 +109,38 @@ demo: ## run playbooks on a simulated fleet, all on this machine
 	@set -o pipefail; $(COMPILING) go build -v -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/replicore ./cmd/replictl 2>&1 | tools/progress
 	@BIN=$(BIN) examples/demo.sh
 
-# The test lanes (see CONTRIBUTING.md). The parallelism exceeds the CPU count, because many tests wait for leases and timeouts.
-test: ## run the tests that need only Go; PKG=./controller/policy ARGS="-run Batch"
-	@RAPID_CHECKS=$${RAPID_CHECKS:-50} tools/gotest -lane $(if $(filter ./...,$(PKG)),quick,unit) $(PKG) -- -short -p $$(($(PROCESSORS) + 4)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+# tests/lanes.yaml lists the lanes and their parts.
+test: ## run the quick tests, which need only Go; PKG=./controller/policy ARGS="-run Batch"
+	@tools/gotest $(if $(PKG),$(PKG) -- -short,-lane test --) $(ARGS)
 
-test-long: ## run the tests that 'make test' shortens or skips, with more random inputs and large data
-	@tools/gotest -lane long $(if $(SKIP_RACED),-skip-raced) $(PKG) -- -timeout 30m -p $$(($(PROCESSORS) + 2)) -parallel $$(($(PROCESSORS) + 4)) $(ARGS)
+ci: $(MODULES) ## run what .ci/run runs after 'make demo' and 'make test'
+	@tools/gotest -lane ci -parts '$(PARTS)' $(PKG) -- $(ARGS)
+
+verify: $(MODULES) ## test every feature, and leave out what has passed on this commit (needs root and 'make test-deps'); PARTS="redis page" AGAIN=1
+	@REQUIRE=all tools/gotest -lane 'test ci verify' $(if $(AGAIN),,-resume) -parts '$(PARTS)' $(PKG) -- $(ARGS)
+
+test-times: ## print where the time of each lane went when it last ran, and its slowest tests
+	@tools/gotest -times -parts '$(PARTS)'
+
+test-programs:
+	go run ./tests/programs
+
+test-long: ## run all tests that need only Go, with more random inputs and large data
+	@tools/gotest $(PKG) -- -p 4 -parallel 6 $(ARGS)
 
 integration: race installations ## run 'make race' and 'make installations'
 
-race: ## run the race detector on the packages that use goroutines or locks, including their MongoDB tests
-	@tools/gotest -lane race $(PKG) -- -short -count=1 -timeout 20m -p $$(($(PROCESSORS) + 1)) -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
+race: ## run the race detector on the packages with the most concurrency, or on PKG
+	@tools/gotest $(if $(PKG),-race $(PKG) -- -short,-parts race --) $(ARGS)
 
-installations: ## test whole installations, with faults; runs one package at a time, because the tests measure durations
-	@echo "Building the programs, and starting installations. A line comes as each package ends; all of them take about 15 minutes."
-	@tools/gotest -lane integration $(PKG) -- -count=1 -timeout 20m -p 1 -parallel $$(($(PROCESSORS) + 2)) $(ARGS)
+installations: ## test whole installations, with faults
+	@tools/gotest -parts 'failover operations chaos' $(PKG) -- $(ARGS)
 
-outside: ## test with other datastores, packages, machines and earlier versions; PARTS="postgresql upgrade"
-	@PARTS='$(PARTS)' tools/parts outside versions lab upgrade-lab
+outside: ## test further versions of the datastores and of the product; PARTS=versions-mysql, or parts of 'make verify'
+	@tools/gotest -lane 'outside $(if $(PARTS),ci verify)' -parts '$(PARTS)' $(PKG) -- $(ARGS)
 
 soak: ## test for hours: long outages, many seeds, fuzzing; PARTS="outages histories"
-	@PARTS='$(PARTS)' tools/parts soak fuzz histories whole-race long-chaos machines
+	@tools/gotest -lane soak -parts '$(PARTS)' $(PKG) -- $(ARGS)
 
 test-loaded: ## run each package's tests repeatedly and concurrently, to test under CPU load; TIMES=20
 	tools/loaded $(TIMES) ./...
@@ -136,19 +149,19 @@ generated: ## regenerate the reference pages and the Grafana dashboards; commit 
 	UPDATE=1 go test -vet=off -count=1 -run '^TestGenerated' ./cmd/... ./docs
 	cd tools && go run ./dashboards ../deploy/grafana
 
-web: web/node_modules/.package-lock.json ## generate the web page's types from the API, and build the page into web/dist; commit the result (needs Node.js)
+web: $(MODULES) ## generate the web page's types from the API, and build the page into web/dist; commit the result (needs Node.js)
 	set -o pipefail; go run ./tests/openapi | (cd web && node types.mjs)
 	cd web && npx tsc && npm test --silent && node build.mjs
 
-web/node_modules/.package-lock.json: web/package-lock.json
+$(MODULES): web/package-lock.json
 	cd web && npm ci --silent --no-audit --no-fund --ignore-scripts
 	@touch $@
 
-page-test: web/node_modules/.package-lock.json ## test the web page in Chromium
-	cd tests/page && ../../tools/gotest -lane integration -- -count=1 -timeout 20m -parallel $$(($(PROCESSORS) + 1)) $(ARGS)
+page-test: $(MODULES) ## test the web page in Chromium
+	@tools/gotest -parts page -- $(ARGS)
 
 page-shots: ## save screenshots of the web page to docs/images (needs Chromium)
-	cd tests/page && SHOTS=../../docs/images ../../tools/gotest -lane integration -parts shots -- -count=1 -timeout 20m
+	@tools/gotest -parts shots
 
 fuzz: ## fuzz the code that parses untrusted input ('make test' runs only the seed inputs); FUZZTIME=1m per target
 	tools/fuzz $(FUZZTIME)
@@ -156,7 +169,14 @@ fuzz: ## fuzz the code that parses untrusted input ('make test' runs only the se
 same-histories: ## check on random runs that the engine makes the same decisions as in another commit; BASE=main HISTORIES=100000
 	tools/same-histories "$(BASE)" $(HISTORIES)
 
-check: check-go check-others ## run 'make check-go' and 'make check-others'
+check: lint audit ## run 'make lint' and 'make audit'
+
+lint: check-go check-others ## run 'make check-go' and 'make check-others'
+
+audit: $(GOVULNCHECK) ## look for known vulnerabilities, run vet on the failpoints, and check that the nightly tests compile
+	$(COMPILING) tools/vulncheck
+	$(VET),failpoints,manpages $(TAGGED)
+	$(COMPILING) go list -test -export -tags integration,soak $$(grep -rlE '^//go:build .*soak' --include='*.go' . | xargs dirname | sort -u) >/dev/null
 
 check-others: ## check the generated files; also lint units, alerts, scripts and workflows if their linters are installed
 	tools/check-deploy
@@ -166,22 +186,17 @@ check-others: ## check the generated files; also lint units, alerts, scripts and
 
 # The packages in which the build tags "failpoints" and "manpages" select different files.
 TAGGED = $$(grep -rlE '^//go:build .*(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
-# For each new list of tags, vet analyses all libraries again. So it gets all tags at once, and the compiler checks each lane alone.
-VET := $(COMPILING) go vet -tags $(LANES),failpoints,manpages
-# The packages with files that those tags exclude.
-EXCLUDED = $$(grep -rlE '^//go:build .*!(failpoints|manpages)' --include='*.go' . | xargs dirname | sort -u)
+# For each new list of tags, vet analyses all libraries again. So only `make audit` runs it with those two tags.
+VET := $(COMPILING) go vet -tags $(TEST_TAGS)
 
-check-go: $(STATICCHECK) $(GOVULNCHECK) ## check formatting, import rules and known vulnerabilities, and run vet and staticcheck (needs only Go)
+check-go: $(STATICCHECK) ## check formatting, import rules and the lanes, and run vet and staticcheck (needs only Go)
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "make check: run gofmt -w on:"; echo "$$unformatted"; exit 1; }
 	$(VET) ./...
-	$(COMPILING) go vet $(EXCLUDED)
-	for lane in outside lab soak; do tools/gotest -lane $$lane -compile || exit; done
-	$(COMPILING) $(STATICCHECK) -tags $(LANES) ./...
+	$(COMPILING) $(STATICCHECK) -tags $(TEST_TAGS) ./...
 	$(COMPILING) $(STATICCHECK) -tags failpoints,manpages $(TAGGED)
-	cd tests/page && $(VET) . && $(COMPILING) ../../$(STATICCHECK) -tags $(LANES) .
+	cd tests/page && $(VET) . && $(COMPILING) ../../$(STATICCHECK) -tags $(TEST_TAGS) .
 	cd tools && $(VET) ./...
-	tools/gotest ./internal/imports -- -count=1 -timeout 30m # the test cache does not track the files that this test reads
-	$(COMPILING) tools/vulncheck
+	tools/gotest ./internal/imports -- -count=1 # the test cache does not track the files that this test reads
 
 $(STATICCHECK): tools/go.mod tools/go.sum
 	cd tools && $(COMPILING) go build -o ../$@ honnef.co/go/tools/cmd/staticcheck
@@ -193,7 +208,7 @@ test-deps: ## install all servers and programs that tests use (needs root and th
 	tools/test-deps
 
 drills: ## break an upgrade of Patroni in four ways, and measure how long failover stays off
-	REQUIRE=all tools/gotest -v -lane outside -parts drills -- -count=1 -timeout 30m
+	REQUIRE=all tools/gotest -v -parts recipes tests/recipes/drills_test.go
 
 versions: ## run the examples and the primary store on the oldest and newest versions of their datastores
 	tools/other-versions
@@ -203,8 +218,8 @@ histories: ## check random runs and 2,000 random campaigns, and run all property
 	RAPID_SEED=0 tools/gotest ./controller/policy -- -count=1 -timeout 12h -rapid.checks=$$(($(HISTORIES) / 5 + 1))
 	tools/gotest ./controller -- -count=1 -timeout 1h -campaigns=2000
 
-whole-race: ## run 'make race', including the long tests that it normally skips
-	$(MAKE) race ARGS='-short=false -timeout 2h'
+whole-race: ## run the race detector on all packages, including their long tests and those with servers
+	@tools/gotest -parts whole-race
 
 long-chaos: ## run 'make chaos' for ten minutes, and then again with campaigns
 	$(MAKE) chaos DURATION=10m
@@ -214,17 +229,18 @@ machines: ## run 'make chaos MACHINES=1' for ten minutes (needs root)
 	$(MAKE) chaos DURATION=10m MACHINES=1
 
 chaos: $(if $(MACHINES),lab-files) ## inject random faults into replicas, etcd, MongoDB and agents, and validate the result; DURATION=3m SEED=…; CAMPAIGNS=1 adds campaigns; MACHINES=1 uses the lab's machines
-	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) --duration $(DURATION) --seed $(SEED)
+	$(if $(MACHINES),$(LAB) MACHINE_ROOT=$$(tools/machine lab)) go run ./tests/robustness/chaos $(if $(MACHINES),--machines) $(if $(CAMPAIGNS),--campaigns) $(if $(CALM),--calm) --duration $(DURATION) --seed $(SEED)
 
-lab: lab-files ## follow docs/install.md and docs/install/high-availability.md on simulated machines, then test power, network, disk and memory failures and a MongoDB restore (needs root and 'make test-deps')
-	REQUIRE=all ROUNDS=$(ROUNDS) $(LAB) tools/gotest -v -lane lab -parts '$(LAB_PARTS)' -- -count=1 -p 1 -timeout 30m $(if $(CASES),-run '$(CASES)')
+lab: ## follow docs/install.md and docs/install/high-availability.md on simulated machines, then test power, network, disk and memory failures and a MongoDB restore (needs root and 'make test-deps')
+	REQUIRE=all ROUNDS=$(ROUNDS) tools/gotest -parts '$(or $(addprefix lab-,$(LAB_PARTS)),lab)' -- -timeout 2h $(if $(CASES),-run '$(CASES)')
 
-# Environment variables that point the lab tests to the output of `make lab-files`.
+# Environment variables that point `make chaos MACHINES=1` to the output of `make lab-files`.
 LAB = PACKAGES=$(CURDIR)/.cache/lab/dist PROGRAMS=$(CURDIR)/.cache/packages/$(shell go env GOARCH) TOOLS=$(CURDIR)/.cache/lab
 
 .PHONY: lab-files lab-machine lab-programs
 lab-files:
 	$(MAKE) --no-print-directory -j 3 lab-machine lab-programs packages ARCHES=$(shell go env GOARCH) FORMATS=deb DIST=.cache/lab/dist
+	previous=$$(tools/previous packages) && ln -sfn "$$previous" .cache/lab/previous
 
 lab-machine:
 	for kind in lab patroni unattended; do tools/machine --install $$kind >/dev/null || exit; done
@@ -241,10 +257,10 @@ snapshot: build ## record this version's public interfaces for 'make compat'; NA
 	tests/compat/record.py $(BIN) . $(NAME)
 
 upgrade-test: ## upgrade an installation from each released version during a run, then downgrade it; PREVIOUS=COMMIT selects another version
-	$(MAKE) outside PARTS=upgrade
+	MATRIX=full tools/gotest -parts upgrade
 
 upgrade-lab: ## test a package upgrade from an earlier version on the lab's machines (needs root)
-	packages=$$(tools/previous packages) && PREVIOUS_PACKAGES=$$packages $(MAKE) lab LAB_PARTS=upgrade
+	$(MAKE) lab LAB_PARTS=faults CASES=PackagesOfAnEarlierVersion
 
 bench: build ## benchmark runs on a simulated fleet, with and without limits, against a baseline of plain requests; NODES="1000 10000" STORES="mongodb://…"
 	@for store in $(STORES); do for n in $(NODES); do \

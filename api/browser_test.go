@@ -156,7 +156,7 @@ func (b *browsed) bind(t *testing.T, binding record.Binding) {
 
 func refusedSoon(t *testing.T, call func() int) {
 	t.Helper()
-	wait.Within(5*time.Second).Until(t, "a revoked token is refused", func() bool { return call() == http.StatusUnauthorized })
+	wait.Within(15*time.Second).Until(t, "a revoked token is refused", func() bool { return call() == http.StatusUnauthorized })
 }
 
 func TestALoginThatIsNotWhollyRightIsRefused(t *testing.T) {
@@ -237,7 +237,7 @@ func TestSomebodyWithABrowserLogsReplictlIn(t *testing.T) {
 	if answer, body := b.post(t, "/login/replictl", b.url, form); answer.StatusCode != 200 {
 		t.Fatalf("the confirmation: %d %s", answer.StatusCode, body)
 	}
-	wait.Within(5*time.Second).Until(t, "the confirmed token is accepted", accepted)
+	wait.Within(15*time.Second).Until(t, "the confirmed token is accepted", accepted)
 	bearer := []string{"Authorization", "Bearer " + text}
 	who := into[record.Caller](t, ok(t, call(t, b.handler, "GET", "/api/v1/whoami", "", bearer...), 200))
 	if who.Name != "alice@example.org" || who.Kind != record.CallerUser {

@@ -47,13 +47,6 @@ type holding struct {
 	dead bool
 }
 
-// skipIfShort skips a test in which an hour passes.
-func skipIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
-}
-
 func withBuiltins(s store.Store) store.Store {
 	return store.WithBuiltins{Store: s, Builtins: builtin.All()}
 }
@@ -185,7 +178,6 @@ func (h *holds) wantRefusal(err error, words string) {
 }
 
 func TestAHeldNodeCountsAsDownUntilItIsReleasedAndHealthy(t *testing.T) {
-	skipIfShort(t)
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		first := h.granted("ann", "node-1", record.HoldRequest{Reason: "new disk"})
 		second := h.hold("bo", "node-2")
@@ -258,7 +250,6 @@ func TestAHolderThatGivesUpOrDiesBeforeTheGrantLeavesNothing(t *testing.T) {
 }
 
 func TestTheSameHolderGetsTheSameHoldAndOneInsideItNone(t *testing.T) {
-	skipIfShort(t)
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		one := h.granted("ann", "node-1")
 		h.pass(50 * time.Minute)
@@ -297,7 +288,6 @@ func TestANewBootIDReleasesAHoldForAReboot(t *testing.T) {
 }
 
 func TestANodeThatIsDownIsGrantedUnlessItAwaitsItsFailover(t *testing.T) {
-	skipIfShort(t)
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		h.report("node-1", "HEALTHY", "PRIMARY", "")
 		h.report("node-2", "HEALTHY", "SECONDARY", "")
@@ -575,7 +565,6 @@ func TestANodeHoldsItselfOnlyIfItsClusterAllowsIt(t *testing.T) {
 }
 
 func TestAHoldIsGrantedBetweenBatchesAndItsNodeIsNotRemovedFromTheRun(t *testing.T) {
-	skipIfShort(t)
 	withHolds(t, 4, restarts, func(t *testing.T, h *holds) {
 		run := h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning).ID
 		ahead := h.hold("ann", "node-3")
@@ -604,7 +593,6 @@ func TestAHoldIsGrantedBetweenBatchesAndItsNodeIsNotRemovedFromTheRun(t *testing
 }
 
 func TestAHoldOnANodeThatWentDownBlocksTheStopOfAnOpenBatch(t *testing.T) {
-	skipIfShort(t)
 	const late = `  defaults: 2
   stages: [{name: s, steps: [{name: fetch, action: x/fetch, args: {delay: 1m}}, {name: restart, action: x/restart}]}]`
 	withHolds(t, 3, late, func(t *testing.T, h *holds) {

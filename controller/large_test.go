@@ -55,9 +55,6 @@ func largeArguments(t *testing.T, primary store.Store, nodes int) {
 }
 
 func TestNodesWithLargeArgumentsAreCommittedInParts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	s, err := sqlite.Open(t.Context(), sqlite.Config{Config: store.Config{URL: "sqlite://" + filepath.Join(t.TempDir(), "core.db")}})
 	if err != nil {
 		t.Fatal(err)

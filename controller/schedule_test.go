@@ -483,9 +483,6 @@ func TestAStartThatIsRejectedIsRecordedWithItsReason(t *testing.T) {
 // TestDueTimesFollowDaylightSaving is about Rome, where clocks go from 02:00 to 03:00 at 01:00 UTC on March 26, 2000, and from 03:00 to
 // 02:00 at 01:00 UTC on October 29.
 func TestDueTimesFollowDaylightSaving(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	for _, c := range []struct {
 		from time.Time
 		cron string

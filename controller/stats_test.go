@@ -9,9 +9,6 @@ import (
 )
 
 func TestStatsCountRunsNodesAndWork(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	const nodes = 10_000
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, nodes, `  stages: [{name: a, health: none, steps: [{name: a, action: x/a, args: {delay: 1h}}]}]`)

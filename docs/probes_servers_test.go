@@ -12,12 +12,15 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
-// versions maps each installed version of a datastore to its program directory. It searches the given directories, and the
-// versions installed by "tools/test-deps other-versions". It skips the test if no version is installed.
+// versions maps each installed version of a datastore to its program directory. It searches the given directories, and in the
+// full matrix also the versions installed by "tools/test-deps other-versions". It skips the test if no version is installed.
 func versions(t *testing.T, store, program string, directories ...string) map[string]string {
 	t.Helper()
 	found := map[string]string{}
-	for _, pattern := range append(directories, "/usr/local/lib/datastores/"+store+"-*/bin") {
+	if testenv.FullMatrix() {
+		directories = append(directories, "/usr/local/lib/datastores/"+store+"-*/bin")
+	}
+	for _, pattern := range directories {
 		matches, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -104,9 +104,6 @@ const largeDeclared = `
 // TestNoExpressionTakesMuchMemory checks the limits on total allocation and on evaluation steps. An expression that exceeds them
 // must fail with an error that names the offending part.
 func TestNoExpressionTakesMuchMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	vars := largeParams()
 	for _, text := range greedy {
 		specs, err := playbook.Parse("x.yaml", []byte(expand("STAGE\n      targets: |-\n        "+text+"\n"+largeDeclared)))

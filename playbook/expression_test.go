@@ -144,9 +144,6 @@ func TestAnAbsentFactIsNamed(t *testing.T) {
 }
 
 func TestMistakesAreReportedAndAreNotAbsentFacts(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	vars := facts()
 	delete(vars["params"].(record.Document), "text")
 	for text, message := range map[string]string{
@@ -175,9 +172,6 @@ func TestMistakesAreReportedAndAreNotAbsentFacts(t *testing.T) {
 // TestExpressionsThatNeedTooMuchTimeOrMemoryFail covers expressions that CEL counts as cheap. Without our own limits, they would run
 // for many minutes or exhaust the memory.
 func TestExpressionsThatNeedTooMuchTimeOrMemoryFail(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	vars := facts()
 	vars["nodes"] = fleet(2_000)
 	long := strings.Repeat("a", 1000)

@@ -9,9 +9,6 @@ import (
 
 // FuzzExpressions evaluates every input that compiles. The cost must be bounded, and the result must be serializable.
 func FuzzExpressions(f *testing.F) {
-	if testing.Short() {
-		f.Skip("make test-long runs this long test")
-	}
 	for _, text := range []string{
 		`node.role == "PRIMARY" && nodes.exists(n, n.status != "HEALTHY")`, `params.items.map(i, string(i)).join("-")`, `{'a': [1u, 2.5, duration("1h"), null]}`,
 		`results.a.one["node-1"].payload.version.matches("^7[.]")`, `"x" + '}' + r"\{"`, `lists.range(3000).map(i, lists.range(3000).map(j, j)).size()`,

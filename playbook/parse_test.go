@@ -225,9 +225,6 @@ func TestTextThatIsNotUTF8IsRefusedAtItsFirstBadByte(t *testing.T) {
 }
 
 func TestProblemsAreBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	_, err := playbook.Parse("x.yaml", []byte(expand("STEP\n          args: ["+strings.Repeat("!x y, ", 20_000)+"z]\n")))
 	var problems record.Problems
 	if !errors.As(err, &problems) || len(problems) != 501 || !strings.Contains(problems[500].Message, "more problems") {
@@ -236,9 +233,6 @@ func TestProblemsAreBounded(t *testing.T) {
 }
 
 func TestManyProblemsInsideOneLineCostWhatTheyAreReportedFor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	text := expand("STEP\n          args: {q: [" + strings.Repeat(`"${params.nosuch}", `, 20_000) + "z]}\n")
 	_, err := playbook.Parse("x.yaml", []byte(text))
 	var problems record.Problems

@@ -19,27 +19,22 @@ jobs:
       matrix:
         include:
           - {targets: demo test, deps: ""}
-          - {targets: test-long, deps: ""}
-          - {targets: check, deps: npm systemd prometheus shellcheck pyflakes3 actionlint}
-          - {targets: compat bench NODES=1000, deps: ""}
-          - {targets: race, deps: mongo}
-          - {targets: installations, deps: mongo redis etcd}
-          - {targets: installations PKG=./tests/robustness/apt, deps: machine, as: sudo -E env "PATH=$PATH"} # only root can boot machines
-          - {targets: page-test, deps: mongo chromium npm} # the runner has Chromium
+          - {targets: ci, deps: mongo redis etcd chromium npm systemd prometheus shellcheck pyflakes3 actionlint, as: sudo -E env "PATH=$PATH" REQUIRE=all} # some tests need root
     env:
-      REQUIRE: all
       KEEP_LOGS: /tmp/logs
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # the version counts commits
       - if: matrix.as
-        run: sudo apt-get update -qq && sudo apt-get install -y -qq debian-archive-keyring && sudo git config --system --add safe.directory '*'
+        run: sudo git config --system --add safe.directory '*'
       - uses: ./.github/actions/setup
         with:
           deps: ${{ matrix.deps }}
           cache: ${{ matrix.targets }}
       - run: mkdir "$KEEP_LOGS" && ${{ matrix.as }} make ${{ matrix.targets }}
+      - if: always() && matrix.as
+        run: sudo chown -R "$USER" /tmp/logs . ~/.cache ~/go
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -1,4 +1,5 @@
-# The third lane. It runs as root, which the tests that boot machines need.
+# make verify, and one job for each part of the lanes outside and soak in tests/lanes.yaml.
+# They run as root, which the tests that boot machines need.
 name: Nightly
 on:
   schedule:
@@ -7,20 +8,30 @@ on:
 permissions:
   contents: read
 jobs:
+  list:
+    if: github.event_name != 'schedule' || !github.event.repository.fork
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/setup
+      - id: list
+        shell: bash
+        run: |
+          list=$(for lane in outside soak; do tools/gotest -lane $lane -names | jq -R --arg lane $lane '{lane: $lane, parts: .}'; done |
+            jq -cs '[{lane: "verify", parts: ""}] + .')
+          echo "jobs=$list" >>"$GITHUB_OUTPUT"
   part:
     name: make ${{ matrix.lane }} ${{ matrix.parts }}
-    if: github.event_name != 'schedule' || !github.event.repository.fork
+    needs: list
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - {lane: outside, parts: ""}
-          - {lane: soak, parts: histories}
-          - {lane: soak, parts: fuzz}
-          - {lane: soak, parts: whole-race}
-          - {lane: soak, parts: tests long-chaos machines} # "tests" is the folder of the tests with the tag soak
+        include: ${{ fromJSON(needs.list.outputs.jobs) }}
     steps:
       - uses: actions/checkout@v4
         with:

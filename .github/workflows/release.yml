@@ -15,7 +15,7 @@ jobs:
           fetch-depth: 0 # the version comes from the tag
       - uses: ./.github/actions/setup
       - run: tools/test-deps apt-utils gpg # not through the action above, which would run others' code beside the key
-      - run: make test test-long
+      - run: make test-long
       - env:
           KEY: ${{ secrets.SIGNING_KEY }}
         run: |

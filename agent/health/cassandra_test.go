@@ -53,6 +53,7 @@ seed_provider: [{class_name: org.apache.cassandra.locator.SimpleSeedProvider, pa
 `
 
 func TestCassandraIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
+	t.Parallel()
 	const libs = "/usr/local/lib/datastores/cassandra-5.0.9/libs/"
 	if _, err := os.Stat(libs); err != nil {
 		testenv.Absent(t, "cassandra", "Cassandra is not installed")

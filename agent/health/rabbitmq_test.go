@@ -61,6 +61,7 @@ func (b *brokers) Written(ctx context.Context) (map[int]bool, error) {
 }
 
 func TestRabbitMQIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
+	t.Parallel()
 	const home = "/usr/local/lib/datastores/rabbitmq-server-4.2"
 	program := testenv.Program(t, "rabbitmq", home+"/lib/rabbitmq/sbin/rabbitmq-server")
 	datastore, health := fromPage(t, "rabbitmq")

@@ -129,6 +129,7 @@ func (e *ensemble) epoch() int {
 }
 
 func TestZooKeeperIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
+	t.Parallel()
 	e := startEnsemble(t)
 	f := e.lab.Attach()
 	defer f.ShowIfFailed()

@@ -61,9 +61,6 @@ func TestRunStartsOneActionPerNodeAndPrintsWhatTheContractNames(t *testing.T) {
 }
 
 func TestClustersHaveTheirRunsAtTheSameTime(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	out, err := execute(t, "run", "--nodes", "60", "--clusters", "20", "--pairs", "3", "-o", "json")
 	if err != nil {
 		t.Fatal(err)
@@ -108,9 +105,6 @@ func TestAnInterruptedFleetLeavesNoFiles(t *testing.T) {
 }
 
 func TestRunWithLimitsAsksEachAgentOnceForEachBatch(t *testing.T) {
-	if testing.Short() {
-		t.Skip("make test-long runs this long test")
-	}
 	out, err := execute(t, "run", "--nodes", "60", "--limits", "-o", "json")
 	if err != nil {
 		t.Fatal(err)

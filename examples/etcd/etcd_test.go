@@ -55,6 +55,9 @@ func TestAMemberThatLostItsDiskIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if !testenv.FullMatrix() {
+		newer = nil
+	}
 	paths := map[string]string{"on PATH": os.Getenv("PATH")}
 	for _, programs := range newer {
 		paths[filepath.Base(filepath.Dir(programs))] = programs + ":" + os.Getenv("PATH")

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // Copies is a Cluster whose servers can be read one by one.
@@ -55,12 +57,18 @@ func (d Drift) Advised(advice ...Advice) Drift {
 
 // RunDrifts restarts a new cluster for each drift, under a writing client. The judge knows no driver. A run that is not refused
 // must leave every acknowledged write on every server. A refusal is right only if the overridden run does the harm that it named.
+//
+// Every refusal is checked. Whether the harm then happens depends on the server's version, and not on our code. So the refusal is
+// overridden for the first drift of each harm and for those with Then, and for all drifts only in the full matrix.
 func RunDrifts(t *testing.T, drifts ...Drift) {
+	proved := map[record.HarmKind]bool{}
 	for _, d := range drifts {
+		overrides := len(d.Advice) == 0 && (!proved[d.Harm] || d.Then != nil || testenv.FullMatrix())
+		proved[d.Harm] = proved[d.Harm] || overrides
 		t.Run(d.Name, func(t *testing.T) {
 			t.Parallel()
 			lab := NewLab(t)
-			trial := &driftTrial{Drift: d, cluster: d.Start(lab), f: lab.Attach()}
+			trial := &driftTrial{Drift: d, overrides: overrides, cluster: d.Start(lab), f: lab.Attach()}
 			defer trial.f.ShowIfFailed()
 			trial.run()
 		})
@@ -78,16 +86,17 @@ func AllCompared(f *Fleet, _ Copies, run record.Run) {
 
 type driftTrial struct {
 	Drift
-	f       *Fleet
-	cluster Copies
-	writer  *Writer
-	probes  int
+	overrides bool
+	f         *Fleet
+	cluster   Copies
+	writer    *Writer
+	probes    int
 }
 
 func (d *driftTrial) run() {
 	f := d.f
 	f.AwaitHealthy()
-	d.writer = StartWriter(d.cluster, 50*time.Millisecond)
+	d.writer = StartWriter(d.cluster, 100*time.Millisecond)
 	defer d.writer.Stop()
 	d.awaitWrites()
 	if d.Apply != nil {
@@ -103,7 +112,10 @@ func (d *driftTrial) run() {
 	case d.Harm == "":
 		run = d.runToDone()
 	default:
-		run = d.runIntoHarm()
+		d.checkRefusal()
+		if d.overrides {
+			run = d.runIntoHarm()
+		}
 	}
 	if d.Then != nil {
 		d.Then(f, d.cluster, run)
@@ -179,42 +191,64 @@ func (d *driftTrial) runToDone() (run record.Run) {
 		return errors.Join(down, behind, d.lost(d.writer))
 	})
 	f.AwaitHealthy()
-	var changes []record.SettingChange
-	for _, n := range f.RunNodes(run.ID) {
-		if report := n.StartReport(); report != nil {
-			changes = append(changes, report.Changes...)
-		}
-	}
+	changes := f.changesOf(run)
 	for name, value := range d.Changes {
 		if !slices.ContainsFunc(changes, func(c record.SettingChange) bool { return c.Name == name && c.After == value }) {
 			f.T.Errorf("want %s changed to %q in a node's record; got %+v", name, value, changes)
 		}
 	}
 	run = f.Run(run.ID)
-	warned := slices.ContainsFunc(run.Warnings, func(w record.Error) bool { return w.Code == record.CodeActionWarns })
-	if d.Apply == nil && (len(changes) > 0 || warned) {
-		f.T.Errorf("want no change and no warning; got %+v and %+v", changes, run.Warnings)
-	}
-	if d.Apply == nil { // the run has caused a failover, if the datastore has one
-		d.checkPlan()
+	if d.Apply == nil {
+		f.wantNoChange(run)
+		d.checkPlan() // the run has caused a failover, if the datastore has one
 	}
 	return run
 }
 
-func (d *driftTrial) runIntoHarm() (run record.Run) {
-	f := d.f
+func (f *Fleet) changesOf(run record.Run) []record.SettingChange {
+	var changes []record.SettingChange
+	for _, n := range f.RunNodes(run.ID) {
+		if report := n.StartReport(); report != nil {
+			changes = append(changes, report.Changes...)
+		}
+	}
+	return changes
+}
+
+func (f *Fleet) wantNoChange(run record.Run) {
+	warned := slices.ContainsFunc(run.Warnings, func(w record.Error) bool { return w.Code == record.CodeActionWarns })
+	if changes := f.changesOf(run); len(changes) > 0 || warned {
+		f.T.Errorf("want no change and no warning; got %+v and %+v", changes, run.Warnings)
+	}
+}
+
+// otherOverrides returns the flags that lift all refusals but that of the harm.
+func (d *driftTrial) otherOverrides() []string {
 	overrides := []string{"--reason", "to see the harm"}
 	for _, rule := range d.AlsoOverride {
 		overrides = append(overrides, "--override", string(rule))
 	}
-	refused := f.Try("", nil, d.start(append(overrides, "-p", "even_unknown=false")...)...)
+	return overrides
+}
+
+func (d *driftTrial) checkRefusal() {
+	f := d.f
+	refused := f.Try("", nil, d.start(append(d.otherOverrides(), "-p", "even_unknown=false")...)...)
 	if refused.Exit == 0 || !strings.Contains(refused.Stderr, record.CodeBadStart) || !strings.Contains(refused.Stderr, "even_unknown=false") {
 		f.T.Fatalf("want the start refused with bad_start, and a suggestion with the same params; got %+v", refused)
 	}
 	if d.Harm != record.HarmReplicaLimit && !slices.ContainsFunc(f.Lab.Servers, d.showsHarm) {
 		f.T.Error("want the harm shown by node get and repliagent check; got it for no node")
 	}
-	f.Read(&run, d.start(append(overrides, "--override", record.CodeBadStart)...)...)
+	plan := f.Try("", nil, slices.Concat(d.plan(), []string{"-o", "json"})...)
+	if !strings.Contains(plan.Stdout, strconv.Quote(string(d.Harm))) {
+		f.T.Errorf("want the harm %s in the plan; got %+v", d.Harm, plan)
+	}
+}
+
+func (d *driftTrial) runIntoHarm() (run record.Run) {
+	f := d.f
+	f.Read(&run, d.start(append(d.otherOverrides(), "--override", record.CodeBadStart)...)...)
 	if !slices.ContainsFunc(run.Warnings, func(w record.Error) bool { return w.Data["harm"] == string(d.Harm) }) {
 		f.T.Fatalf("want a warning of the harm %s; got %+v", d.Harm, run.Warnings)
 	}

@@ -25,10 +25,13 @@ func EditedFile(start func(*Lab) Copies, extension, line string) Drift {
 			var first record.Run // restarts all servers, because no agent has seen its server start
 			f.Read(&first, append([]string{"run", "start", Quick, "--yes"}, args...)...)
 			f.AwaitDone(first.ID)
+			f.wantNoChange(f.Run(first.ID))
 			last := f.Lab.Servers[len(f.Lab.Servers)-1]
 			content, err := os.ReadFile(filepath.Join(f.Lab.Dir, last.Name+extension))
 			f.Must(err)
-			f.Do("plan", Quick)
+			if plan := f.Do("plan", Quick); strings.Contains(plan, "SETTING") {
+				f.T.Errorf("want no change before the edit; got:\n%s", plan)
+			}
 			f.Lab.WriteFile(last.Name+extension, string(content)+line+"\n")
 			if plan := f.Do(append([]string{"plan", Quick}, args...)...); !strings.Contains(plan, last.Name+extension) {
 				f.T.Errorf("want the edit seen at once, although the agent has just cached its facts; got:\n%s", plan)

@@ -63,7 +63,9 @@ type Fleet struct {
 // Attach starts a control plane, and an agent for each server that has a Datastore. It returns when their nodes are known.
 func (l *Lab) Attach() *Fleet {
 	l.Helper()
-	return l.attach(cluster.Config{Programs: testenv.Programs(l, "failpoints"), LeaseTTL: 10 * time.Second}, fmt.Sprintf(", max_lag: %s, interval: 1s", MaxLag))
+	thrifty := []string{"GOMAXPROCS=1", "GOGC=400"} // dozens of these mostly idle programs share the processors
+	return l.attach(cluster.Config{Programs: testenv.Programs(l, "failpoints"), LeaseTTL: 10 * time.Second, Env: thrifty},
+		fmt.Sprintf(", max_lag: %s, interval: 1s", MaxLag))
 }
 
 // AttachAsInstalled starts a control plane and agents as they run in production, for measurements. The programs have no failpoints

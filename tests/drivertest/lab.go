@@ -52,9 +52,13 @@ type Topology struct {
 	NoSwitchover, NoChoice string
 	// NoPassword is true if the servers cannot check a password.
 	NoPassword bool
-	// Only lists the trials to run. If it is empty, all trials run.
+	// Only lists the trials to run, for a variant of a topology that gets all trials. If it is empty, and in the
+	// full matrix, all trials run.
 	Only []string
 }
+
+// Basics is the usual value for Topology.Only.
+var Basics = []string{"check", "status check", "load"}
 
 // Cluster is a running datastore, as its clients see it.
 type Cluster interface {
@@ -87,9 +91,10 @@ type Lab struct {
 	Servers      []*Server
 }
 
-// NewLab returns an empty lab, which is removed when the test ends.
+// NewLab returns an empty lab, which is removed when the test ends. It first waits until the machine has time for another lab.
 func NewLab(t *testing.T) *Lab {
 	t.Helper()
+	testenv.Admit(t)
 	dir, err := os.MkdirTemp("", "lab-") // a short name, because socket paths are limited in length
 	l := &Lab{T: t, Dir: dir}
 	l.Must(err)

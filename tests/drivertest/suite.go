@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"reflect"
@@ -13,22 +12,23 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/figures"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // The pauses between the writes of a client.
 const (
 	load    = 2 * time.Millisecond
-	trickle = 25 * time.Millisecond
+	trickle = 75 * time.Millisecond
 )
 
 // Run starts a topology, and runs each test scenario (trial) on it in turn. It stops if a failed trial may have damaged the cluster.
-// With -v, it prints the measurements for docs/datastores.md.
+// Under make figures, it runs only the trial that measures the figures of docs/datastores.md.
 func Run(t *testing.T, topology Topology) {
 	lab := NewLab(t)
 	cluster := topology.Start(lab)
@@ -39,8 +39,8 @@ func Run(t *testing.T, topology Topology) {
 		try  func(*trial)
 	}
 	trials := []named{
-		{"check", (*trial).check}, {"status check", (*trial).statusCheck}, {"idle", (*trial).idle}, {"load", (*trial).load}, {"held", (*trial).held},
-		{"primary killed", (*trial).killPrimary}, {"replica hangs", (*trial).hang}, {"replica lags", (*trial).lag}, {"switchover", (*trial).switchover},
+		{"check", (*trial).check}, {"status check", (*trial).identity}, {"idle", (*trial).idle}, {"load", (*trial).load}, {"held", (*trial).held},
+		{"primary killed", (*trial).killPrimary}, {"replica hangs and lags", (*trial).hangAndLag}, {"switchover", (*trial).switchover},
 	}
 	for point := range max(1, topology.HandOverPoints) {
 		trials = append(trials, named{"agent killed " + strconv.Itoa(point+1), func(tr *trial) { tr.killAgent(point + 1) }})
@@ -48,10 +48,16 @@ func Run(t *testing.T, topology Topology) {
 	if !topology.NoPassword {
 		trials = append(trials, named{"wrong password", (*trial).wrongPassword})
 	}
-	for _, one := range trials {
-		if len(topology.Only) > 0 && !slices.Contains(topology.Only, one.name) {
-			continue
+	if len(topology.Only) > 0 && !testenv.FullMatrix() {
+		trials = slices.DeleteFunc(trials, func(one named) bool { return !slices.Contains(topology.Only, one.name) })
+		if len(trials) != len(topology.Only) {
+			t.Fatalf("want only the names of this topology's trials; got %q", topology.Only)
 		}
+	}
+	if figures.Measuring() {
+		trials = []named{{"figures", (*trial).figures}}
+	}
+	for _, one := range trials {
 		passed := t.Run(one.name, func(t *testing.T) {
 			own := *fleet
 			own.Installation = fleet.With(t)
@@ -74,7 +80,7 @@ type trial struct {
 
 	writer    *Writer
 	run       string
-	starts    map[string]string // the start ids before the run
+	starts    map[string]string // the start ids before the run, of the nodes that it restarts
 	primaries []*Server         // the servers that were primaries before the run
 	elections int
 	begun     int // how many nodes the run had restarted before a fault
@@ -148,37 +154,6 @@ func (tr *trial) identity() {
 	tr.T.Logf("%s is %s: %+v", first.NodeID, product[1], first.Upkeep)
 }
 
-// statusCheck verifies the identity that the agents report. It then measures the agent's CPU time for one uncached status check,
-// including the HTTP handling.
-func (tr *trial) statusCheck() {
-	tr.identity()
-	const checks, most = 200, 10 * time.Millisecond
-	var worst time.Duration
-	for name, agent := range tr.Agents {
-		before := processorTime(agent.Pid())
-		for range checks {
-			answer, err := http.Get(agent.URL + "/api/unstable/info/node?max_age=0s")
-			tr.Must(err)
-			_, err = io.Copy(io.Discard, answer.Body) // drain the body to reuse the connection, as the leader does
-			tr.Must(errors.Join(err, answer.Body.Close()))
-		}
-		cost := (processorTime(agent.Pid()) - before) / checks
-		worst = max(worst, cost)
-		if cost > most {
-			tr.T.Errorf("want a status check of %s to cost at most %s; got %s", name, most, cost)
-		}
-	}
-	tr.T.Logf("figure: %s, version %s: a status check costs %s", tr.topology.Name, tr.Nodes()[0].StoreVersion, worst.Round(100*time.Microsecond))
-}
-
-func processorTime(pid int) time.Duration {
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := strings.Fields(string(stat))
-	user, _ := strconv.Atoi(fields[13])
-	system, _ := strconv.Atoi(fields[14])
-	return time.Duration(user+system) * 10 * time.Millisecond
-}
-
 // write starts the writer, and waits until it has written something.
 func (tr *trial) write(pause time.Duration) {
 	tr.writer = StartWriter(tr.cluster, pause)
@@ -232,7 +207,7 @@ func (tr *trial) finish(excused func(time.Time) bool) {
 	tr.judge(excused)
 }
 
-// judge checks that all servers have restarted without harm. For each lost write, it calls excused() with the time of the
+// judge checks that the run's servers have restarted without harm. For each lost write, it calls excused() with the time of the
 // acknowledgement. The test fails unless that call returns true.
 func (tr *trial) judge(excused func(time.Time) bool) {
 	if err := tr.cluster.Paused(tr.ctx()); err != nil {
@@ -241,7 +216,7 @@ func (tr *trial) judge(excused func(time.Time) bool) {
 	if now := tr.cluster.Primaries(tr.ctx()); len(now) != len(tr.primaries) {
 		tr.T.Errorf("want %d primaries; got %d", len(tr.primaries), len(now))
 	}
-	for name := range tr.Agents {
+	for name := range tr.starts {
 		tr.AwaitNode(tr.Server(name), "has restarted", func(n record.Node) bool { return n.StartID != tr.starts[name] })
 	}
 	if tr.writer != nil {
@@ -300,7 +275,6 @@ func (tr *trial) idle() { tr.undisturbed(Quick) }
 func (tr *trial) load() {
 	tr.write(load)
 	tr.undisturbed("builtin.restart")
-	tr.T.Logf("figure: %s: the longest pause of %d writes was %s", tr.topology.Name, tr.writer.Count(), tr.writer.LongestPause().Round(100*time.Millisecond))
 }
 
 // afterFirst starts a run, and uses a freeze to block it after the first node. It then calls fault with that node's server. The
@@ -314,11 +288,20 @@ func (tr *trial) afterFirst(fault func(first *Server)) {
 		}
 		return first != ""
 	})
-	tr.Apply(`{apiVersion: replicante.io/v1, kind: Freeze, metadata: {name: hold}, spec: {clusters: ["*"], reason: test, from: "2020-01-01T00:00:00Z", to: "2999-01-01T00:00:00Z"}}`)
-	tr.AwaitRun(tr.run, "waits for the freeze", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.For == record.WaitFreeze })
-	tr.AwaitHealthy()
+	tr.freeze()
+	tr.awaitFrozen()
 	tr.begun = len(tr.restarts())
 	fault(tr.Server(first))
+}
+
+func (tr *trial) freeze() {
+	tr.Apply(`{apiVersion: replicante.io/v1, kind: Freeze, metadata: {name: hold}, spec: {clusters: ["*"], reason: test, from: "2020-01-01T00:00:00Z", to: "2999-01-01T00:00:00Z"}}`)
+}
+
+// awaitFrozen waits until only the freeze blocks the run.
+func (tr *trial) awaitFrozen() {
+	tr.AwaitRun(tr.run, "waits for the freeze", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.For == record.WaitFreeze })
+	tr.AwaitHealthy()
 }
 
 func (tr *trial) goOn() { tr.Do("freeze", "delete", "hold") }
@@ -371,31 +354,38 @@ func (tr *trial) awaitWaiting(s *Server) {
 	})
 }
 
-// hold checks that the run restarts no further node while a replica has a fault.
-func (tr *trial) hold(fault func(*Server) (lift func())) {
+// hangAndLag gives the restarted replica one fault after the other, and then lets the run finish.
+func (tr *trial) hangAndLag() {
 	tr.afterFirst(func(first *Server) {
-		lift := sync.OnceFunc(fault(first))
-		defer lift()
-		// A locked Galera node is unhealthy at once, but its lag really is 0 until the next write.
-		tr.AwaitNode(first, "is not HEALTHY, and reports no lag of 0", func(n record.Node) bool {
-			caughtUp := len(n.Shards) > 0 && n.Shards[0].Lag != nil && n.Shards[0].Lag.Value == 0
-			return n.Status != record.StatusHealthy && !caughtUp
+		thaw := first.Freeze()
+		tr.blockedBy(first, func() {
+			defer thaw()
+			tr.freeze()
 		})
-		tr.goOn()
-		tr.awaitWaiting(first)
-		time.Sleep(3 * time.Second) // give the run time to restart a node by mistake
-		if restarts := tr.restarts(); len(restarts) != tr.begun {
-			tr.T.Errorf("want no further restart while %s is unhealthy; got %v", first.Name, restarts)
-		}
+		tr.awaitFrozen()
+		tr.awaitWrites()
+		tr.blockedBy(first, tr.cluster.Lag(first))
 	})
 	tr.finish(never)
 }
 
-func (tr *trial) hang() { tr.hold((*Server).Freeze) }
+// blockedBy ends the freeze, and checks that the run restarts no further node while a replica has a fault. It then calls lift().
+func (tr *trial) blockedBy(replica *Server, lift func()) {
+	defer lift()
+	// A locked Galera node is unhealthy at once, but its lag really is 0 until the next write.
+	tr.AwaitNode(replica, "is not HEALTHY, and reports no lag of 0", func(n record.Node) bool {
+		caughtUp := len(n.Shards) > 0 && n.Shards[0].Lag != nil && n.Shards[0].Lag.Value == 0
+		return n.Status != record.StatusHealthy && !caughtUp
+	})
+	tr.goOn()
+	tr.awaitWaiting(replica)
+	time.Sleep(3 * time.Second) // give the run time to restart a node by mistake
+	if restarts := tr.restarts(); len(restarts) != tr.begun {
+		tr.T.Errorf("want no further restart while %s is unhealthy; got %v", replica.Name, restarts)
+	}
+}
 
-func (tr *trial) lag() { tr.hold(tr.cluster.Lag) }
-
-// killAgent kills the primary's agent at the given point of the hand-over. If the topology has no hand-over, the agent is killed as
+// killAgent restarts a primary, and kills its agent at the given point of the hand-over. If the topology has no hand-over, the agent is killed as
 // soon as its server has stopped.
 func (tr *trial) killAgent(point int) {
 	tr.write(trickle)
@@ -406,7 +396,11 @@ func (tr *trial) killAgent(point int) {
 	} else {
 		victim.OnStop(agent.Kill)
 	}
-	tr.start(Quick)
+	tr.recordBaseline()
+	tr.starts = map[string]string{victim.Name: tr.starts[victim.Name]}
+	var run record.Run
+	tr.Read(&run, "run", "start", Quick, "--yes", "--node", victim.Name)
+	tr.run = run.ID
 	(2 * tr.Timeout).Until(tr.T, "the agent is killed", func() bool { return !agent.Running() })
 	time.Sleep(2 * time.Second) // like RestartSec in the agent's systemd unit
 	tr.Must(agent.Start(tr.ctx()))

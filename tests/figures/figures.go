@@ -15,10 +15,13 @@ import (
 // Pairs is the number of samples per measurement. Samples of the product alternate with samples of the baseline.
 const Pairs = 5
 
+// Measuring reports whether the test runs under "make figures".
+func Measuring() bool { return os.Getenv("FIGURES") != "" }
+
 // Wanted skips the test unless it runs under "make figures".
 func Wanted(t *testing.T) {
 	t.Helper()
-	if os.Getenv("FIGURES") == "" {
+	if !Measuring() {
 		t.Skip("make figures measures on a quiet machine")
 	}
 }

@@ -1,187 +1,146 @@
-// Lanes runs one lane (group) of tests, and prints a readable report. tools/gotest builds and calls it. CONTRIBUTING.md says which
-// tests belong to which lane.
+// Lanes runs the parts that tests/lanes.yaml lists, and prints a table of their results and times. tools/gotest builds and calls it.
 package main
 
 import (
-	"errors"
+	"context"
 	"flag"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
-	"path/filepath"
+	"os/signal"
+	"runtime"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 )
 
 func main() {
-	if err := run(os.Args[1:]); err != nil {
-		if !errors.Is(err, errFailed) {
-			fmt.Fprintln(os.Stderr, "gotest:", err)
-		}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	err := run(ctx, os.Stdout, os.Args[1:])
+	stop()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "gotest:", err)
 		os.Exit(1)
 	}
 }
 
-// errFailed means that tests have failed. The report has already printed the details.
-var errFailed = errors.New("tests have failed")
+type options struct {
+	selection
+	tag                                       string
+	race, resume, list, names, times, verbose bool
+	goFlags                                   []string
+}
 
-func run(args []string) error {
-	var goFlags []string
+func parseOptions(args []string) (o options) {
 	if at := slices.Index(args, "--"); at >= 0 {
-		args, goFlags = args[:at], args[at+1:]
+		args, o.goFlags = args[:at], args[at+1:]
 	}
 	flags := flag.NewFlagSet("gotest", flag.ExitOnError)
-	lane := flags.String("lane", unit, "which tests: "+laneNames)
-	parts := flags.String("parts", "", "only the tests in folders or files with these names")
-	skipRaced := flags.Bool("skip-raced", false, "leave out the tests that the race lane runs in full")
-	list := flags.Bool("list", false, "name the tests, and run none")
-	compile := flags.Bool("compile", false, "compile the tests for a later call, and run none")
-	verbose := flags.Bool("v", false, "show the output of all tests as it comes")
-	events := flags.String("events", os.Getenv("TEST_EVENTS"), "append the events of go test -json to this file")
+	lanes := flags.String("lane", "", "run these lanes of "+listFile)
+	parts := flags.String("parts", "", "run only these parts")
+	flags.StringVar(&o.tag, "tag", noTag, "without -lane and -parts: run the packages' tests that have this build tag")
+	flags.BoolVar(&o.race, "race", false, "use the race detector")
+	flags.BoolVar(&o.resume, "resume", false, "on a clean tree, leave out the parts that have passed on this commit")
+	flags.BoolVar(&o.list, "list", false, "print each test with its lane and part, and run none")
+	flags.BoolVar(&o.names, "names", false, "print the names of the parts, and run none")
+	flags.BoolVar(&o.times, "times", false, "print where the time went when the parts last ran")
+	flags.BoolVar(&o.verbose, "v", false, "show the output of all tests as it comes")
 	flags.Usage = func() {
 		fmt.Fprintln(flags.Output(), "Usage: tools/gotest [FLAGS] [PACKAGE…] [-- FLAGS OF GO TEST]")
 		flags.PrintDefaults()
 	}
 	_ = flags.Parse(args) // exits on error
+	o.selection = selection{lanes: strings.Fields(*lanes), parts: strings.Fields(*parts), packages: flags.Args()}
+	o.verbose = o.verbose || slices.Contains(o.goFlags, "-v")
+	return o
+}
 
-	all, err := findTests(flags.Args())
+func run(ctx context.Context, out io.Writer, args []string) error {
+	o := parseOptions(args)
+	l, err := readList()
 	if err != nil {
 		return err
 	}
-	chosen, err := choose(all, *lane, strings.Fields(*parts))
+	parts, err := o.partsOf(l)
 	if err != nil {
 		return err
 	}
-	for _, pattern := range flags.Args() { // never silently skip a package that the user has named
-		named := slices.DeleteFunc(slices.Clone(all), func(t test) bool { return filepath.Dir(t.file) != filepath.Clean(pattern) })
-		if _, err := choose(named, *lane, nil); err != nil && len(named) > 0 {
-			fmt.Fprintf(os.Stderr, "gotest: %s: %v\n", pattern, err)
-		}
-	}
-	if *skipRaced {
-		if chosen = slices.DeleteFunc(chosen, test.racedInFull); len(chosen) == 0 {
-			return errors.New("no tests are left; make race runs them all")
-		}
-	}
-	if *list {
-		for _, t := range chosen {
-			fmt.Println(t.file, t.name)
-		}
-		return nil
-	}
-	if *compile {
-		return goCommand(*lane, "list", append([]string{"-test", "-export"}, packagesOf(chosen)...)...).Run()
-	}
-	return execute(goTest(*lane, chosen, all, goFlags), *events, newReport(os.Stdout, *verbose || slices.Contains(goFlags, "-v")))
-}
-
-// goCommand returns a go command with the build flags for a lane. For speed, it links without symbols, and makes the compiler and
-// linker collect garbage less often. Both tools run at a lower priority than the tests.
-func goCommand(lane, verb string, args ...string) *exec.Cmd {
-	flags := []string{verb, "-ldflags=-s -w", "-toolexec=env GOGC=400 nice -n 5"}
-	env := os.Environ()
-	switch lane {
-	case unit, quick, long:
-		env = append(env, "GOGC=400") // the tests have small heaps, and would spend a quarter of their time collecting garbage
-	case race:
-		flags = append(flags, raceFlags()...)
-		env = append(env, "CGO_ENABLED=1", "GOGC=400") // -race needs cgo
-	case integration:
-		flags = append(flags, "-tags="+integration)
-	default:
-		flags = append(flags, "-tags="+integration+","+lane)
-	}
-	command := exec.Command("go", append(flags, args...)...)
-	command.Env, command.Stderr = env, os.Stderr
-	return command
-}
-
-// raceFlags returns the build flags of the race lane. -race recompiles everything, so some libraries get cheaper compiler flags.
-// If several patterns match a package, the last one wins.
-func raceFlags() []string {
-	flags := []string{"-race", "-tags=" + integration}
-	// -race enables checkptr, which checks the use of unsafe. Only our own code gets it, because it is slow, and because
-	// SQLite is translated from C and uses unsafe everywhere.
-	const library = "-d=checkptr=0"
-	compile := func(gcflags string, patterns ...string) {
-		for _, pattern := range patterns {
-			flags = append(flags, "-gcflags="+pattern+"=-dwarf=false "+gcflags)
-		}
-	}
-	compile(library, "all")
-	const own = "github.com/replicante-io/playbooks/"
-	compile("-d=checkptr=1", own+"...")
-	// Inlining takes almost a third of the time to compile these packages.
-	compile("-d=checkptr=1 -l", own+"api", own+"cmd/...", own+"agent/...")
-	compile(library+" -l", "go.etcd.io/etcd/...")
-	// Instrumentation makes these packages slow. SQLite's engine keeps its data outside Go's heap, where the detector
-	// sees nothing. The other packages do the arithmetic of TLS handshakes.
-	const crypto = "crypto/internal/fips140/"
-	compile("-race=false", "modernc.org/sqlite/lib", crypto+"nistec/...", crypto+"edwards25519/...", crypto+"mlkem", crypto+"bigmod")
-	// These libraries are large, and the tests spend little time in them, so optimising them costs more than it saves.
-	compile(library+" -N -l", "github.com/redis/...", "github.com/twmb/...", "github.com/jackc/...", "github.com/klauspost/...", "go.opentelemetry.io/...")
-	return flags
-}
-
-// packagesOf returns the packages of the tests. go test starts packages in this order. The packages that wait longest come first, so
-// that the others can compile and run meanwhile.
-func packagesOf(tests []test) (packages []string) {
-	for _, waits := range []waiting{forLeases, forConditions, forNothing} {
-		for _, t := range tests {
-			if t.waits == waits && !slices.Contains(packages, t.pkg) {
-				packages = append(packages, t.pkg)
+	attempts, err := readAttempts()
+	switch {
+	case err != nil:
+		return err
+	case o.times:
+		printTimes(out, l.lanes, parts, attempts)
+	case o.names:
+		fmt.Fprintln(out, strings.Join(namesOf(parts), "\n"))
+	case o.list:
+		for _, p := range parts {
+			for _, t := range p.chosen {
+				fmt.Fprintln(out, p.lane, p.Name, t)
 			}
 		}
+	default:
+		return o.runParts(ctx, out, l, parts, attempts)
 	}
-	return packages
+	return nil
 }
 
-// goTest returns the command that runs the chosen tests. It disables vet, which "make check" runs separately.
-func goTest(lane string, chosen, all []test, goFlags []string) *exec.Cmd {
-	args, packages := []string{"-json", "-vet=off"}, packagesOf(chosen)
-	if lane == race {
-		// CGO_ENABLED=0 applies to the programs that the tests build. Note that -exec disables the caching of test results.
-		args = append(args, "-exec=env CGO_ENABLED=0")
-	}
-	if slices.ContainsFunc(all, func(t test) bool {
-		return slices.Contains(packages, t.pkg) && t.compiledIn(lane) && !slices.Contains(chosen, t)
-	}) {
-		var names []string
-		for _, t := range chosen {
-			names = append(names, t.name)
+// partsOf returns the selected parts, with the flags of the command line.
+func (o options) partsOf(l *list) (parts []*part, err error) {
+	if len(o.lanes)+len(o.parts) > 0 || o.list || o.names || o.times {
+		parts, err = l.choose(o.selection)
+	} else {
+		tagged := keep(l.tests, func(t test) bool { return t.tag == o.tag })
+		if len(tagged) == 0 {
+			return nil, fmt.Errorf("no test has the tag %q; there are: %s", o.tag, strings.Join(buildTags, " "))
 		}
-		args = append(args, "-run=^("+strings.Join(names, "|")+")$")
+		parts, err = l.byPackage([]*part{{Name: "packages", Budget: time.Hour, Cores: 1, chosen: tagged, narrowed: true}}, o.packages)
 	}
-	return goCommand(lane, "test", slices.Concat(args, packages, goFlags)...)
+	for _, p := range parts {
+		if p.Run == "" && (o.race || len(o.goFlags) > 0) {
+			p.Flags, p.Race, p.narrowed = slices.Concat(p.Flags, o.goFlags), p.Race || o.race, true
+		}
+	}
+	return parts, err
 }
 
-func execute(command *exec.Cmd, eventsFile string, r *report) error {
-	var events io.Reader
-	events, err := command.StdoutPipe()
-	if err != nil {
-		return err
+func (o options) runParts(ctx context.Context, out io.Writer, l *list, parts []*part, saved []attempt) error {
+	r := runner{tests: l.tests, cores: float64(runtime.NumCPU()), commit: cleanCommit(), verbose: o.verbose, out: out}
+	earlier := keep(saved, func(a attempt) bool { return a.Commit == r.commit && r.commit != "" })
+	open := l.withNeeds(keep(parts, func(p *part) bool { return !o.resume || p.narrowed || latest(earlier, p.Name).Result != passed }))
+	parts = l.withNeeds(parts)
+	if done := len(parts) - len(open); done > 0 {
+		fmt.Fprintf(out, "%d of %d parts have passed on this commit, and do not run again.\n", done, len(parts))
 	}
-	if eventsFile != "" {
-		file, err := os.OpenFile(eventsFile, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-		if err != nil {
-			return err
+	if len(open) > 1 {
+		fmt.Fprintf(out, "Each part writes a log to %s.\n", resultsDir)
+	}
+	attempts := r.run(ctx, open)
+	attempts = append(earlier, lastAttempts(open, attempts)...)
+
+	last := lastAttempts(parts, attempts)
+	if r.commit == "" || slices.ContainsFunc(last, func(a attempt) bool { return a.Result != notRun && a.Commit != r.commit }) {
+		fmt.Fprintln(out, "\nResults of a tree with changes, which count for no commit:")
+	} else {
+		fmt.Fprintf(out, "\nResults of commit %.8s:\n", r.commit)
+	}
+	printTable(out, parts, attempts)
+	sum := total(last)
+	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", sum.Passed, sum.Failed, sum.Skipped)
+	return verdict(last)
+}
+
+// verdict names the parts that have not passed. A skip counts against a part only if $REQUIRE is set.
+func verdict(last []attempt) error {
+	var names []string
+	for _, a := range last {
+		if a.Result != passed && (a.Result != incomplete || os.Getenv("REQUIRE") != "") {
+			names = append(names, a.Part)
 		}
-		defer file.Close()
-		events = io.TeeReader(events, file)
 	}
-	if err := command.Start(); err != nil {
-		return err
-	}
-	if err := r.read(events); err != nil {
-		return errors.Join(err, command.Process.Kill(), command.Wait())
-	}
-	err = command.Wait()
-	if r.finish(); len(r.failures) > 0 {
-		return errFailed
-	}
-	if err != nil {
-		return fmt.Errorf("go test: %w", err)
+	if len(names) > 0 {
+		return fmt.Errorf("these parts have not passed: %s", strings.Join(names, " "))
 	}
 	return nil
 }

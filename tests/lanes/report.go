@@ -1,25 +1,26 @@
 package main
 
 import (
-	"bufio"
-	"cmp"
+	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // event is a line of go test -json.
 type event struct {
 	Action, Package, Test, Output string
+	Key, Value                    string  // of an attribute
 	Elapsed                       float64 // seconds
 }
 
-// report prints a line for each package, all output of the tests that failed, and a summary. It counts subtests as tests.
+// report prints a line for each package and each slow test, all output of the tests that failed, and a summary. It counts subtests as tests.
 type report struct {
 	out     io.Writer
 	verbose bool
@@ -29,8 +30,9 @@ type report struct {
 	passed   int
 	skipped  map[string]int // keyed by reason
 	failures []failure
-	// timed has the last event of each package whose result did not come from the cache.
-	timed []event
+	timed    []timing
+	queued   map[string]time.Duration // by package and test; see testenv.Admit
+	unread   []byte                   // the beginning of a line
 }
 
 type failure struct {
@@ -39,28 +41,34 @@ type failure struct {
 }
 
 func newReport(out io.Writer, verbose bool) *report {
-	return &report{out: out, verbose: verbose, output: map[string]map[string][]string{}, skipped: map[string]int{}}
+	return &report{out: out, verbose: verbose, output: map[string]map[string][]string{}, skipped: map[string]int{}, queued: map[string]time.Duration{}}
 }
 
-func (r *report) read(events io.Reader) error {
-	for lines := bufio.NewReader(events); ; {
-		line, err := lines.ReadBytes('\n')
-		if e := (event{}); json.Unmarshal(line, &e) == nil {
+// Write takes the output of a part. Lines that are not events are printed as they are. A script reports a skipped check with a line
+// such as "check-web: SKIPPED: npm was not found".
+func (r *report) Write(output []byte) (int, error) {
+	r.unread = append(r.unread, output...)
+	for {
+		line, rest, whole := bytes.Cut(r.unread, []byte("\n"))
+		if !whole {
+			return len(output), nil
+		}
+		r.unread = rest
+		if e := (event{}); json.Unmarshal(line, &e) == nil && e.Action != "" {
 			r.add(e)
-		} else {
-			fmt.Fprintf(r.out, "%s", line)
+			continue
 		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("read the output of go test: %w", err)
+		if skippedCheck.Match(line) {
+			r.skipped[string(line)]++
 		}
+		fmt.Fprintf(r.out, "%s\n", line)
 	}
 }
 
 var (
 	// progress matches the status lines that "go test -v" prints for each test.
-	progress = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME) | *--- (PASS|SKIP): |(PASS|FAIL)\n)`)
+	progress     = regexp.MustCompile(`^(=== (RUN|PAUSE|CONT|NAME|ATTR) | *--- (PASS|SKIP): |(PASS|FAIL)\n)`)
+	skippedCheck = regexp.MustCompile(`^[a-z -]+: SKIPPED`)
 	// logged matches the file and line prefix of a test's log message.
 	logged = regexp.MustCompile(`^ +\w+\.go:\d+: `)
 	// telling matches the failure lines to repeat in the summary. It excludes logged commands, which begin with "$".
@@ -79,6 +87,8 @@ func (r *report) add(e event) {
 	switch {
 	case e.Action == "run":
 		open[e.Test] = nil
+	case e.Action == "attr" && e.Key == "queued":
+		r.queued[e.Package+e.Test], _ = time.ParseDuration(e.Value)
 	case e.Action == "output":
 		if r.verbose {
 			fmt.Fprint(r.out, e.Output)
@@ -100,9 +110,13 @@ func (r *report) add(e event) {
 func (r *report) endTest(e event) {
 	lines := r.output[e.Package][e.Test]
 	delete(r.output[e.Package], e.Test)
+	r.timed = append(r.timed, timing{path.Base(e.Package) + " " + e.Test, time.Duration(e.Elapsed*float64(time.Second)) - r.queued[e.Package+e.Test]})
 	switch e.Action {
 	case "pass":
 		r.passed++
+		if last := r.timed[len(r.timed)-1]; last.Took > 10*time.Second {
+			fmt.Fprintf(r.out, "passed after %s: %s\n", clock(last.Took), last.Name)
+		}
 	case "skip":
 		reason := "no reason was given"
 		for _, line := range lines {
@@ -123,9 +137,6 @@ func (r *report) endPackage(e event) {
 	delete(r.output, e.Package)
 	own := open[""]
 	delete(open, "")
-	if e.Action != "skip" && !strings.Contains(strings.Join(own, ""), "\t(cached)") {
-		r.timed = append(r.timed, e)
-	}
 	if e.Action == "fail" {
 		for _, test := range slices.Sorted(maps.Keys(open)) {
 			r.fail(e.Package, test, open[test])
@@ -156,25 +167,17 @@ func (r *report) show(lines []string) {
 	}
 }
 
-// showSlowest lists the five slowest packages, so that a change that slows the tests is noticed.
-func (r *report) showSlowest() {
-	if len(r.timed) < 2 {
-		return
+func (r *report) skips() (count int) {
+	for _, n := range r.skipped {
+		count += n
 	}
-	slices.SortStableFunc(r.timed, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
-	fmt.Fprintln(r.out, "slowest packages:")
-	for _, e := range r.timed[:min(len(r.timed), 5)] {
-		fmt.Fprintf(r.out, "%7.1fs  %s\n", e.Elapsed, e.Package)
-	}
+	return count
 }
 
 func (r *report) finish() {
-	fmt.Fprintln(r.out)
-	r.showSlowest()
-	skipped := 0
+	fmt.Fprintf(r.out, "%s", r.unread)
 	for _, reason := range slices.Sorted(maps.Keys(r.skipped)) {
 		fmt.Fprintf(r.out, "skipped (%d): %s\n", r.skipped[reason], reason)
-		skipped += r.skipped[reason]
 	}
 	for _, f := range r.failures {
 		fmt.Fprintln(r.out, strings.TrimSpace("failed: "+f.pkg+" "+f.test))
@@ -182,5 +185,4 @@ func (r *report) finish() {
 			fmt.Fprintf(r.out, "    %.400s\n", strings.TrimSpace(line))
 		}
 	}
-	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", r.passed, len(r.failures), skipped)
 }

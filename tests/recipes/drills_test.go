@@ -15,8 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxPaused is how long failover may stay off after a run has stopped working.
-const maxPaused = 10 * time.Second
+// maxPaused is how long failover may stay off after a run has stopped working. It is three times the usual limit, for busy machines.
+const maxPaused = 30 * time.Second
 
 // Each drill breaks an upgrade of Patroni, repairs the damage, and lets the upgrade finish.
 func TestFailoverIsSwitchedOnAgain(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/tests/robustness/traffic"
 )
 
-// .ci/run skips the suites "make outside" and "make soak". These tests check that the YAML documents in those suites are still
+// .ci/run skips most suites of "make verify" and "make soak". These tests check that the YAML documents in those suites are still
 // valid, by applying them to the real API with an in-memory store.
 
 const (

@@ -43,6 +43,8 @@ type Config struct {
 	LeaseTTL      time.Duration
 	// Campaigns makes the operators start campaigns, and fewer single runs.
 	Campaigns bool
+	// Calm injects fewer faults and keeps the queues short, so that most runs and holds get to their end.
+	Calm bool
 
 	Replicas, Etcds, Mongods, Agents int
 
@@ -76,6 +78,9 @@ func Run(ctx context.Context, config Config) (Summary, error) {
 	begin := time.Now()
 	log := config.logger()
 	schedule := faults.Schedule(config.Seed, config.Duration, config.LeaseTTL)
+	if config.Calm {
+		schedule = faults.CalmSchedule(config.Seed, config.Duration, config.LeaseTTL)
+	}
 	config.show(schedule, log)
 	layout := config.installation()
 	datastores, err := traffic.AddWork(&layout)
@@ -250,7 +255,7 @@ func (c Config) operators(ctx context.Context, installation *cluster.Installatio
 	if err != nil {
 		return nil, err
 	}
-	operators.Campaigns = c.Campaigns
+	operators.Campaigns, operators.ShortQueues = c.Campaigns, c.Calm || c.Campaigns
 	return operators, operators.Apply(ctx)
 }
 

@@ -58,12 +58,15 @@ func followDeliversInOrder(t *testing.T, backend Backend) {
 	followWhileWriting(t, s, s)
 }
 
+// replicaFollows uses a second replica if the store allows one.
 func replicaFollows(t *testing.T, backend Backend) {
 	database := backend(t)
-	if !database.Shared {
-		t.Skip("a store for one replica")
+	writer := openDatabase(t, database, neverExpires)
+	follower := writer
+	if database.Shared {
+		follower = openDatabase(t, database, neverExpires)
 	}
-	followWhileWriting(t, openDatabase(t, database, neverExpires), openDatabase(t, database, neverExpires))
+	followWhileWriting(t, writer, follower)
 }
 
 func followWhileWriting(t *testing.T, writer, reader store.Store) {

@@ -3,6 +3,7 @@
 package systemd
 
 import (
+	"os"
 	"os/exec"
 	"strings"
 	"testing"
@@ -10,11 +11,27 @@ import (
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
+func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
+
+// installed has the files from make install. The tests run one after another, and the first one fills it.
+var installed string
+
+// machine returns the root directory of a machine with our files and the tests' scripts. The variant is an argument of tools/machine.
+func machine(t *testing.T, variant ...string) string {
+	t.Helper()
+	root := testenv.Machine(t, "../../tools/machine", variant...)
+	if installed == "" {
+		dir := testenv.SharedDir(t, "installed-")
+		run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+dir, "PREFIX=/usr")
+		installed = dir
+	}
+	run(t, "cp", "-a", installed+"/usr", installed+"/etc", "testdata/.", root)
+	return root
+}
+
 // TestInstalledUnitsWorkUnderSystemd boots a machine that contains the files from `make install`.
 func TestInstalledUnitsWorkUnderSystemd(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t)
 	want := strings.TrimSpace(`
 files_of_a_refused_command=0
 store_initialized=yes
@@ -45,9 +62,7 @@ complete=yes`)
 
 // This test compares the kernel's initramfs with an initramfs that root builds outside the agent's unit.
 func TestAKernelThatTheAgentInstallsCanBoot(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine", "kernel")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t, "kernel")
 	run(t, "mv", root+"/root/kernel.sh", root+"/root/inside.sh")
 	want := "installed=yes\nhas_disk_driver=yes\ndifferences=0\ncomplete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
@@ -57,9 +72,7 @@ func TestAKernelThatTheAgentInstallsCanBoot(t *testing.T) {
 
 // This test uses Debian's Redis. It simulates newer versions by republishing the same package with a higher version number.
 func TestBuiltInPlaybooksUpgradePatchAndRebootAMachine(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t)
 	run(t, "mv", root+"/root/builtin.sh", root+"/root/inside.sh")
 	want := strings.TrimSpace(`
 packaged_settings_unchanged=yes
@@ -106,9 +119,7 @@ complete=yes`)
 }
 
 func TestAServerInAContainerIsFoundAndLeavesServiceBeforeItsRuntimeIsUpdated(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine", "docker")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t, "docker")
 	run(t, "mv", root+"/root/docker.sh", root+"/root/inside.sh")
 	want := "server_found=yes\npatched=DONE order=tool out runtime in starts=2 key=kept\nsecond_server_refused=yes\ncomplete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
@@ -117,9 +128,7 @@ func TestAServerInAContainerIsFoundAndLeavesServiceBeforeItsRuntimeIsUpdated(t *
 }
 
 func TestATarballAndAContainerAreUpgradedAsTheManualSays(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine", "podman")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t, "podman")
 	run(t, "cp", "-a", "../../examples/upgrades/.", root+"/usr/local/sbin")
 	run(t, "cp", "../../docs/datastores/without-packages.md", root+"/root")
 	run(t, "mv", root+"/root/recipes.sh", root+"/root/inside.sh")
@@ -132,9 +141,7 @@ func TestATarballAndAContainerAreUpgradedAsTheManualSays(t *testing.T) {
 
 // Debian runs PostgreSQL as an instance of a template unit. An empty umbrella unit starts that instance at boot.
 func TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine", "lab")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t, "lab")
 	run(t, "mv", root+"/root/postgresql.sh", root+"/root/inside.sh")
 	want := "empty_unit_refused=yes\nstays_down_refused=yes\nstarts_through_the_empty_unit=yes\nrestarted=DONE max_connections=42\nrebooted=DONE\ncomplete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
@@ -144,9 +151,7 @@ func TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit(t *testing.T) {
 
 // The shutdown kills the command that has requested the reboot.
 func TestAMachineIsRebootedWhileItsDatastoreStaysStopped(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t)
 	run(t, "mv", root+"/root/stopped.sh", root+"/root/inside.sh")
 	want := "run=DONE\nsteps=reboot inactive\nsettled_by_the_boot=yes\ncomplete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
@@ -155,9 +160,7 @@ func TestAMachineIsRebootedWhileItsDatastoreStaysStopped(t *testing.T) {
 }
 
 func TestAUnitThatDoesNotStartFailsItsStepAndASlowUnitDoesNot(t *testing.T) {
-	root := testenv.Machine(t, "../../tools/machine")
-	run(t, "make", "-C", "../..", "-s", "install", "DESTDIR="+root, "PREFIX=/usr")
-	run(t, "cp", "-a", "testdata/.", root)
+	root := machine(t)
 	run(t, "mv", root+"/root/failed_start.sh", root+"/root/inside.sh")
 	want := strings.TrimSpace(`
 failed_unit=FAILED code=yes cause=yes command=yes lines=no

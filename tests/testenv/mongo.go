@@ -78,7 +78,7 @@ func Mongo(t testing.TB) string {
 	t.Helper()
 	program := Mongod(t)
 	sharedSet.Do(func() {
-		sharedSet.set, sharedSet.err = cluster.StartReplicaSet(program, sharedDir(t, "mongo-test-"), 1)
+		sharedSet.set, sharedSet.err = cluster.StartReplicaSet(program, SharedDir(t, "mongo-test-"), 1)
 		atEnd(sharedSet.set.Stop)
 	})
 	if sharedSet.err != nil {

@@ -28,7 +28,7 @@ func Programs(t testing.TB, tags ...string) string {
 	if dir, ok := built.dirs[key]; ok {
 		return dir
 	}
-	dir := sharedDir(t, "programs-")
+	dir := SharedDir(t, "programs-")
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}

@@ -38,8 +38,8 @@ func atEnd(stop func()) {
 	shared.stops = append(shared.stops, stop)
 }
 
-// sharedDir returns a new directory that Main removes.
-func sharedDir(t testing.TB, prefix string) string {
+// SharedDir returns a new directory that Main removes.
+func SharedDir(t testing.TB, prefix string) string {
 	t.Helper()
 	if !shared.used {
 		t.Fatal("this package needs a TestMain that calls testenv.Main")

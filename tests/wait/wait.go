@@ -55,7 +55,7 @@ func (w Within) For(t testing.TB, what string, try func() error) {
 			return
 		}
 		// Back off gradually. Short waits end quickly, and long waits leave the CPU to the work that they wait for.
-		time.Sleep(min(max(time.Since(begun)/20, time.Millisecond), 50*time.Millisecond))
+		time.Sleep(min(max(time.Since(begun)/20, time.Millisecond), 200*time.Millisecond))
 	}
 }
 

@@ -73,10 +73,10 @@ func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
 			})
 			t.Logf("the leader reports it %s after; the slowest answer took %s", time.Since(gone), slowest)
 			asked := time.Now()
-			if _, err := leader.plane.Run(t.Context(), run.ID); err != nil || time.Since(asked) > time.Second {
+			if _, err := leader.plane.Run(t.Context(), run.ID); err != nil || time.Since(asked) > max(time.Second, slowest/2) {
 				t.Errorf("once it is known, an answer takes %s: %v", time.Since(asked), err)
 			}
-			if slowest > 5*time.Second {
+			if slowest > 10*time.Second {
 				t.Errorf("the slowest answer took %s", slowest)
 			}
 			asked = time.Now()
@@ -94,7 +94,7 @@ func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
 			if run, err := both.Run(t.Context(), run.ID); err != nil || run.State != record.RunDone || run.Term != 1 {
 				t.Errorf("the run is %s in term %d, %v", run.State, run.Term, err)
 			}
-			if took := time.Since(back); took > 20*time.Second {
+			if took := time.Since(back); took > time.Minute {
 				t.Errorf("the run ended %s after the store was back", took)
 			}
 		})

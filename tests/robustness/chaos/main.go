@@ -45,10 +45,11 @@ func run(ctx context.Context) int {
 	flag.StringVar(&config.Dir, "dir", "", "`directory` for everything that is written; default: a temporary one, which is kept after a violation")
 	flag.BoolVar(&machines, "machines", false, "break machines, which make chaos MACHINES=1 has prepared, and not only processes; the sizes and lease-ttl are those of package lab")
 	flag.BoolVar(&config.Campaigns, "campaigns", false, "have the operators run campaigns, and fewer runs of their own")
+	flag.BoolVar(&config.Calm, "calm", false, "inject fewer faults and keep the queues short, so that most runs and holds get to their end")
 	flag.StringVar(&output, "o", "text", "text or json")
 	flag.Parse()
-	if machines && config.Campaigns {
-		fmt.Fprintln(os.Stderr, "chaos: --campaigns does not work with --machines")
+	if machines && (config.Campaigns || config.Calm) {
+		fmt.Fprintln(os.Stderr, "chaos: --campaigns and --calm do not work with --machines")
 		return 2
 	}
 	if machines && !lab.Inside() {

@@ -79,7 +79,7 @@ func agentFrozenBeforeItsAction(in *installation) {
 func agentFrozenDuringItsAction(in *installation) {
 	agent, node := in.Agents[1], in.Nodes[1]
 	run := in.startRun("short-timeout", 2*time.Second)
-	wait.Within(10*time.Second).Until(in.T, "the action starts", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the action starts", func() bool {
 		return slices.ContainsFunc(in.starts(run.ID), func(s cluster.ActionStart) bool { return s.Node == node })
 	})
 	agent.Freeze()
@@ -92,7 +92,7 @@ func agentFrozenDuringItsAction(in *installation) {
 func (in *installation) awaitEndUnsettled(id string) record.Run {
 	in.T.Helper()
 	var run record.Run
-	wait.Within(60*time.Second).Until(in.T, "the run ends", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the run ends", func() bool {
 		run = in.Run(id)
 		return run.State.Final()
 	})
@@ -105,9 +105,9 @@ func (in *installation) awaitEndUnsettled(id string) record.Run {
 // awaitSettled waits until the agent has answered, and checks that the action does not start after that.
 func (in *installation) awaitSettled(id, action string) {
 	in.T.Helper()
-	wait.Within(60*time.Second).Until(in.T, "the agent has answered", func() bool { return in.Run(id).Unsettled == 0 })
+	wait.Within(progressTimeout).Until(in.T, "the agent has answered", func() bool { return in.Run(id).Unsettled == 0 })
 	settled := time.Now()
-	wait.Within(5*time.Second).Until(in.T, "an action that was not refused would have started", func() bool { return time.Since(settled) > 1500*time.Millisecond })
+	wait.Within(progressTimeout).Until(in.T, "an action that was not refused would have started", func() bool { return time.Since(settled) > 1500*time.Millisecond })
 	times, last := in.startsOf(id, action)
 	if times > 1 || last.After(settled) {
 		in.T.Errorf("it was started %d times, last at %s; it was settled at %s", times, last, settled)
@@ -126,7 +126,7 @@ func agentKilledWithoutItsCommand(in *installation) {
 	agent.Kill()
 	orphaned := in.sleeps("47.00")
 	in.Must(agent.Start(in.T.Context()))
-	wait.Within(20*time.Second).Until(in.T, "its action is reported as lost", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "its action is reported as lost", func() bool {
 		last := in.lastAction(run.ID, node)
 		return last.State == record.ActionUnknown && last.Error != nil && last.Error.Code == record.CodeLost
 	})
@@ -136,7 +136,7 @@ func agentKilledWithoutItsCommand(in *installation) {
 	if _, err := in.Client.Command(in.T.Context(), run.ID, record.Command{Verb: record.VerbCancel, Kill: true}); err != nil {
 		in.T.Error(err)
 	}
-	in.awaitEnd(run.ID, 30*time.Second)
+	in.awaitEnd(run.ID)
 	if times, _ := in.startsOf(run.ID, action.ID); times != 1 {
 		in.T.Errorf("it was started %d times", times)
 	}
@@ -162,7 +162,7 @@ func journalDeleted(in *installation) {
 	agent.Kill()
 	in.Must(os.RemoveAll(filepath.Join(in.Dir, "agent-"+node)))
 	in.Must(agent.Start(in.T.Context()))
-	wait.Within(60*time.Second).Until(in.T, "the run has ended", func() bool { run = in.Run(run.ID); return run.EndTS != nil })
+	wait.Within(progressTimeout).Until(in.T, "the run has ended", func() bool { run = in.Run(run.ID); return run.EndTS != nil })
 	last := in.lastAction(run.ID, node)
 	if last.ID != action.ID || last.State != record.ActionUnknown || run.State != record.RunFailed {
 		in.T.Errorf("the run ended %s, the action is %+v", run.State, last)
@@ -181,13 +181,13 @@ func journalDeleted(in *installation) {
 	if err != nil || resolved.Unsettled != 0 || resolved.Counts[record.NodeDone] != len(in.Nodes) {
 		in.T.Errorf("after resolve its nodes are %v with %d unsettled, %v", resolved.Counts, resolved.Unsettled, err)
 	}
-	in.awaitEnd(run.ID, 20*time.Second)
+	in.awaitEnd(run.ID)
 	// The agent cannot register its new journal until the etcd lease of the killed agent has expired.
-	wait.Within(20*time.Second).Until(in.T, "the new journal is known", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the new journal is known", func() bool {
 		known, err := in.Client.Node(in.T.Context(), in.Cluster, node)
 		return err == nil && known.Present && known.JournalID != action.JournalID
 	})
-	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
+	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID)
 }
 
 // secondAgent starts a second agent for one node, with a journal of its own.
@@ -207,21 +207,21 @@ func secondAgent(in *installation) {
 	second, err := cluster.StartProcess(filepath.Join(in.Dir, "second.log"), nil, filepath.Join(in.Programs, "repliagent"), "--config", config)
 	in.Must(err)
 	in.T.Cleanup(second.Kill)
-	wait.Within(20*time.Second).Until(in.T, "the second agent reports the first one", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the second agent reports the first one", func() bool {
 		return strings.Contains(second.LogTail(), "this node is registered by an agent with another journal")
 	})
-	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
+	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID)
 	after, err := in.Client.Node(in.T.Context(), in.Cluster, node)
 	if err != nil || after.AgentURL != before.AgentURL {
 		in.T.Errorf("the agent is %s, and was %s, %v", after.AgentURL, before.AgentURL, err)
 	}
 	// The second agent registers the node once the first agent is gone.
 	in.Must(in.Agents[0].Terminate(10 * time.Second))
-	wait.Within(20*time.Second).Until(in.T, "the second agent has registered the node", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the second agent has registered the node", func() bool {
 		node, err := in.Client.Node(in.T.Context(), in.Cluster, node)
 		return err == nil && node.AgentURL == fmt.Sprintf("http://127.0.0.1:%d", port)
 	})
-	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
+	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID)
 	if status, _ := get(in.leader(), "/readyz"); status != http.StatusOK {
 		in.T.Errorf("/readyz answers %d", status)
 	}

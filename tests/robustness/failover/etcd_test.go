@@ -50,7 +50,7 @@ func etcdLosesItsQuorum(in *installation) {
 		m.Kill()
 	}
 	lost := time.Now()
-	wait.Within(2*lease).Until(in.T, "no replica leads", func() bool { return !leads(old) })
+	wait.Within(3*lease).Until(in.T, "no replica leads", func() bool { return !leads(old) })
 	in.T.Logf("no replica leads %s after the quorum was lost", time.Since(lost).Round(time.Millisecond))
 	for _, m := range in.Replicas {
 		in.awaitUnready(m, "etcd: ")
@@ -69,9 +69,9 @@ func etcdLosesItsQuorum(in *installation) {
 	for _, m := range in.Etcds[:2] {
 		in.Must(m.Launch())
 	}
-	wait.Within(30*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started })
+	wait.Within(progressTimeout).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started })
 	in.T.Logf("the run continues %s after the members were started", time.Since(back).Round(time.Millisecond))
-	if run = in.awaitDone(run.ID, 30*time.Second); run.Term <= term {
+	if run = in.awaitDone(run.ID); run.Term <= term {
 		in.T.Errorf("the run ended in term %d", run.Term)
 	}
 }
@@ -103,7 +103,7 @@ func etcdCompacted(in *installation) {
 		_, err := connection.Defragment(ctx, m.URL)
 		in.Must(err)
 	}
-	in.awaitDone(run.ID, 30*time.Second)
+	in.awaitDone(run.ID)
 	if !leads(leader) {
 		in.T.Errorf("%s no longer leads", leader.Name)
 	}
@@ -111,7 +111,7 @@ func etcdCompacted(in *installation) {
 	agent := in.Agents[0]
 	in.Must(agent.Terminate(10 * time.Second))
 	in.Must(agent.Start(in.T.Context()))
-	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
+	in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID)
 }
 
 func etcdRestarted(in *installation) {
@@ -121,7 +121,7 @@ func etcdRestarted(in *installation) {
 		m.Kill()
 		in.Must(m.Start(in.T.Context()))
 	}
-	in.awaitDone(run.ID, 60*time.Second)
+	in.awaitDone(run.ID)
 }
 
 // stopEtcd stops all members, calls do() with each member's directory, and starts the members again.
@@ -160,14 +160,14 @@ func etcdRestored(in *installation) {
 	}
 	run := in.startRun("slow", 500*time.Millisecond)
 	in.awaitStarts(run.ID, 1)
-	wait.Within(20*time.Second).Until(in.T, "a leader has claimed the run", func() bool { return in.Run(run.ID).Term > 0 })
+	wait.Within(progressTimeout).Until(in.T, "a leader has claimed the run", func() bool { return in.Run(run.ID).Term > 0 })
 	term := in.Run(run.ID).Term
 	in.stopEtcd(func(data string) { in.copyTo(data+".old", data) })
-	run = in.awaitDone(run.ID, 60*time.Second)
+	run = in.awaitDone(run.ID)
 	if run.Term < term {
 		in.T.Errorf("the run ended in term %d, after %d", run.Term, term)
 	}
-	wait.Within(30*time.Second).Until(in.T, "all nodes are present", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "all nodes are present", func() bool {
 		nodes, err := in.Client.Nodes(in.T.Context(), in.Cluster)
 		for _, n := range nodes {
 			if !n.Present {
@@ -176,7 +176,7 @@ func etcdRestored(in *installation) {
 		}
 		return err == nil && len(nodes) == len(in.Nodes)
 	})
-	next := in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID, 30*time.Second)
+	next := in.awaitDone(in.startRun("wide", 100*time.Millisecond).ID)
 	if next.Term < run.Term {
 		in.T.Errorf("a later run has term %d, after %d", next.Term, run.Term)
 	}
@@ -187,7 +187,7 @@ func etcdEmptied(in *installation) {
 	in.awaitStarts(run.ID, 2)
 	term := in.Run(run.ID).Term
 	in.stopEtcd(func(data string) { in.Must(os.RemoveAll(data)) })
-	wait.Within(30*time.Second).Until(in.T, "a replica reports what to do", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "a replica reports what to do", func() bool {
 		for _, m := range in.Replicas {
 			if status, body := get(m, "/readyz"); status == http.StatusServiceUnavailable && strings.Contains(body, "replicore store adopt-etcd") {
 				return true
@@ -210,7 +210,7 @@ func etcdEmptied(in *installation) {
 	}
 	in.T.Logf("adopt-etcd prints: %s", out)
 	adopted := time.Now()
-	if run = in.awaitDone(run.ID, 60*time.Second); run.Term <= term {
+	if run = in.awaitDone(run.ID); run.Term <= term {
 		in.T.Errorf("the run ended in term %d, after %d", run.Term, term)
 	}
 	in.T.Logf("the run is done %s after that", time.Since(adopted).Round(time.Millisecond))
@@ -254,8 +254,8 @@ func storeRestored(in *installation) {
 		}
 		in.awaitStarts(run.ID, min(len(in.starts(run.ID))+1, len(in.Nodes)))
 	}
-	in.awaitDone(run.ID, 60*time.Second)
-	ended := in.awaitDone(in.startRun("wide", 10*time.Millisecond).ID, 30*time.Second) // all agents now know this run's term
+	in.awaitDone(run.ID)
+	ended := in.awaitDone(in.startRun("wide", 10*time.Millisecond).ID) // all agents now know this run's term
 	var logged []int
 	for _, m := range in.Replicas {
 		logged = append(logged, len(in.log(m)))
@@ -271,7 +271,7 @@ func storeRestored(in *installation) {
 	if resumed := in.Try("", nil, "run", "resume", run.ID); resumed.Exit != 0 {
 		in.T.Fatalf("want the run resumed; got %s", resumed.Stderr)
 	}
-	again := in.awaitDone(run.ID, 60*time.Second) // each action was started once
+	again := in.awaitDone(run.ID) // each action was started once
 	if again.Term <= ended.Term {
 		in.T.Errorf("it ended in term %d, and agents know term %d", again.Term, ended.Term)
 	}

@@ -29,7 +29,7 @@ func TestAMalformedAgentResponseFailsOnlyItsOwnNode(t *testing.T) {
 	foreign, err := in.StartForeignAgent(t.Context(), in.Cluster, "foreign", filepath.Join(t.TempDir(), "executions"))
 	in.Must(err)
 	t.Cleanup(foreign.Close)
-	wait.Within(20*time.Second).Until(in.T, "the foreign node is known", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the foreign node is known", func() bool {
 		nodes, err := in.Client.Nodes(t.Context(), in.Cluster)
 		return err == nil && len(nodes) == 3
 	})
@@ -60,7 +60,7 @@ func TestAMalformedAgentResponseFailsOnlyItsOwnNode(t *testing.T) {
 	in.Must(leader.Start(t.Context()))
 	in.awaitReady(leader)
 	in.Must(os.Remove(probed))
-	wait.Within(20*time.Second).Until(in.T, "the node with hostile attributes is healthy", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the node with hostile attributes is healthy", func() bool {
 		node, err := in.Client.Node(t.Context(), in.Cluster, "node-02")
 		return err == nil && node.Status == record.StatusHealthy
 	})

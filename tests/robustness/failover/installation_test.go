@@ -26,6 +26,9 @@ import (
 // lease is the default etcd.lease_ttl of the replicas in these tests.
 const lease = 2 * time.Second
 
+// progressTimeout limits waits that take a few seconds. It catches a stall, and leaves a wide margin for a busy machine.
+const progressTimeout = time.Minute
+
 func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 
 // playbooks are shared by all tests. Each has a single action, whose duration is a parameter of the run.
@@ -172,7 +175,7 @@ func leads(m *cluster.Member) bool {
 func (in *installation) awaitReady(members ...*cluster.Member) {
 	in.T.Helper()
 	for _, m := range members {
-		wait.Within(30*time.Second).Until(in.T, m.Name+" is ready", func() bool {
+		wait.Within(progressTimeout).Until(in.T, m.Name+" is ready", func() bool {
 			status, _ := get(m, "/readyz")
 			return status == http.StatusOK
 		})
@@ -182,7 +185,7 @@ func (in *installation) awaitReady(members ...*cluster.Member) {
 // awaitUnready waits until a replica's /readyz fails and names the given component. /healthz must still succeed.
 func (in *installation) awaitUnready(m *cluster.Member, part string) {
 	in.T.Helper()
-	wait.Within(15*time.Second).Until(in.T, m.Name+" is not ready because of "+part, func() bool {
+	wait.Within(progressTimeout).Until(in.T, m.Name+" is not ready because of "+part, func() bool {
 		status, body := get(m, "/readyz")
 		return status == http.StatusServiceUnavailable && strings.Contains(body, part)
 	})
@@ -214,13 +217,13 @@ func (in *installation) starts(id string) []cluster.ActionStart {
 // awaitStarts waits until this many actions of the run have started.
 func (in *installation) awaitStarts(id string, n int) {
 	in.T.Helper()
-	wait.Within(30*time.Second).Until(in.T, fmt.Sprintf("%d actions have started", n), func() bool { return len(in.starts(id)) >= n })
+	wait.Within(progressTimeout).Until(in.T, fmt.Sprintf("%d actions have started", n), func() bool { return len(in.starts(id)) >= n })
 }
 
 // awaitDone waits until the run is DONE and all its records are final, and checks that each action was started once.
-func (in *installation) awaitDone(id string, within time.Duration) record.Run {
+func (in *installation) awaitDone(id string) record.Run {
 	in.T.Helper()
-	run := in.awaitEnd(id, within)
+	run := in.awaitEnd(id)
 	if run.State != record.RunDone {
 		in.T.Errorf("the run ended %s: %+v", run.State, run.Error)
 	}
@@ -232,11 +235,9 @@ func (in *installation) awaitDone(id string, within time.Duration) record.Run {
 
 // awaitEnd waits until the run has ended and all its records are final. It checks that no action started twice, and that every DONE
 // action really started.
-func (in *installation) awaitEnd(id string, within time.Duration) record.Run {
+func (in *installation) awaitEnd(id string) record.Run {
 	in.T.Helper()
-	plane := in.Plane
-	plane.Timeout = wait.Within(within)
-	run := plane.AwaitRun(id, "the run ends", func(run record.Run) bool { return !run.Open() })
+	run := in.AwaitRun(id, "the run ends", func(run record.Run) bool { return !run.Open() })
 	times := map[string]int{}
 	for _, s := range in.starts(id) {
 		times[s.ActionID]++
@@ -259,9 +260,9 @@ func (in *installation) awaitEnd(id string, within time.Duration) record.Run {
 }
 
 // awaitLog waits until the text appears in a program's log, after the given byte offset.
-func (in *installation) awaitLog(m *cluster.Member, since int, text string, within time.Duration) {
+func (in *installation) awaitLog(m *cluster.Member, since int, text string) {
 	in.T.Helper()
-	wait.Within(within).Until(in.T, fmt.Sprintf("%s logs %q", m.Name, text), func() bool { return strings.Contains(in.log(m)[since:], text) })
+	wait.Within(progressTimeout).Until(in.T, fmt.Sprintf("%s logs %q", m.Name, text), func() bool { return strings.Contains(in.log(m)[since:], text) })
 }
 
 func (in *installation) log(m *cluster.Member) string {

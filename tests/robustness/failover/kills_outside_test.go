@@ -22,5 +22,5 @@ func (in *installation) killDuringARun() {
 		in.awaitStarts(run.ID, 5*(i+1))
 		in.killLeader()
 	}
-	in.awaitDone(run.ID, 2*time.Minute)
+	in.awaitDone(run.ID)
 }

@@ -41,7 +41,7 @@ func TestARunEndsThoughItsLeaderIsKilledAtEveryFailpoint(t *testing.T) {
 		in.Must(leader.Start(t.Context()))
 	}
 	for _, id := range started {
-		in.awaitDone(id, time.Minute)
+		in.awaitDone(id)
 	}
 	if runs, err := in.Client.Runs(t.Context(), client.RunFilter{}); err != nil || len(runs) != 2 {
 		t.Errorf("there are %d runs (%v), want 2", len(runs), err)
@@ -141,7 +141,7 @@ func (in *installation) killDuringStarts() {
 	}()
 	for range 5 {
 		before := count.Load()
-		wait.Within(30*time.Second).Until(in.T, "runs are started", func() bool { return count.Load() >= before+3 })
+		wait.Within(progressTimeout).Until(in.T, "runs are started", func() bool { return count.Load() >= before+3 })
 		in.killLeader()
 	}
 	close(stop)
@@ -165,6 +165,6 @@ func (in *installation) killDuringStarts() {
 	}
 	in.T.Logf("%d runs were acknowledged, %d exist", len(ids), len(runs))
 	for _, run := range slices.Backward(runs) { // in the order of their queue, including those that were not acknowledged
-		in.awaitDone(run.ID, time.Minute)
+		in.awaitDone(run.ID)
 	}
 }

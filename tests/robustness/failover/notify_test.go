@@ -153,7 +153,7 @@ func receiverIsAway(t *testing.T, config cluster.Config, away time.Duration) {
 	}
 	var stored int64
 	for _, id := range runs {
-		stored += in.awaitDone(id, time.Minute).Seq
+		stored += in.awaitDone(id).Seq
 	}
 	waiting, err := in.Client.Notifications(t.Context(), "bus")
 	in.Must(err)

@@ -63,10 +63,10 @@ func primaryKilled(in *installation) {
 	in.ReplicaSet.Members[primary].Kill()
 	killed := time.Now()
 	started := len(in.starts(run.ID))
-	wait.Within(30*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started+1 })
+	wait.Within(progressTimeout).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started+1 })
 	in.T.Logf("the run continues %s after the primary was killed", time.Since(killed).Round(time.Millisecond))
 	in.checkStartsAreSaved(run.ID)
-	run = in.awaitDone(run.ID, 40*time.Second)
+	run = in.awaitDone(run.ID)
 	if run.Term != in.Run(run.ID).Term || !leads(leader) {
 		in.T.Errorf("%s no longer leads", leader.Name)
 	}
@@ -82,9 +82,9 @@ func primaryFrozen(in *installation) {
 	thaw := time.AfterFunc(15*time.Second, in.ReplicaSet.Members[primary].Thaw)
 	frozen := time.Now()
 	started := len(in.starts(run.ID))
-	wait.Within(40*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started+1 })
+	wait.Within(progressTimeout).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > started+1 })
 	in.T.Logf("the run continues %s after the primary was frozen", time.Since(frozen).Round(time.Millisecond))
-	in.awaitDone(run.ID, 40*time.Second)
+	in.awaitDone(run.ID)
 	if !thaw.Stop() {
 		return
 	}
@@ -104,7 +104,7 @@ func primaryDiskFull(in *installation) {
 	case <-time.After(20 * time.Second):
 		in.T.Log("mongod has not ended although its disk is full")
 	}
-	in.awaitDone(run.ID, 40*time.Second)
+	in.awaitDone(run.ID)
 	full.Kill()
 	in.Must(full.Start())
 }
@@ -117,14 +117,14 @@ func storeKilled(in *installation) {
 		m.Kill()
 	}
 	down := time.Now()
-	wait.Within(15*time.Second).Until(in.T, "the leader reports that its run waits for the store", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the leader reports that its run waits for the store", func() bool {
 		status, body := get(leader, "/api/v1/runs/"+run.ID)
 		_, waits := waitsForStore(body)
 		return status == http.StatusOK && waits
 	})
 	in.T.Logf("the leader reports it %s after the members were killed", time.Since(down).Round(time.Millisecond))
 	for _, m := range in.others(leader) {
-		wait.Within(20*time.Second).Until(in.T, m.Name+" reports that the store does not answer", func() bool {
+		wait.Within(progressTimeout).Until(in.T, m.Name+" reports that the store does not answer", func() bool {
 			status, body := get(m, "/api/v1/runs/"+run.ID)
 			return status == http.StatusServiceUnavailable && strings.Contains(body, "store_unavailable")
 		})
@@ -149,10 +149,10 @@ func storeKilled(in *installation) {
 	_, err := in.ReplicaSet.Primary()
 	in.Must(err)
 	in.T.Logf("the replica set has a primary %s after its start", time.Since(back).Round(time.Millisecond))
-	wait.Within(30*time.Second).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > len(started) })
+	wait.Within(progressTimeout).Until(in.T, "the run continues", func() bool { return len(in.starts(run.ID)) > len(started) })
 	in.T.Logf("the run continues %s after that start", time.Since(back).Round(time.Millisecond))
 	in.checkStartsAreSaved(run.ID)
-	in.awaitDone(run.ID, 40*time.Second)
+	in.awaitDone(run.ID)
 	if !leads(leader) {
 		in.T.Errorf("%s no longer leads", leader.Name)
 	}
@@ -179,7 +179,7 @@ func TestTheDiskOfSQLiteIsFull(t *testing.T) {
 	in.awaitStarts(run.ID, 2)
 	in.Must(fill())
 	var message string
-	wait.Within(20*time.Second).Until(in.T, "the leader reports that its run waits for the store", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the leader reports that its run waits for the store", func() bool {
 		status, body := get(leader, "/api/v1/runs/"+run.ID)
 		var waits bool
 		message, waits = waitsForStore(body)
@@ -197,7 +197,7 @@ func TestTheDiskOfSQLiteIsFull(t *testing.T) {
 	}
 	in.Must(free())
 	freed := time.Now()
-	run = in.awaitDone(run.ID, 40*time.Second)
+	run = in.awaitDone(run.ID)
 	t.Logf("mounted: %t; the run is done %s after the disk has space", mounted, time.Since(freed).Round(time.Millisecond))
 	if run.Term != 1 || !leader.Running() {
 		t.Errorf("the run ended in term %d", run.Term)

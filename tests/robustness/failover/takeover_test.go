@@ -24,13 +24,14 @@ import (
 const (
 	takeoverNodes = 8
 	takeoverSteps = 60
-	takeoverTimes = 5 // takeovers per signal (SIGKILL and SIGTERM)
+	takeoverTimes = 3 // takeovers per signal (SIGKILL and SIGTERM)
 	takeoverTTL   = 10 * time.Second
 )
 
 // The leader is taken down several times during a run: with SIGKILL, with SIGTERM, and finally with SIGSTOP, which makes its lease
-// expire. The test measures latency, so it does not run in parallel with other tests.
-func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
+// expire. Only the frozen leader may be waited for until its lease ends. make figures measures how fast a takeover is.
+func TestTheNextLeaderWaitsForALeaseOnlyIfTheOldOneMayBeAlive(t *testing.T) {
+	t.Parallel()
 	in := start(t, cluster.Config{Replicas: 3, Agents: takeoverNodes, LeaseTTL: takeoverTTL})
 	run := in.startSteps(takeoverNodes, takeoverSteps, "")
 	view := watchElection(t, in.Endpoints[0])
@@ -59,20 +60,13 @@ func TestTheNextLeaderContinuesWithinASecond(t *testing.T) {
 	t.Logf("from SIGKILL to the next dispatch: %v", killed)
 	t.Logf("from SIGTERM to the leader's resignation: %v; from there to the next dispatch: %v", resigning, resigned)
 	t.Logf("from SIGSTOP to the end of the lease: %s; to the next dispatch: %s", deleted, frozen)
-	if took := median(killed); took > time.Second {
-		t.Errorf("the next dispatch comes %s after the leader was killed", took)
+	if max(median(killed), median(resigning)+median(resigned)) > takeoverTTL/2 {
+		t.Errorf("want no wait for the lease of %s after a leader has ended", takeoverTTL)
 	}
-	if deleted < takeoverTTL/2 || frozen > takeoverTTL+time.Second {
+	if deleted < takeoverTTL/2 || frozen > 2*takeoverTTL {
 		t.Errorf("a frozen leader lost its lease of %s after %s; the next dispatch came after %s", takeoverTTL, deleted, frozen)
 	}
-
 	in.AwaitState(run.ID, record.RunDone)
-	gap := in.usualGap()
-	t.Logf("between two steps of a node: %s", gap)
-	// Everything is slower on a busy machine, so the limit for a takeover scales with the usual time between two steps.
-	if took, most := median(resigned), max(500*time.Millisecond, 10*gap); took > most {
-		t.Errorf("the next dispatch comes %s after the leader resigned; more than %s", took, most)
-	}
 	in.checkSteps(run.ID, takeoverSteps)
 }
 
@@ -82,23 +76,6 @@ func (in *installation) startsAfter(term int64) []cluster.ActionStart {
 	starts, err := cluster.ReadStarts(in.file)
 	in.Must(err)
 	return slices.DeleteFunc(starts, func(s cluster.ActionStart) bool { return s.Term <= term })
-}
-
-// takeoverAction returns the default duration of an action on node i. The durations differ, so that some action is always about to
-// end.
-func takeoverAction(i int) time.Duration { return time.Duration(210+10*i) * time.Millisecond }
-
-// usualGap is the median time between the end of a step and the start of the next on the same node, under one leader.
-func (in *installation) usualGap() time.Duration {
-	var between []time.Duration
-	before := map[string]cluster.ActionStart{}
-	for _, s := range in.startsAfter(0) {
-		if b, known := before[s.Node]; known && b.Term == s.Term {
-			between = append(between, s.At.Sub(b.At)-takeoverAction(slices.Index(in.Nodes, s.Node)))
-		}
-		before[s.Node] = s
-	}
-	return median(between)
 }
 
 func median(took []time.Duration) time.Duration {

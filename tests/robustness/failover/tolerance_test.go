@@ -39,7 +39,7 @@ func startProbed(t *testing.T, config cluster.Config) (in *installation, setStat
 // awaitGate waits until the run has reached its health check.
 func (in *installation) awaitGate(id string) {
 	in.T.Helper()
-	wait.Within(30*time.Second).Until(in.T, "the run waits for the health of its nodes", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "the run waits for the health of its nodes", func() bool {
 		run := in.Run(id)
 		return run.Waiting != nil && run.Waiting.For == record.WaitGate
 	})
@@ -69,7 +69,7 @@ func TestAgentsThatAreRestartedDuringARunFailNothing(t *testing.T) {
 		in.Must(agent.Launch())
 		in.awaitStarts(run.ID, i+1)
 	}
-	in.awaitDone(run.ID, 30*time.Second)
+	in.awaitDone(run.ID)
 }
 
 // TestALeaderWithoutFreeFileDescriptorsFailsNoNode lets the leader open fewer connections than there are agents.
@@ -81,12 +81,12 @@ func TestALeaderWithoutFreeFileDescriptorsFailsNoNode(t *testing.T) {
 	// keep.
 	in.Must(leader.LimitFiles(2))
 	run := in.startRun("wide", 2*time.Second)
-	wait.Within(30*time.Second).Until(in.T, "it says that it has no free file descriptors", func() bool {
+	wait.Within(progressTimeout).Until(in.T, "it says that it has no free file descriptors", func() bool {
 		_, body := get(leader, "/readyz")
 		return strings.Contains(body, "file descriptors: ")
 	})
 	in.Must(leader.LimitFiles(-1))
-	in.awaitDone(run.ID, time.Minute)
+	in.awaitDone(run.ID)
 	in.awaitReady(leader)
 }
 
@@ -124,7 +124,7 @@ func etcdIsAway(t *testing.T, away time.Duration) {
 			} else {
 				etcd.Thaw()
 			}
-			in.awaitDone(run.ID, time.Minute)
+			in.awaitDone(run.ID)
 			in.awaitReady(in.Replicas...)
 		})
 	}
@@ -161,7 +161,7 @@ func TestAStepOfTheClockDecidesNothing(t *testing.T) {
 			setStatus("HEALTHY")
 			in.leader(leader)
 			in.Must(leader.Start(t.Context()))
-			in.awaitDone(run.ID, 30*time.Second)
+			in.awaitDone(run.ID)
 			in.timesInOrder(run.ID)
 			step(0)
 		})

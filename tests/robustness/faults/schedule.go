@@ -118,6 +118,15 @@ func Schedule(seed uint64, duration, ttl time.Duration) []Fault {
 	return schedule(tracks(ttl), seed, duration)
 }
 
+// CalmSchedule is like Schedule, with five times as long between two faults.
+func CalmSchedule(seed uint64, duration, ttl time.Duration) []Fault {
+	calm := tracks(ttl)
+	for i := range calm {
+		calm[i].min, calm[i].max = 5*calm[i].min, 5*calm[i].max
+	}
+	return schedule(calm, seed, duration)
+}
+
 // MachineSchedule generates machine faults from a seed, sorted by time.
 func MachineSchedule(seed uint64, duration time.Duration) []Fault {
 	return schedule(machineTracks(), seed, duration)

@@ -98,7 +98,7 @@ func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
 			return in.expect(replica, "", bob, "GET", "/api/v1/whoami", http.StatusUnauthorized)
 		})
 	}
-	if took := time.Since(revoked); took > 5*time.Second {
+	if took := time.Since(revoked); took > refusedWithin {
 		t.Errorf("a token was accepted for %s after it was revoked", took)
 	}
 	wait.For(in.T, "the audit tells of both", func() error {

@@ -147,6 +147,9 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	})
 }
 
+// refusedWithin is three times the promised time in which all replicas learn of a revocation.
+const refusedWithin = 15 * time.Second
+
 // refused waits until every replica refuses a certificate, which takes seconds.
 func (in installation) refused(certificate string) {
 	in.T.Helper()
@@ -156,7 +159,7 @@ func (in installation) refused(certificate string) {
 			return in.expect(replica, certificate, "", "GET", "/healthz", http.StatusForbidden)
 		})
 	}
-	if took := time.Since(begun); took > 5*time.Second {
+	if took := time.Since(begun); took > refusedWithin {
 		in.T.Errorf("a certificate was accepted for %s after its node was disabled", took)
 	}
 }

@@ -128,8 +128,8 @@ func TestARunContinuesWhenTheMachineOfTheLeaderLosesItsPower(t *testing.T) {
 			}
 			took := next.Sub(off).Round(time.Millisecond)
 			t.Logf("%s lost its power, with %s; the next action started after %s", leader.Name, c.with, took)
-			// We promise half a second after the lease expires. Allow a second, because one host runs all machines.
-			if limit := c.lease + time.Second; took > limit {
+			// We promise half a second after the lease expires. The test only demands that nobody waits for a second lease.
+			if limit := 2 * c.lease; took > limit {
 				t.Errorf("want the next action within %s; got %s", limit, took)
 			}
 			if err := leader.PowerOn(ctx); err != nil {

@@ -75,10 +75,7 @@ func (s *Site) versions(ctx context.Context) (map[string]bool, error) {
 }
 
 func TestPackagesOfAnEarlierVersionAreInstalledAndUpgradedDuringRuns(t *testing.T) {
-	previous := os.Getenv("PREVIOUS_PACKAGES")
-	if previous == "" {
-		t.Skip("it needs the packages of an earlier version: run make upgrade-lab")
-	}
+	previous := filepath.Join(os.Getenv("TOOLS"), "previous") // see make lab-files
 	underLoad(t, func(ctx context.Context, s *Site, _ *Runs) error {
 		now, err := s.versions(ctx)
 		if err != nil {

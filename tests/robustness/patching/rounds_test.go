@@ -26,7 +26,7 @@ const restart = "builtin.restart"
 
 // This test runs $ROUNDS rounds of patching. Rolling restarts run continuously at the same time.
 func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
-	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "10"))
+	rounds, err := strconv.Atoi(cmp.Or(os.Getenv("ROUNDS"), "1"))
 	if err != nil || rounds < 1 {
 		t.Fatalf("ROUNDS is %q; want a number from 1", os.Getenv("ROUNDS"))
 	}

@@ -55,7 +55,7 @@ func (o *Operators) holdNodes(ctx context.Context, cluster string, track int, ra
 	}
 	for n := 1; retry.Sleep(ctx, time.Duration(random.IntN(12_000))*time.Millisecond); n++ {
 		h := holder{name: fmt.Sprintf("holder-%d.%d-of-%s", track, n, cluster), cluster: cluster, agent: agents[random.IntN(len(agents))],
-			person: random.IntN(2) == 0, waitFlag: "--timeout=40s"}
+			person: random.IntN(2) == 0, waitFlag: "--timeout=90s"}
 		down := slices.IndexFunc(agents, func(i int) bool { return o.datastores.down(o.installation.Nodes[i]) })
 		if repairs := random.IntN(2) == 0; repairs && down >= 0 {
 			h.agent = agents[down]

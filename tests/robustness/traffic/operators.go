@@ -39,6 +39,9 @@ const (
 type Operators struct {
 	// Campaigns makes the operators run campaigns too. Set it before calling Apply.
 	Campaigns bool
+	// ShortQueues makes the operators leave gaps between the runs of a cluster. A campaign's child starts only when its cluster's queue
+	// is empty, and holders give up behind a long queue.
+	ShortQueues bool
 
 	installation *cluster.Installation
 	datastores   *Datastores
@@ -214,16 +217,15 @@ func (o *Operators) StartExtraRun() {
 	}
 }
 
-// startRuns keeps a cluster busy. If campaigns are enabled, it leaves gaps, because a child starts only when its cluster's queue is
-// empty.
+// startRuns keeps a cluster busy.
 func (o *Operators) startRuns(ctx context.Context, cluster string, random *rand.Rand) {
 	playbooks := o.playbooks[cluster]
 	most := maxOpenRuns
-	if o.Campaigns {
+	if o.ShortQueues {
 		most = 1
 	}
 	for n := 1; ctx.Err() == nil; {
-		if o.Campaigns && !retry.Sleep(ctx, time.Duration(5+random.IntN(20))*time.Second) {
+		if o.ShortQueues && !retry.Sleep(ctx, time.Duration(5+random.IntN(20))*time.Second) {
 			return
 		}
 		open, err := o.openRuns(ctx, cluster)

@@ -42,9 +42,11 @@ type installation struct {
 	ended          string // creating this file ends the run's endless step
 }
 
-// released returns the versions whose data and commands must keep working. Set $PREVIOUS to test other tags or commits.
+// released returns the oldest and the newest release, and in the full matrix also those in between. Set $PREVIOUS to test other tags
+// or commits.
 func released() []string {
-	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), "23920b0 6ba8d61 bfc36b1 0630310 8dc415c"))
+	releases := append(testenv.Versions("23920b0", "6ba8d61", "bfc36b1", "0630310"), "8dc415c")
+	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), strings.Join(releases, " ")))
 }
 
 // build builds a version, and returns the directory of its programs.

@@ -62,7 +62,7 @@ spec: {clusters: ["orders*"], from: 2026-11-27T00:00:00Z, to: 2026-11-30T00:00:0
 // waits for an approval, and a third run that is queued behind the second.
 func TestDataIsWrittenByThePreviousVersion(t *testing.T) {
 	if os.Getenv("UPDATE") == "" {
-		t.Skip("it only writes test data, with make upgrade-test UPDATE=1 PREVIOUS=VERSION")
+		t.Skip("it only writes test data, with PREVIOUS=VERSION tools/gotest -parts released-data")
 	}
 	previous := build(t, released()[len(released())-1])
 	to := filepath.Join("..", "..", "..", "cmd", "internal", "replica", "testdata", "written-by-"+filepath.Base(previous))

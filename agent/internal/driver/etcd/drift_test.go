@@ -25,6 +25,7 @@ func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool
 }
 
 func TestARestartOfEtcdHoldsNoSurprise(t *testing.T) {
+	t.Parallel()
 	program := testenv.Program(t, "etcd", "etcd")
 	three := func(l *drivertest.Lab) drivertest.Copies {
 		for _, name := range []string{"etcd-1", "etcd-2", "etcd-3"} {

@@ -20,6 +20,7 @@ import (
 )
 
 func TestEtcdIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		drivertest.Run(t, drivertest.Topology{Name: "etcd, three voters and a learner", Elections: 1, FailsOver: true, HandOverPoints: 2,
 			Start: func(l *drivertest.Lab) drivertest.Cluster { return start(l, program, 3).addLearner() }})
@@ -74,6 +75,7 @@ func (l *lab) roles() (leader *drivertest.Server, others []*drivertest.Server) {
 }
 
 func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 3)
 		leader, others := l.roles()
@@ -111,6 +113,7 @@ func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
 }
 
 func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 1).addLearner()
 		learner := l.Servers[1]
@@ -139,6 +142,7 @@ func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
 }
 
 func TestAnAlarmMakesAMemberUnhealthy(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 1, "--quota-backend-bytes", "1000000")
 		d := l.open(l.Servers[0])
@@ -154,6 +158,7 @@ func TestAnAlarmMakesAMemberUnhealthy(t *testing.T) {
 }
 
 func TestACertificateServesInPlaceOfAPassword(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 3, "--client-cert-auth")
 		l.grant(driver.Config{})
@@ -166,6 +171,7 @@ func TestACertificateServesInPlaceOfAPassword(t *testing.T) {
 }
 
 func TestStatusChecksDoNotLogInAgain(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 1)
 		d := l.open(l.Servers[0])
@@ -182,6 +188,7 @@ func TestStatusChecksDoNotLogInAgain(t *testing.T) {
 }
 
 func TestTheMetricsRevealARestartIfTheProcessIsHidden(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 1)
 		own := l.open(l.Servers[0]).(*etcd).own

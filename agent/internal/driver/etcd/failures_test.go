@@ -15,6 +15,7 @@ import (
 )
 
 func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 2)
 		leading := func() (d driver.Driver, other *drivertest.Server) {

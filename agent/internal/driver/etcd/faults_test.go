@@ -76,6 +76,7 @@ func (d direct) beginSnapshot(s *drivertest.Server) (finish func() error) {
 }
 
 func TestEtcdFaultsAreSeenAndLoseNothing(t *testing.T) {
+	t.Parallel()
 	type trial = drivertest.FaultTrial
 	debian := func(l *drivertest.Lab) drivertest.Direct {
 		return startDirect(l, testenv.Program(l, "etcd", "etcd"), 3)
@@ -103,6 +104,7 @@ func TestEtcdFaultsAreSeenAndLoseNothing(t *testing.T) {
 }
 
 func TestASnapshotIsOtherWorkWhileItIsDownloaded(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		d := startDirect(drivertest.NewLab(t), program, 1)
 		d.Must(d.beginSnapshot(d.Servers[0])())
@@ -119,6 +121,7 @@ func (r reader) Write(ctx context.Context, _ int) error {
 }
 
 func TestThePrintedAdviceCuresAFullQuota(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 3, "--quota-backend-bytes", "2000000")
 		f := l.Attach()
@@ -162,6 +165,7 @@ func TestThePrintedAdviceCuresAFullQuota(t *testing.T) {
 }
 
 func TestAWipedMemberThatFoundsAClusterIsASplit(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), testenv.Program(t, "etcd", "etcd"), 3)
 	f, stray := l.Attach(), l.Servers[2]
 	f.AwaitHealthy()
@@ -187,6 +191,7 @@ func TestAWipedMemberThatFoundsAClusterIsASplit(t *testing.T) {
 }
 
 func TestAMemberThatDoesNotComeBackHasANamedCause(t *testing.T) {
+	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 3)
 		f := l.Attach()
@@ -211,6 +216,7 @@ func TestAMemberThatDoesNotComeBackHasANamedCause(t *testing.T) {
 }
 
 func TestAnExpiredPeerCertificateIsNamedAfterARestart(t *testing.T) {
+	t.Parallel()
 	l, authority := drivertest.NewLab(t), transporttest.NewAuthority(t, "peers")
 	issue := func(until time.Time) transport.TLSFiles {
 		dir := filepath.Dir(l.WriteFile("peer/keep", ""))

@@ -30,10 +30,18 @@ import (
 
 func TestMain(m *testing.M) { drivertest.Main(m) }
 
-// eachVersion runs a test twice: with Debian's etcd and with the newest etcd release.
+// eachVersion runs a test with the newest etcd release, and in the full matrix also with Debian's etcd.
 func eachVersion(t *testing.T, test func(t *testing.T, program string)) {
-	t.Run("Debian", func(t *testing.T) { test(t, testenv.Program(t, "etcd", "etcd")) })
-	t.Run("newest", func(t *testing.T) { test(t, newestProgram(t)) })
+	t.Run("newest", func(t *testing.T) {
+		t.Parallel()
+		test(t, newestProgram(t))
+	})
+	if testenv.FullMatrix() {
+		t.Run("Debian", func(t *testing.T) {
+			t.Parallel()
+			test(t, testenv.Program(t, "etcd", "etcd"))
+		})
+	}
 }
 
 func newestProgram(t *testing.T) string {

@@ -46,8 +46,10 @@ func (l *lab) record(name string, d driver.Driver, holds func(driver.Facts) bool
 
 // With UPDATE=1, this test rewrites the recordings in testdata.
 func TestRecordAnswers(t *testing.T) {
+	t.Parallel()
 	program := testenv.Program(t, "etcd", "etcd")
 	t.Run("three voters and a learner", func(t *testing.T) {
+		t.Parallel()
 		l := start(drivertest.NewLab(t), program, 3).addLearner()
 		leader, follower, third := l.open(l.Servers[0]), l.open(l.Servers[1]), l.open(l.Servers[2])
 		learner := l.open(l.Servers[3], func(c *driver.Config) { c.Options = map[string]string{"voters": l.addresses[0]} })
@@ -84,6 +86,7 @@ func TestRecordAnswers(t *testing.T) {
 		l.record("no-quorum", follower, unhealthy("no leader"))
 	})
 	t.Run("one voter", func(t *testing.T) {
+		t.Parallel()
 		l := start(drivertest.NewLab(t), program, 1, "--quota-backend-bytes", "1000000")
 		d := l.open(l.Servers[0])
 		l.record("single", d, free)

@@ -16,6 +16,7 @@ import (
 )
 
 func TestBrokersThatShareNoPartitionRestartTogether(t *testing.T) {
+	t.Parallel()
 	racks := []string{"a", "a", "b", "b", "c", "c"}
 	l := (&lab{Lab: drivertest.NewLab(t), version: newest, racks: racks}).start(combined, broker, combined, broker, combined, broker)
 	layout := map[int32][]int32{0: {1, 2, 3}, 1: {2, 4, 6}, 2: {3, 5, 1}, 3: {4, 5, 2}, 4: {5, 1, 4}, 5: {6, 1, 3}} // partition 0 is twice in rack a

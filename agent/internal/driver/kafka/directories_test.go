@@ -19,6 +19,7 @@ import (
 )
 
 func TestABrokerWithAnOfflineDirectoryGoesFirstAndThePlanNamesTopics(t *testing.T) {
+	t.Parallel()
 	l := (&lab{Lab: drivertest.NewLab(t), version: newest, spareDisk: true}).start(combined, combined, combined)
 	l.addTopic("pairs", 3, 2, 2)
 	l.addTopic("unique", 3, 1, 1)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 )
 
@@ -38,13 +39,22 @@ func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool
 }
 
 func TestARestartOfKafkaHoldsNoSurprise(t *testing.T) {
+	t.Parallel()
 	three := func(l *drivertest.Lab) drivertest.Copies { return start(l, newest, combined, combined, combined) }
 	edited := drivertest.EditedFile(three, ".properties", "num.io.threads=3")
 	edited.Changes = map[string]string{"num.io.threads": "3"}
-	drivertest.RunDrifts(t, edited, drivertest.Drift{Name: "untouched", Start: three, PartlyChecked: true, Then: drivertest.AllCompared})
+	restartAndEdit := edited.Apply
+	edited.Apply = func(f *drivertest.Fleet, c drivertest.Copies) {
+		restartAndEdit(f, c)
+		var untouched record.Run
+		f.Read(&untouched, "run", "get", "last")
+		drivertest.AllCompared(f, c, untouched)
+	}
+	drivertest.RunDrifts(t, edited)
 }
 
 func TestSnapshotsNeedNoQuorumAndShowAnEmptyStart(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), oldest, broker, controller)
 	ofBroker, ofController := l.open(l.brokers[0], "replicante").(*kafka), l.open(l.controllers[1], "replicante").(*kafka)
 	snapshot := func(k *kafka) (s driver.Snapshot) {

@@ -18,6 +18,7 @@ import (
 )
 
 func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), newest, combined, broker)
 	d := l.open(l.brokers[1], "replicante")
 	l.await(d, "it is in sync", free)
@@ -57,6 +58,7 @@ func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 }
 
 func TestABrokerThatARestartLeftOutOfSyncCanBeRestartedAgain(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), newest, combined, broker, broker)
 	f, ill := l.Attach(), l.Servers[2]
 	defer f.ShowIfFailed()

@@ -25,16 +25,20 @@ import (
 )
 
 func TestKafkaIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
 	for _, cluster := range []struct {
 		name, version string
-		roles         []string
+		roles, only   []string
 	}{
-		{"combined nodes", newest, []string{combined, combined, combined}},
-		{"separate controllers", oldest, []string{broker, broker, controller, controller, controller}},
+		{"combined nodes", newest, []string{combined, combined, combined}, nil},
+		{"separate controllers", oldest, []string{broker, broker, controller, controller, controller}, drivertest.Basics},
 	} {
 		t.Run(cluster.name, func(t *testing.T) {
-			drivertest.Run(t, drivertest.Topology{Name: "Kafka, " + cluster.name, Elections: 1, FailsOver: true,
-				Start: func(l *drivertest.Lab) drivertest.Cluster { return start(l, cluster.version, cluster.roles...) }})
+			t.Parallel()
+			drivertest.Run(t, drivertest.Topology{Name: "Kafka, " + cluster.name, Elections: 1, FailsOver: true, Only: cluster.only,
+				Start: func(l *drivertest.Lab) drivertest.Cluster {
+					return (&lab{Lab: l, version: cluster.version, tls: cluster.only != nil || testenv.FullMatrix()}).start(cluster.roles...)
+				}})
 		})
 	}
 }
@@ -81,11 +85,11 @@ func objects(texts ...string) func(driver.Facts) bool {
 // probe runs the example probe script for a node, against the first broker. It installs Kafka's tools under Confluent's names.
 func (l *lab) probe(id int) string {
 	for name, class := range map[string]string{"kafka-topics": "TopicCommand", "kafka-metadata-quorum": "MetadataQuorumCommand"} {
-		command := strings.Join(java(l.T, l.version, "org.apache.kafka.tools."+class), "' '")
+		command := strings.Join(l.java("org.apache.kafka.tools."+class), "' '")
 		l.Must(os.Chmod(l.WriteFile("bin/"+name, "#!/bin/sh\nexec '"+command+"' \"$@\"\n"), 0o755))
 	}
 	probe := exec.Command("../../../../examples/probes/kafka-probe", "--command-config", l.WriteFile("client.properties",
-		"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nssl.truststore.type=PEM\nssl.truststore.location="+l.TLS.CAFile+"\n"+
+		"security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"+
 			`sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="admin-password";`))
 	probe.Env = append(os.Environ(), "PATH="+l.Dir+"/bin:"+os.Getenv("PATH"), fmt.Sprint("KAFKA_NODE_ID=", id), "KAFKA_BOOTSTRAP="+l.brokers[0])
 	printed, _ := probe.CombinedOutput()
@@ -94,6 +98,7 @@ func (l *lab) probe(id int) string {
 
 // The cases share one cluster, because a cluster is slow to start.
 func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), newest, combined, combined, combined)
 	first, third := l.open(l.brokers[0], "replicante"), l.open(l.brokers[2], "replicante")
 	f := l.await(first, "it may stop", func(f driver.Facts) bool { return free(f) && len(f.Shards) == 2 })
@@ -156,6 +161,7 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 }
 
 func TestABrokerReportsTheWritesOfTheWholeCluster(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), newest, combined, broker, broker)
 	first := l.open(l.brokers[0], "replicante")
 	up := func(f driver.Facts) bool { return f.Writes.Is(record.WritesUp) }
@@ -200,6 +206,7 @@ func (l *lab) moveLonely(to ...int32) {
 }
 
 func TestASingleNodeAnnouncesItsDowntime(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), oldest, combined)
 	l.await(l.open(l.brokers[0], "replicante"), "it announces downtime", func(f driver.Facts) bool {
 		return free(f) && strings.Contains(f.Offline, "numbers") && strings.Contains(f.Downtime, "no majority")
@@ -207,11 +214,12 @@ func TestASingleNodeAnnouncesItsDowntime(t *testing.T) {
 }
 
 func TestKafkaWithZooKeeperIsRefused(t *testing.T) {
-	l, keeper, address := &lab{Lab: drivertest.NewLab(t)}, testenv.FreeAddress(t), testenv.FreeAddress(t)
+	t.Parallel()
+	l, keeper, address := &lab{Lab: drivertest.NewLab(t), version: oldest}, testenv.FreeAddress(t), testenv.FreeAddress(t)
 	_, port, _ := net.SplitHostPort(keeper)
-	l.Server(&drivertest.Server{Name: "zookeeper", Command: java(t, oldest, "org.apache.zookeeper.server.ZooKeeperServerMain",
+	l.Server(&drivertest.Server{Name: "zookeeper", Command: l.java("org.apache.zookeeper.server.ZooKeeperServerMain",
 		l.WriteFile("zoo.cfg", fmt.Sprintf("dataDir=%s/zoo\nclientPortAddress=127.0.0.1\nclientPort=%s\nadmin.enableServer=false\n", l.Dir, port)))})
-	l.Server(&drivertest.Server{Name: "kafka", Command: java(t, oldest, "kafka.Kafka", l.WriteFile("kafka.properties", fmt.Sprintf(
+	l.Server(&drivertest.Server{Name: "kafka", Command: l.java("kafka.Kafka", l.WriteFile("kafka.properties", fmt.Sprintf(
 		"zookeeper.connect=%s\nzookeeper.connection.timeout.ms=120000\nlisteners=PLAINTEXT://%s\nlog.dirs=%s/data\nlog.cleaner.enable=false\n", keeper, address, l.Dir)))})
 	l.await(l.open(address, ""), "it is refused", func(f driver.Facts) bool { return strings.Contains(f.Unsupported, "ZooKeeper") })
 }

@@ -4,6 +4,7 @@ package kafka
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -45,24 +46,27 @@ type lab struct {
 	*drivertest.Lab
 	version              string
 	brokers, controllers []string // the listener addresses by node; empty if the node lacks that role
+	tls                  bool     // off in most tests, because a young JVM encrypts slowly
 	spareDisk            bool     // gives each node a second log directory, NAME-spare
 	racks                []string // by node; may be nil
 	client               *kgo.Client
 	admin                *kadm.Client
 }
 
-func java(t *testing.T, version string, args ...string) []string {
-	libs := "/usr/local/lib/datastores/kafka-" + version + "/libs"
+func (l *lab) jvm() drivertest.JVM {
+	libs := "/usr/local/lib/datastores/kafka-" + l.version + "/libs"
 	if _, err := os.Stat(libs); err != nil {
-		testenv.Absent(t, "kafka", "Kafka "+version+" is not installed")
+		testenv.Absent(l, "kafka", "Kafka "+l.version+" is not installed")
 	}
-	return append([]string{testenv.Program(t, "kafka", "java"), "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dorg.slf4j.simpleLogger.log.org.apache.kafka.controller.QuorumController=info",
-		"-cp", libs + "/*"}, args...)
+	return drivertest.JVM{Java: testenv.Program(l, "kafka", "java"), ClassPath: libs + "/*"}
+}
+
+func (l *lab) java(args ...string) []string {
+	return append(l.jvm().Command(l.Lab, "-Xmx256m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
+		"-Dorg.slf4j.simpleLogger.log.org.apache.kafka.controller.QuorumController=info"), args...)
 }
 
 const settings = `
-listener.security.protocol.map=BROKER:SASL_SSL,CONTROLLER:SASL_SSL
 inter.broker.listener.name=BROKER
 controller.listener.names=CONTROLLER
 sasl.enabled.mechanisms=PLAIN
@@ -112,6 +116,11 @@ func (l *lab) start(roles ...string) *lab {
 		`username="%s" password="admin-password" %s;` + "\n"
 	common := settings + fmt.Sprintf("controller.quorum.voters=%s\nssl.keystore.location=%s\nssl.truststore.location=%s\n",
 		strings.Join(voters, ","), l.WriteFile("both.pem", string(key)+string(certificate)), l.TLS.CAFile) + fmt.Sprintf(jaas, "controller", "admin", users)
+	protocol, login := "SASL_PLAINTEXT", "password: {file: "+l.PasswordFile+"}"
+	if l.tls {
+		protocol, login = "SASL_SSL", l.Secured()
+	}
+	common += fmt.Sprintf("listener.security.protocol.map=BROKER:%s,CONTROLLER:%[1]s\n", protocol)
 	var servers []*drivertest.Server
 	for i, role := range roles {
 		name, listeners, address, mechanism := "kafka-"+strconv.Itoa(i+1), []string{}, l.controllers[i], "PLAIN"
@@ -132,8 +141,8 @@ func (l *lab) start(roles ...string) *lab {
 		file := l.WriteFile(name+".properties", common+fmt.Sprintf(jaas, "broker", "node"+strconv.Itoa(i+1), users)+
 			fmt.Sprintf("node.id=%d\nprocess.roles=%s\nlisteners=%s\nlog.dirs=%s\n", i+1, role, strings.Join(listeners, ","), directories))
 		l.format(file)
-		servers = append(servers, &drivertest.Server{Name: name, Command: java(l.T, l.version, "kafka.Kafka", file),
-			Datastore: fmt.Sprintf("driver: kafka, address: '%s', user: replicante, options: {sasl: %s}, %s", address, mechanism, l.Secured())})
+		servers = append(servers, &drivertest.Server{Name: name, Command: l.java("kafka.Kafka", file),
+			Datastore: fmt.Sprintf("driver: kafka, address: '%s', user: replicante, options: {sasl: %s}, %s", address, mechanism, login)})
 	}
 	for _, s := range servers {
 		l.Server(s)
@@ -160,11 +169,20 @@ func (l *lab) start(roles ...string) *lab {
 	}
 	replicas := min(3, len(principals))
 	l.addTopic("numbers", 6, replicas, max(1, replicas-1))
+	l.jvm().SaveClasses(l.Lab)
 	return l
 }
 
 func (l *lab) format(file string, flags ...string) {
-	l.Command(append(java(l.T, l.version, "kafka.tools.StorageTool", "format", "--cluster-id", "q1Sh-9_ISia_zwGINzRvyQ", "--config", file), flags...)...)
+	l.Command(append(l.java("kafka.tools.StorageTool", "format", "--cluster-id", "q1Sh-9_ISia_zwGINzRvyQ", "--config", file), flags...)...)
+}
+
+// ClientTLS returns nil if the lab has no TLS.
+func (l *lab) ClientTLS() *tls.Config {
+	if !l.tls {
+		return nil
+	}
+	return l.Lab.ClientTLS()
 }
 
 func (l *lab) connect(more ...kgo.Opt) *kgo.Client {
@@ -201,6 +219,7 @@ func (l *lab) addTopic(name string, partitions, replicas, minInSync int) {
 }
 
 func (l *lab) Write(ctx context.Context, n int) error {
+	time.Sleep(100 * time.Millisecond) // faster clients would leave a starting JVM no processor time
 	return l.client.ProduceSync(ctx, kgo.StringRecord(strconv.Itoa(n))).FirstErr()
 }
 

@@ -17,6 +17,7 @@ import (
 )
 
 func TestControllersAreFoundWithoutAUsableRegistration(t *testing.T) {
+	t.Parallel()
 	l := &lab{Lab: drivertest.NewLab(t), version: wildcards}
 	members := []record.Member{{ID: "1", Address: fmt.Sprint("127.0.0.1:", l.Port())}, {ID: "2", Address: fmt.Sprint("127.0.0.1:", l.Port())}}
 	var drivers []driver.Driver
@@ -25,7 +26,7 @@ func TestControllersAreFoundWithoutAUsableRegistration(t *testing.T) {
 			"listeners=CONTROLLER://%s\ncontroller.quorum.voters=1@%s,2@%s\ncontroller.quorum.fetch.timeout.ms=8000\nlog.dirs=%s/data-%[1]s\n",
 			m.ID, strings.Replace(m.Address, "127.0.0.1", "0.0.0.0", 1), members[0].Address, members[1].Address, l.Dir))
 		l.format(file, "--release-version", "3.6")
-		l.Server(&drivertest.Server{Name: "kafka-" + m.ID, Command: java(t, l.version, "kafka.Kafka", file)})
+		l.Server(&drivertest.Server{Name: "kafka-" + m.ID, Command: l.java("kafka.Kafka", file)})
 		drivers = append(drivers, l.open(m.Address, ""))
 	}
 	check := func(marks int) (active *kafka) {

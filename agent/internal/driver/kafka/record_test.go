@@ -42,6 +42,7 @@ func (l *lab) record(name string, d driver.Driver, holds func(driver.Facts) bool
 
 // With UPDATE=1, this test rewrites the recordings in testdata.
 func TestRecordAnswers(t *testing.T) {
+	t.Parallel()
 	l := start(drivertest.NewLab(t), newest, combined, combined, broker, controller)
 	first, third := l.open(l.brokers[0], "replicante"), l.open(l.brokers[2], "replicante")
 	inSync := func(f driver.Facts) bool { return free(f) && f.Attributes["partitions"] == 3 }

@@ -33,6 +33,7 @@ func (l *lab) withOptionalRights() *lab {
 }
 
 func TestARestartOfMongoDBHoldsNoSurprise(t *testing.T) {
+	t.Parallel()
 	edited := drivertest.EditedFile(func(l *drivertest.Lab) drivertest.Copies { return replicated(l, nil, nil, nil) },
 		".conf", "operationProfiling: {slowOpThresholdMs: 250}")
 	edited.Changes = map[string]string{"operationProfiling.slowOpThresholdMs": "250"}
@@ -66,6 +67,7 @@ func (l *lab) restartAndReview(s *drivertest.Server, wipe bool) record.StartRepo
 }
 
 func TestSnapshotsShowAsMuchAsTheRightsAllow(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, arbiter)
 	secondary := l.Servers[1]
 	if got := l.restartAndReview(l.Servers[2], false); got.Changes != nil || got.Harms != nil || strings.Contains(got.NotChecked, "getCmdLineOpts") {

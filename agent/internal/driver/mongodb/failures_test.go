@@ -41,6 +41,7 @@ func (l *lab) awaitPrimary(s *drivertest.Server) {
 }
 
 func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
+	t.Parallel()
 	l, ctx := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, arbiter), t.Context()
 	s, other := l.Servers[0], l.Servers[1]
 	d := l.open(s)
@@ -90,6 +91,7 @@ func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
 
 // The set has a long election timeout, because MongoDB's priority takeover would otherwise end these cases early.
 func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
+	t.Parallel()
 	l, ctx := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, nil), t.Context()
 	s := l.Servers[0]
 	d := l.open(s)
@@ -166,6 +168,7 @@ func TestAReturnOfTheRoleThatFailsIsReported(t *testing.T) {
 }
 
 func TestAHandOverRefusesOnlyWorkThatTheAgentHasNotSeen(t *testing.T) {
+	t.Parallel()
 	l := startForDumps(drivertest.NewLab(t)).(directLab)
 	d, notes := l.open(l.Servers[0]), statustest.Notes{}
 	l.await(d, "it leads", leading)

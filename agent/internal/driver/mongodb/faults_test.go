@@ -107,6 +107,7 @@ var unlockPrimary = drivertest.Advice{Pattern: `run db\.(\w+)\(\) on the locked 
 	}}
 
 func TestAMemberWithAnotherKeyFileOrABadSettingHasANamedCause(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, bson.M{"priority": 0})
 	f, s := l.Attach(), l.Servers[2]
 	defer f.ShowIfFailed()
@@ -130,6 +131,7 @@ func TestAMemberWithAnotherKeyFileOrABadSettingHasANamedCause(t *testing.T) {
 }
 
 func TestMongoDBFaultsAreSeenAndLoseNothing(t *testing.T) {
+	t.Parallel()
 	const beforeStepDown, afterStepDown = 1, 2
 	type trial = drivertest.FaultTrial
 	primary := func(tr *trial) []*drivertest.Server { return []*drivertest.Server{tr.Primary} }

@@ -28,6 +28,7 @@ import (
 )
 
 func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
 	delayed := bson.M{"priority": 0, "votes": 0, "hidden": true, "secondaryDelaySecs": 30}
 	for _, set := range []struct {
 		name         string
@@ -39,6 +40,7 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 		{"arbiter", 1, []bson.M{nil, nil, arbiter}, ""},
 	} {
 		t.Run(set.name, func(t *testing.T) {
+			t.Parallel()
 			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 2,
 				NoSwitchover:        set.noSwitchover,
 				WritesNeedAllCopies: set.name == "arbiter", // the client asks for a majority, and an arbiter stores nothing
@@ -87,6 +89,7 @@ func (l *lab) failPoint(s *drivertest.Server, name, mode string) {
 }
 
 func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, nil)
 	primary, d, sick := l.open(l.Servers[0]), l.open(l.Servers[1]), l.Servers[2]
 	if f := l.await(d, "it may stop", free); f.Downtime != "" || f.Shards[0].MinHealthyCopies != 2 {
@@ -124,6 +127,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 }
 
 func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, arbiter)
 	s, ctx := l.Servers[0], t.Context()
 	d := l.open(s)
@@ -168,6 +172,7 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 }
 
 func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
+	t.Parallel()
 	const delay = 8
 	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, bson.M{"priority": 0, "hidden": true, "secondaryDelaySecs": delay})
 	if f := l.await(l.open(l.Servers[0]), "it leads", leading); f.Duty != driver.CannotHandOver {
@@ -206,6 +211,7 @@ func (l *lab) probe(s *drivertest.Server, maxLag int, want string) {
 }
 
 func TestAnInitialSyncHoldsBothSides(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), nil)
 	first := l.Servers[0]
 	source := l.open(first)
@@ -233,6 +239,7 @@ func TestAnInitialSyncHoldsBothSides(t *testing.T) {
 }
 
 func TestAMemberThatRollsBackIsUnhealthy(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), nil, nil, arbiter)
 	old, next := l.Servers[0], l.Servers[1]
 	l.Must(l.Write(t.Context(), 1))
@@ -258,6 +265,7 @@ func TestAMemberThatRollsBackIsUnhealthy(t *testing.T) {
 }
 
 func TestAStandaloneIsAlone(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t))
 	s := l.add()
 	l.addUsers(s)
@@ -276,6 +284,7 @@ func TestAStandaloneIsAlone(t *testing.T) {
 }
 
 func TestAShardedClusterIsRefused(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t))
 	program, err := filepath.EvalSymlinks(testenv.Mongod(t))
 	l.Must(err)
@@ -290,17 +299,6 @@ func TestAShardedClusterIsRefused(t *testing.T) {
 	}
 }
 
-// useNewest makes the test's labs start the newest release of MongoDB.
-func useNewest(t *testing.T) {
-	t.Setenv("MONGOD", testenv.Program(t, "newest-mongo", "/usr/local/lib/datastores/mongodb-8.3/bin/mongod"))
-}
-
-func TestTheNewestMongoDBIsRestartedWithoutALoss(t *testing.T) {
-	useNewest(t)
-	drivertest.Run(t, drivertest.Topology{Name: "MongoDB 8.3", Elections: 1, FailsOver: true, HandOverPoints: 2, Only: []string{"check", "status check", "load", "switchover"},
-		Start: func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, nil, nil, nil) }})
-}
-
 // reconfigure changes the configuration of the set that the server has.
 func (l *lab) reconfigure(s *drivertest.Server, change func(config bson.M)) {
 	var config bson.M
@@ -311,6 +309,7 @@ func (l *lab) reconfigure(s *drivertest.Server, change func(config bson.M)) {
 }
 
 func TestTheDefaultWriteConcernCountsForAStop(t *testing.T) {
+	t.Parallel()
 	in := func(site string) bson.M { return bson.M{"tags": bson.M{"site": site}, "priority": 0} }
 	l := replicated(drivertest.NewLab(t), bson.M{"tags": bson.M{"site": "east"}}, in("east"), in("west"))
 	primary, east, west := l.Servers[0], l.open(l.Servers[1]), l.open(l.Servers[2])
@@ -341,6 +340,7 @@ func TestTheDefaultWriteConcernCountsForAStop(t *testing.T) {
 }
 
 func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), nil, nil, nil)
 	fleet := l.Attach()
 	fleet.AwaitHealthy()

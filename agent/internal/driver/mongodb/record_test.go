@@ -45,7 +45,9 @@ func hasReason(text string) func(driver.Facts) bool {
 
 // With UPDATE=1, this test rewrites the recordings in testdata.
 func TestRecordAnswers(t *testing.T) {
+	t.Parallel()
 	t.Run("three members", func(t *testing.T) {
+		t.Parallel()
 		l := replicated(drivertest.NewLab(t), nil, nil, nil)
 		primary, secondary, third := l.open(l.Servers[0]), l.open(l.Servers[1]), l.open(l.Servers[2])
 		l.await(third, "it may stop", free)
@@ -66,6 +68,7 @@ func TestRecordAnswers(t *testing.T) {
 		l.record("no-majority", secondary, hasReason("sees no primary"))
 	})
 	t.Run("an arbiter and a delayed member", func(t *testing.T) {
+		t.Parallel()
 		l := replicated(drivertest.NewLab(t), nil, nil, arbiter, bson.M{"priority": 0, "votes": 0, "hidden": true, "secondaryDelaySecs": 5})
 		d := l.open(l.Servers[2])
 		l.record("delayed", l.open(l.Servers[3]), free)
@@ -76,6 +79,7 @@ func TestRecordAnswers(t *testing.T) {
 		l.record("arbiter-without-primary", d, hasReason("sees no primary"))
 	})
 	t.Run("a member joins and leaves", func(t *testing.T) {
+		t.Parallel()
 		l := replicated(drivertest.NewLab(t), nil)
 		first := l.Servers[0]
 		source := l.open(first)
@@ -95,6 +99,7 @@ func TestRecordAnswers(t *testing.T) {
 		l.record("removed", d, func(f driver.Facts) bool { return f.Status == wire.StatusNotInCluster })
 	})
 	t.Run("standalone", func(t *testing.T) {
+		t.Parallel()
 		l := newLab(drivertest.NewLab(t))
 		s := l.add()
 		l.addUsers(s)

@@ -75,6 +75,7 @@ func editLine(f *drivertest.Fleet, path, number string, edit func(string) string
 }
 
 func TestAReplicaIsRefusedExactlyIfItWouldStartWritable(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, true, "", "")
 		replica := l.nodes[1]
@@ -102,6 +103,7 @@ func TestAReplicaIsRefusedExactlyIfItWouldStartWritable(t *testing.T) {
 }
 
 func TestARestartOfReplicationHoldsNoSurprise(t *testing.T) {
+	t.Parallel()
 	maria := func(l *drivertest.Lab) drivertest.Copies {
 		return replicated(l, mariaDB(l.T), true, "", "read_only").withDebianFiles()
 	}
@@ -142,6 +144,7 @@ func TestARestartOfReplicationHoldsNoSurprise(t *testing.T) {
 }
 
 func TestARestartOfGaleraHoldsNoSurprise(t *testing.T) {
+	t.Parallel()
 	start := func(l *drivertest.Lab) drivertest.Copies { return lastNodeWrites{clustered(l, 3, "")} }
 	empty := drivertest.Drift{Name: "an empty address on the founder", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster,
 		Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
@@ -169,6 +172,7 @@ func TestARestartOfGaleraHoldsNoSurprise(t *testing.T) {
 }
 
 func TestAGaleraFounderIsRestartedOnceItsFileListsTheNodes(t *testing.T) {
+	t.Parallel()
 	l := clustered(drivertest.NewLab(t), 3, "")
 	founder := l.nodes[0]
 	for _, n := range slices.Backward(l.nodes) {
@@ -193,6 +197,7 @@ func TestAGaleraFounderIsRestartedOnceItsFileListsTheNodes(t *testing.T) {
 }
 
 func TestOlderDataAndAForeignSourceAreSeenAfterTheStart(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, false, "", "performance_schema=OFF")
 		replica, stranger := l.nodes[1], l.add("log_bin=bin", nil)
@@ -228,6 +233,7 @@ func TestOlderDataAndAForeignSourceAreSeenAfterTheStart(t *testing.T) {
 }
 
 func TestMariaDBReadsTheOptionCasesAsTheDriverDoes(t *testing.T) {
+	t.Parallel()
 	l, program := drivertest.NewLab(t), mariaDB(t).program
 	release := regexp.MustCompile(`\d+\.\d+`).FindString(l.Command(program, "--version"))
 	for _, c := range optionCases {

@@ -38,6 +38,7 @@ func (w *watcher) warned(texts ...string) {
 }
 
 func TestEachRefusedStatementAfterAStartIsReported(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		acknowledged, acknowledges := f.semiSync(time.Second)
 		l := replicated(in, f, true, "read_only=ON\n"+acknowledged, strings.ReplaceAll(acknowledges, "=ON", "=OFF"))
@@ -74,6 +75,7 @@ func TestEachRefusedStatementAfterAStartIsReported(t *testing.T) {
 
 // This test covers only MySQL, because MariaDB needs no plugin for semi-synchronous replication.
 func TestAPluginThatIsMissingAfterAStartIsReported(t *testing.T) {
+	t.Parallel()
 	in, f := drivertest.NewLab(t), mySQL(t, "8.4")
 	primary, replica := f.semiSync(time.Second)
 	l := replicated(in, f, true, "read_only=ON\n"+primary, replica)
@@ -90,6 +92,7 @@ func TestAPluginThatIsMissingAfterAStartIsReported(t *testing.T) {
 }
 
 func TestAReplicaThatStartsWithoutItsSourceIsNoPrimary(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, true, "", "")
 		primary, replica := l.nodes[0], l.nodes[1]

@@ -18,6 +18,7 @@ import (
 )
 
 func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
+	t.Parallel()
 	l := clustered(drivertest.NewLab(t), 3, "")
 	first, second, third := l.nodes[0], l.nodes[1], l.nodes[2]
 	w, other := first.watch(), second.watch()
@@ -94,6 +95,7 @@ func (l *lab) arbitrate() {
 }
 
 func TestAnArbitratorCountsForTheMajority(t *testing.T) {
+	t.Parallel()
 	l := clustered(drivertest.NewLab(t), 2, "wsrep_node_incoming_address=AUTO")
 	w := l.nodes[0].watch()
 	w.sees(healthy, "unsafe=()", "rsync blocks writes")
@@ -121,6 +123,7 @@ func TestAnArbitratorCountsForTheMajority(t *testing.T) {
 }
 
 func TestGaleraNodesThatWouldNotReturnAreRefused(t *testing.T) {
+	t.Parallel()
 	l := clustered(drivertest.NewLab(t), 1, "log_bin=bin\nlog_slave_updates")
 	first := l.nodes[0]
 	w := first.watch()

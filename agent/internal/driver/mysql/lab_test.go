@@ -97,11 +97,14 @@ func (l *lab) add(settings string, wrap func(command []string) []string) *node {
 	base += l.choose("basedir="+home+"\n", "")
 	file := "--defaults-file=" + l.WriteFile(name+"/my.cnf", base)
 	l.Own(dir)
-	if l.maria {
-		l.Command(l.Unprivileged(home+"/bin/mariadb-install-db", file, "--auth-root-authentication-method=normal", "--skip-test-db")...)
-	} else {
-		l.Command(l.Unprivileged(l.program, file, "--initialize-insecure")...)
-	}
+	l.Seed(l.program, dir+"/data", func() {
+		if l.maria {
+			l.Command(l.Unprivileged(home+"/bin/mariadb-install-db", file, "--auth-root-authentication-method=normal", "--skip-test-db")...)
+		} else {
+			l.Command(l.Unprivileged(l.program, file, "--initialize-insecure")...)
+			l.Must(os.Remove(dir + "/data/auto.cnf")) // each copy needs its own server_uuid
+		}
+	})
 	l.WriteFile(name+"/my.cnf", base+fmt.Sprintf("server_id=%d\nbind_address=127.0.0.1\nport=%d\nskip_name_resolve\nssl_ca=%s\nssl_cert=%s\nssl_key=%s\n"+
 		"require_secure_transport=ON\n%s\n", len(l.nodes)+1, n.port, l.TLS.CAFile, l.TLS.CertFile, l.TLS.KeyFile, strings.ReplaceAll(settings, "ADDRESS", n.address())))
 	command := []string{l.program, file}

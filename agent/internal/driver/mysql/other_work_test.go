@@ -38,6 +38,7 @@ func (n *node) blockedWrite(number int) func(release func()) {
 }
 
 func TestStoppedWritesAndBackupsAreSeen(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		onPrimary, onReplica := f.semiSync(24 * time.Hour)
 		l := replicated(in, f, true, onPrimary, onReplica)
@@ -126,6 +127,7 @@ func TestStoppedWritesAndBackupsAreSeen(t *testing.T) {
 }
 
 func TestAGaleraClusterWithoutWritesIsSeen(t *testing.T) {
+	t.Parallel()
 	l := clustered(drivertest.NewLab(t), 2, "")
 	first, second := l.nodes[0], l.nodes[1]
 	first.do("%s INSTALL SONAME 'metadata_lock_info'", strings.ReplaceAll(optionalRights, "ACCOUNT", "replicante"))

@@ -88,8 +88,15 @@ func (w *watcher) record(name string, texts ...string) {
 
 // With UPDATE=1, this test rewrites the recordings in testdata.
 func TestRecordAnswers(t *testing.T) {
-	t.Run("MariaDB", func(t *testing.T) { recordReplication(t, mariaDB(t)) })
-	t.Run("MySQL", func(t *testing.T) { recordReplication(t, mySQL(t, "8.4")) })
+	t.Parallel()
+	t.Run("MariaDB", func(t *testing.T) {
+		t.Parallel()
+		recordReplication(t, mariaDB(t))
+	})
+	t.Run("MySQL", func(t *testing.T) {
+		t.Parallel()
+		recordReplication(t, mySQL(t, "8.4"))
+	})
 	t.Run("Galera", recordGalera)
 }
 
@@ -130,6 +137,7 @@ func recordReplication(t *testing.T, f flavor) {
 }
 
 func recordGalera(t *testing.T) {
+	t.Parallel()
 	l := clustered(drivertest.NewLab(t), 3, "")
 	first, second, third := l.nodes[0], l.nodes[1], l.nodes[2]
 	w, other := first.watch(), second.watch()

@@ -21,8 +21,15 @@ func (w *watcher) read() *server {
 }
 
 func TestTheNewestReleasesResumeReplicationAsItWas(t *testing.T) {
-	t.Run("MariaDB 11.8", func(t *testing.T) { resumeReplication(t, newerMariaDB(t)) })
-	t.Run("MySQL 9.6", func(t *testing.T) { resumeReplication(t, mySQL(t, "9.6")) })
+	t.Parallel()
+	t.Run("MariaDB 11.8", func(t *testing.T) {
+		t.Parallel()
+		resumeReplication(t, newerMariaDB(t))
+	})
+	t.Run("MySQL 9.6", func(t *testing.T) {
+		t.Parallel()
+		resumeReplication(t, mySQL(t, "9.6"))
+	})
 }
 
 func resumeReplication(t *testing.T, f flavor) {
@@ -112,6 +119,7 @@ func resumeReplication(t *testing.T, f flavor) {
 }
 
 func TestAPromotedReplicaBesideItsPrimaryIsASplit(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), mariaDB(t), true, "", "read_only", "read_only")
 	primary, stray := l.nodes[0], l.nodes[2]
 	fleet := l.Attach()
@@ -125,6 +133,7 @@ func TestAPromotedReplicaBesideItsPrimaryIsASplit(t *testing.T) {
 }
 
 func TestAGaleraNodeThatBootstrapsBesideItsClusterIsASplit(t *testing.T) {
+	t.Parallel()
 	l := clustered(drivertest.NewLab(t), 3, "")
 	stray := l.nodes[2]
 	if own := stray.watch().read().Variables; own["base_host"]+":"+own["base_port"] != l.group[2] {

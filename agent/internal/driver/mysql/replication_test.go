@@ -12,19 +12,27 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func eachFlavor(t *testing.T, test func(*drivertest.Lab, flavor)) {
-	t.Run("MariaDB", func(t *testing.T) { test(drivertest.NewLab(t), mariaDB(t)) })
-	for _, version := range []string{"8.0", "8.4"} {
-		t.Run("MySQL "+version, func(t *testing.T) { test(drivertest.NewLab(t), mySQL(t, version)) })
+	t.Run("MariaDB", func(t *testing.T) {
+		t.Parallel()
+		test(drivertest.NewLab(t), mariaDB(t))
+	})
+	for _, version := range testenv.Versions("8.4", "8.0") {
+		t.Run("MySQL "+version, func(t *testing.T) {
+			t.Parallel()
+			test(drivertest.NewLab(t), mySQL(t, version))
+		})
 	}
 }
 
 func (l *lab) write() { l.Must(l.Write(l.Context(), int(time.Now().UnixMicro()%1e9))) }
 
 func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, true, "", "", "")
 		primary, second, third := l.nodes[0], l.nodes[1], l.nodes[2]
@@ -97,6 +105,7 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 }
 
 func TestAReplicaThatAcknowledgesCommitsIsNotStoppedUnnoticed(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		primary, replica := f.semiSync(24 * time.Hour)
 		l := replicated(in, f, true, primary, replica, replica)
@@ -132,6 +141,7 @@ func TestAReplicaThatAcknowledgesCommitsIsNotStoppedUnnoticed(t *testing.T) {
 }
 
 func TestARestartDoesNotEndSemiSynchronousReplication(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		primary, replica := f.semiSync(24 * time.Hour)
 		off := strings.NewReplacer("=ON", "=OFF")
@@ -153,6 +163,7 @@ func TestARestartDoesNotEndSemiSynchronousReplication(t *testing.T) {
 }
 
 func TestAServerReturnsToItsPlace(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, true, "read_only=ON", f.choose("skip_slave_start", "skip_replica_start"), "read_only=ON")
 		primary, second, third := l.nodes[0], l.nodes[1], l.nodes[2]
@@ -233,6 +244,7 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 }
 
 func TestRingsAndSeveralSourcesAreRefused(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, true, "", "", "")
 		l.nodes[2].follow(l.nodes[1], true, "second")
@@ -250,6 +262,7 @@ func TestRingsAndSeveralSourcesAreRefused(t *testing.T) {
 }
 
 func TestGroupReplicationIsRefused(t *testing.T) {
+	t.Parallel()
 	in := drivertest.NewLab(t)
 	l := replicated(in, mySQL(t, "8.4"), true, fmt.Sprintf("plugin_load_add=group_replication.so\ngroup_replication_start_on_boot=OFF\n"+
 		"group_replication_group_name=8a94f357-aab4-11df-86ab-c80aa9429562\ngroup_replication_local_address=127.0.0.1:%d", in.Port()))
@@ -258,6 +271,7 @@ func TestGroupReplicationIsRefused(t *testing.T) {
 }
 
 func TestAServerWithoutReplicasIsAlone(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, false, "")
 		if duty := l.nodes[0].watch().sees(healthy, "role=PRIMARY lag=0 ").Duty; duty != driver.Alone {
@@ -267,6 +281,7 @@ func TestAServerWithoutReplicasIsAlone(t *testing.T) {
 }
 
 func TestALateFinishLeavesWhatAPersonHasSetSinceTheStart(t *testing.T) {
+	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, true, "", "read_only=ON")
 		for _, c := range []struct {

@@ -3,6 +3,7 @@
 package mysql
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -11,7 +12,8 @@ import (
 
 // runSuite tests semi-synchronous and asynchronous replication. Every server has read_only in its config file,
 // and one replica does not start its replication automatically.
-func runSuite(t *testing.T, f flavor) {
+// The topology whose name begins with the argument "full" gets all trials.
+func runSuite(t *testing.T, f flavor, full string) {
 	readOnly, byHand := f.choose("read_only=ON\n", "super_read_only=ON\n"), f.choose("skip_slave_start\n", "skip_replica_start\n")
 	primary, replica := f.semiSync(24 * time.Hour)
 	for _, topology := range []drivertest.Topology{
@@ -23,16 +25,27 @@ func runSuite(t *testing.T, f flavor) {
 		}},
 	} {
 		t.Run(topology.Name, func(t *testing.T) {
+			t.Parallel()
+			if !strings.HasPrefix(topology.Name, full) {
+				topology.Only = drivertest.Basics
+			}
 			topology.Name = f.name + " " + topology.Name
 			drivertest.Run(t, topology)
 		})
 	}
 }
 
-func TestMariaDBIsRestartedWithoutALoss(t *testing.T) { runSuite(t, mariaDB(t)) }
+func TestMariaDBIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
+	runSuite(t, mariaDB(t), "asynchronous")
+}
 
-func TestMySQLIsRestartedWithoutALoss(t *testing.T) { runSuite(t, mySQL(t, "8.4")) }
+func TestMySQLIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
+	runSuite(t, mySQL(t, "8.4"), "semi-synchronous")
+}
 
 func TestGaleraIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
 	drivertest.Run(t, drivertest.Topology{Name: "Galera", FailsOver: true, Start: func(l *drivertest.Lab) drivertest.Cluster { return clustered(l, 3, "") }})
 }

@@ -43,22 +43,29 @@ type lab struct {
 	client    http.Client
 }
 
-// command returns the command that starts a server. It saves the start script's two extra JVMs.
-func (l *lab) command(name, version string) []string {
+// installation returns the home directory and the JVM of a version. Version 3 runs without its Java agent, which only confines
+// plugins, and takes a third of the start.
+func (l *lab) installation(version string) (home string, jvm drivertest.JVM) {
 	prefix := "/usr/local/lib/datastores/opensearch-" + version
-	home := prefix + "/libexec/opensearch"
+	home = prefix + "/libexec/opensearch"
 	if _, err := os.Stat(home + "/plugins"); err != nil {
 		testenv.Absent(l, "opensearch", "OpenSearch "+version+" is not installed")
 	}
-	java := []string{prefix + "/lib/jvm/bin/java", "-javaagent:" + home + "/agent/opensearch-agent.jar", "--enable-native-access=ALL-UNNAMED"}
 	if version == two { // it needs the security manager, which Java 24 has removed
-		java = []string{testenv.Program(l, "opensearch", "java"), "-Djava.security.manager=allow"}
+		return home, drivertest.JVM{Java: testenv.Program(l, "opensearch", "java"), ClassPath: home + "/lib/*"}
 	}
-	return l.Unprivileged(append(java, "-Xms512m", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
-		"-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
+	bootstrap, _ := filepath.Glob(home + "/agent/*bootstrap*.jar")
+	return home, drivertest.JVM{Java: prefix + "/lib/jvm/bin/java", ClassPath: home + "/lib/*:" + strings.Join(bootstrap, ":")}
+}
+
+// command returns the command that starts a server. It saves the start script's two extra JVMs.
+func (l *lab) command(name, version string) []string {
+	home, jvm := l.installation(version)
+	manager := map[string]string{two: "allow", three: "disallow"}[version]
+	return l.Unprivileged(jvm.Command(l.Lab, "-Xms512m", "-Xmx512m", "-Djava.security.manager="+manager,
 		"-Dlog4j2.disable.jmx=true", "-Dlog4j.shutdownHookEnabled=false", "-Dio.netty.noUnsafe=true", "-Djava.io.tmpdir="+filepath.Join(l.Dir, name),
 		"-Dopensearch.path.home="+l.home(version, home), "-Dopensearch.path.conf="+filepath.Join(l.Dir, name, "config"), "-Dopensearch.distribution.type=tar",
-		"-cp", home+"/lib/*", "org.opensearch.bootstrap.OpenSearch")...)
+		"org.opensearch.bootstrap.OpenSearch")...)
 }
 
 // home returns an installation with only the modules that the tests need, which starts much faster.
@@ -113,6 +120,8 @@ func (l *lab) start(roles ...string) *lab {
 	l.do("GET", fmt.Sprint("/_cluster/health?wait_for_nodes=", len(roles)), "")
 	l.addIndex("numbers", `"number_of_shards": 3, "number_of_replicas": 1`)
 	l.awaitGreen("numbers")
+	_, jvm := l.installation(l.version)
+	jvm.SaveClasses(l.Lab)
 	return l
 }
 

@@ -17,13 +17,17 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestOpenSearchIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
 	for _, version := range []string{two, three} {
 		t.Run(version, func(t *testing.T) {
+			t.Parallel()
 			drivertest.Run(t, drivertest.Topology{Name: "OpenSearch " + version, Elections: 1, FailsOver: true, NoPassword: version == three,
+				Only: map[string][]string{two: append([]string{"wrong password"}, drivertest.Basics...)}[version],
 				Start: func(in *drivertest.Lab) drivertest.Cluster {
 					return (&lab{Lab: in, version: version, secured: version == two}).start(both, both, both)
 				}})
@@ -41,6 +45,7 @@ var grantRights = drivertest.Advice{Pattern: `repliagent\s+check\s+lists\s+the\s
 }}
 
 func TestOpenSearchFaultsAreSeenAndLoseNothing(t *testing.T) {
+	t.Parallel()
 	const beforeLimit, afterLimit = 1, 2
 	type trial = drivertest.FaultTrial
 	start := func(version string) func(*drivertest.Lab) drivertest.Direct {
@@ -98,6 +103,7 @@ func awaitObjection(f *drivertest.Fleet, s *drivertest.Server, text string) {
 }
 
 func TestAllocationIsRestoredIfANodeNeverReturnsUnlessAPersonHasChangedIt(t *testing.T) {
+	t.Parallel()
 	l := (&lab{Lab: drivertest.NewLab(t), version: three, options: "allocation_timeout: 30s"}).start(both, dataOnly, dataOnly)
 	f := l.Attach()
 	defer f.ShowIfFailed()
@@ -148,6 +154,7 @@ func (l *lab) wantAll(writer *drivertest.Writer) {
 
 // Each restart here starts version 3, because conda-forge has no two releases of one major version.
 func TestAYellowClusterIsUpgradedInOrderButALastCopyIsKept(t *testing.T) {
+	t.Parallel()
 	l := (&lab{Lab: drivertest.NewLab(t), version: two}).start(both, both, both, dataOnly)
 	l.addIndex("crowded", `"number_of_replicas": 9`)
 	l.addIndex("pinned", `"number_of_replicas": 2, "routing.allocation.include._name": "os-1,os-4"`)
@@ -204,6 +211,7 @@ func (l *lab) record(name string, server int) {
 }
 
 func TestARestartShowsItsChangesAndAnEmptyStartAndASplit(t *testing.T) {
+	t.Parallel()
 	l := (&lab{Lab: drivertest.NewLab(t), version: three}).start(both, both, both)
 	f := l.Attach()
 	defer f.ShowIfFailed()
@@ -237,8 +245,10 @@ func TestARestartShowsItsChangesAndAnEmptyStartAndASplit(t *testing.T) {
 
 // The setting belongs to a module, so the manager archives it when it starts without that module.
 func TestAPlanNamesAFullDiskAndAnArchivedSettingAndTheirCuresWork(t *testing.T) {
-	for _, version := range []string{two, three} {
+	t.Parallel()
+	for _, version := range testenv.Versions(three, two) {
 		t.Run(version, func(t *testing.T) {
+			t.Parallel()
 			l := &lab{Lab: drivertest.NewLab(t), version: version}
 			module := l.addModule("reindex")
 			l.start(both, dataOnly)

@@ -21,12 +21,16 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func inVersions(t *testing.T, test func(t *testing.T, major int)) {
-	for _, major := range []int{3, 4} {
-		t.Run(strconv.Itoa(major), func(t *testing.T) { test(t, major) })
+	for _, major := range testenv.Versions(4, 3) {
+		t.Run(strconv.Itoa(major), func(t *testing.T) {
+			t.Parallel()
+			test(t, major)
+		})
 	}
 }
 
@@ -60,6 +64,7 @@ func handOver(w statustest.Watcher) func(context.Context) error {
 }
 
 func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "", "failover_priority: 2")
 		leader, plain, preferred := l.members[0], l.members[1], l.members[2]
@@ -87,6 +92,7 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 }
 
 func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "")
 		leader := l.members[0]
@@ -132,6 +138,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 }
 
 func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, ", synchronous_mode: true, synchronous_mode_strict: true", "", "nofailover: true")
 		top, below := l.members[0].driver(), l.members[1].driver()
@@ -148,6 +155,7 @@ func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
 }
 
 func TestAServerWithoutItsPatroniIsNotDown(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 3, "", "")
 	only := l.members[0]
 	fleet := l.Attach()
@@ -177,6 +185,7 @@ func TestAServerWithoutItsPatroniIsNotDown(t *testing.T) {
 }
 
 func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "")
 		other := l.members[0].config()
@@ -194,6 +203,7 @@ func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
 }
 
 func TestAStandbyClusterIsRefused(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "")
 		l.scope, l.settings = "copy", fmt.Sprintf(", standby_cluster: {host: 127.0.0.1, port: %d, create_replica_methods: [basebackup]}", l.members[0].port)
@@ -203,6 +213,7 @@ func TestAStandbyClusterIsRefused(t *testing.T) {
 
 // Neither Debian nor conda-forge packages Citus, so the test copies another library to citus.so.
 func TestAServerThatHasLoadedALibraryNamedCitusIsRefused(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 3, "", "")
 	only := l.members[0]
 	l.Command("cp", l.programs+"/../lib/auto_explain.so", l.Dir+"/citus.so")
@@ -223,6 +234,7 @@ func (n *node) recoverWith(name, value string) {
 }
 
 func TestADelayedMemberDoesNotBlockTheOnlyOrdinaryReplica(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 4, "", "", "", "nofailover: true")
 	leader, ordinary, delayed := l.members[0], l.members[1].driver(), l.members[2]
 	leader.awaitStreams(2)
@@ -239,6 +251,7 @@ func TestADelayedMemberDoesNotBlockTheOnlyOrdinaryReplica(t *testing.T) {
 }
 
 func TestAMemberWithNostreamIsMeasuredAgainstTheArchive(t *testing.T) {
+	t.Parallel()
 	in := drivertest.NewLab(t)
 	archive := filepath.Dir(in.WriteFile("archive/keep", ""))
 	in.Own(archive)
@@ -259,6 +272,7 @@ func TestAMemberWithNostreamIsMeasuredAgainstTheArchive(t *testing.T) {
 
 // Patroni demotes a second primary by itself, except during a pause.
 func TestAReplicaThatIsPromotedDuringAPauseIsASplit(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 4, "", "", "", "")
 	leader, stray := l.members[0], l.members[2]
 	fleet := l.Attach()

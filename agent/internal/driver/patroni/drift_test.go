@@ -77,6 +77,7 @@ func allHave(name, value string, elections int) func(*drivertest.Fleet, driverte
 }
 
 func TestARestartUnderPatroniHoldsNoSurprise(t *testing.T) {
+	t.Parallel()
 	first, needed, lowering := []string{"-p", "primary_first=true"}, []string{"-p", "only_needed=true"}, configuring(`"max_connections": 80`)
 	lowerLevel := drivertest.Drift{Name: "a logical slot and a lower level", Start: withSlot(3, false), Apply: configuring(`"wal_level": "replica"`), PartlyChecked: true,
 		Harm: record.HarmFileError, Names: []string{"wal_level", "cdc"}}

@@ -11,6 +11,7 @@ import (
 )
 
 func TestRepeatedFailedStartsEndTheStepAndARetryGoesOn(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 3, "", "", "")
 	f, replica := l.Attach(), l.members[1]
 	defer f.ShowIfFailed()

@@ -51,6 +51,7 @@ func (l *lab) wantPrimary(n *node) {
 }
 
 func TestASwitchoverThatFailsIsReported(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l, ctx := newLab(drivertest.NewLab(t), major, "", "", ""), t.Context()
 		first, second := l.members[0], l.members[1]
@@ -91,6 +92,7 @@ func TestASwitchoverThatFailsIsReported(t *testing.T) {
 }
 
 func TestALeaderThatHasLostItsStoreHasNotHandedOver(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "")
 		top := l.members[0].driver()
@@ -107,6 +109,7 @@ func TestALeaderThatHasLostItsStoreHasNotHandedOver(t *testing.T) {
 }
 
 func TestARestartThatFailsIsReported(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "")
 		only := l.members[0]

@@ -35,6 +35,7 @@ const (
 )
 
 func TestPatroniFaultsAreSeenAndLoseNoWrite(t *testing.T) {
+	t.Parallel()
 	const strict = ", synchronous_mode: true, synchronous_mode_strict: true"
 	successor := drivertest.Freezing(func(tr *trial) []*drivertest.Server { return []*drivertest.Server{leaderOf(tr).lab.members[1].Server} })
 	drivertest.RunFaults(t, []drivertest.Fault{

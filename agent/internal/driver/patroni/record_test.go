@@ -62,6 +62,7 @@ func (n *node) awaitStreams(count int) {
 }
 
 func TestRecordAnAsynchronousClusterOfPatroni4(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 4, "", "", "", "failover_priority: 2")
 	leader, replica, other := l.members[0], l.members[1], l.members[2]
 	leader.awaitStreams(2)
@@ -88,6 +89,7 @@ func TestRecordAnAsynchronousClusterOfPatroni4(t *testing.T) {
 }
 
 func TestRecordAStrictClusterOfPatroni3(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 3, ", synchronous_mode: true, synchronous_mode_strict: true", "", "")
 	leader, replica := l.members[0], l.members[1]
 	replica.awaitAPI("/sync")

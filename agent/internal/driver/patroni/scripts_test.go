@@ -13,6 +13,7 @@ import (
 )
 
 func TestTheShippedScriptsKnowQuorumModeAndASecuredAPI(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), 4, ", synchronous_mode: quorum", "", "")
 	replica := l.members[1]
 	examples, err := filepath.Abs("../../../../examples")

@@ -30,8 +30,9 @@ const maxLag = time.Second
 
 // inVersions runs a test on the oldest supported version, on Debian's version and on the newest version, each with a new primary.
 func inVersions(t *testing.T, test func(t *testing.T, l *lab, primary *member)) {
-	for _, version := range []string{"12", "debian", "18"} {
+	for _, version := range testenv.Versions("debian", "12", "18") {
 		t.Run(version, func(t *testing.T) {
+			t.Parallel()
 			programs := debian(t)
 			if version != "debian" {
 				programs = conda(t, version)
@@ -51,6 +52,7 @@ func (m *member) write() {
 }
 
 func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		one, two := l.standby(primary.address, false, ""), l.standby(primary.address, true, "")
 		first, top := one.driver(), primary.driver()
@@ -78,6 +80,7 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 }
 
 func TestASlotShowsAMemberThatIsAway(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		primary.driver().Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone })
 		one, two := l.standby(primary.address, false, ""), l.standby(primary.address, true, "")
@@ -89,6 +92,7 @@ func TestASlotShowsAMemberThatIsAway(t *testing.T) {
 }
 
 func TestANewDriverKnowsOfAStandbyThatHasLeftWithoutASlot(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "")
 		earlier := primary.driver().Await("has a replica", func(f driver.Facts) bool { return f.Duty == driver.CannotHandOver })
@@ -141,6 +145,7 @@ func newProxy(l *lab, to string) *proxy {
 }
 
 func TestAStandbyOnADeadConnectionIsNotHealthy(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		proxy := newProxy(l, primary.address)
 		standby := l.standby(proxy.address, false, "")
@@ -166,6 +171,7 @@ func TestAStandbyOnADeadConnectionIsNotHealthy(t *testing.T) {
 }
 
 func TestHalfARecordIsNoLag(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "")
 		primary.sql("BEGIN") // the transaction stays open, because sql() reuses the connection
@@ -181,6 +187,7 @@ func TestHalfARecordIsNoLag(t *testing.T) {
 }
 
 func TestADelayIsNoLagButAPauseIs(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "recovery_min_apply_delay = 1h")
 		primary.write()
@@ -204,6 +211,7 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 }
 
 func TestAStandbyObjectsWhileItsPrimaryIsDown(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		seen := l.standby(l.standby(primary.address, false, "").address, false, "").driver()
 		seen.Await("knows the primary", func(f driver.Facts) bool { return statustest.Free(f) && f.Attributes["primary"] == primary.address })
@@ -221,6 +229,7 @@ func TestAStandbyObjectsWhileItsPrimaryIsDown(t *testing.T) {
 }
 
 func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		seen := primary.driver()
 		slow := l.program("pg_basebackup", "-d", conninfoOf(primary.address), "-D", l.Dir+"/backup", "-X", "none", "-c", "fast", "-r", "32k")
@@ -236,6 +245,7 @@ func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
 }
 
 func TestASecondPrimaryIsFoundAfterARestart(t *testing.T) {
+	t.Parallel()
 	in := drivertest.NewLab(t)
 	port := in.Port()
 	l := newLabAt(in, debian(t), fmt.Sprintf("127.0.0.2:%d", port), "") // the standby connects from 127.0.0.1, and listens there on the same port
@@ -267,6 +277,7 @@ func TestASecondPrimaryIsFoundAfterARestart(t *testing.T) {
 }
 
 func TestAServerThatStartsOrStopsHasNoWrongPassword(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	standby := l.standby(primary.address, false, "")
@@ -290,17 +301,23 @@ func TestAServerThatStartsOrStopsHasNoWrongPassword(t *testing.T) {
 }
 
 func TestWhatTheDriverDoesNotKnowIsRefused(t *testing.T) {
+	t.Parallel()
 	refused := func(m *member, text string) {
 		m.lab.Helper()
 		m.driver().AwaitRefusal(text)
 	}
-	t.Run("version 10", func(t *testing.T) { refused(newLab(drivertest.NewLab(t), conda(t, "10"), "").members[0], "needs 12") })
+	t.Run("version 10", func(t *testing.T) {
+		t.Parallel()
+		refused(newLab(drivertest.NewLab(t), conda(t, "10"), "").members[0], "needs 12")
+	})
 	t.Run("repmgr", func(t *testing.T) {
+		t.Parallel()
 		programs := debian(t)
 		testenv.Program(t, "repmgr", filepath.Join(programs, "repmgrd"))
 		refused(newLab(drivertest.NewLab(t), programs, "shared_preload_libraries = 'repmgr'").members[0], "repmgr")
 	})
 	t.Run("no streaming", func(t *testing.T) {
+		t.Parallel()
 		l := newLab(drivertest.NewLab(t), debian(t), "")
 		standby := l.standby(l.members[0].address, false, "")
 		standby.set("primary_conninfo", "")
@@ -333,6 +350,7 @@ func TestOnlyTheFileSaysHowToLogIn(t *testing.T) {
 }
 
 func TestASlowCheckpointOutlastsTheServersTimeouts(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		pid, err := strconv.Atoi(primary.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'"))
 		l.Must(err)
@@ -358,6 +376,7 @@ func TestASlowCheckpointOutlastsTheServersTimeouts(t *testing.T) {
 
 // The promoted standby has the primary's synchronous_standby_names, so its own commits wait.
 func TestAPromotedStandbyIsASplit(t *testing.T) {
+	t.Parallel()
 	const names = `synchronous_standby_names = 'ANY 1 ("pg-2", "pg-3")'`
 	l := newLab(drivertest.NewLab(t), conda(t, "18"), names)
 	primary := l.members[0]

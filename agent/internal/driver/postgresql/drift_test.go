@@ -127,6 +127,7 @@ func recordHas(kind record.HarmKind) func(*drivertest.Fleet, drivertest.Copies, 
 }
 
 func TestARestartOfPostgreSQLHoldsNoSurprise(t *testing.T) {
+	t.Parallel()
 	const conf, auto, hba = "postgresql.conf", "postgresql.auto.conf", "pg_hba.conf"
 	const faulty, limit, detached = record.HarmFileError, record.HarmReplicaLimit, record.HarmCannotFollow
 	first := []string{"-p", "primary_first=true"}

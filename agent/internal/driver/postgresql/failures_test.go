@@ -13,6 +13,7 @@ import (
 )
 
 func TestACheckpointThatFailsPreventsTheStop(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	seen, folder := primary.driver(), primary.data+"/pg_logical/snapshots" // every checkpoint reads this directory
@@ -24,6 +25,7 @@ func TestACheckpointThatFailsPreventsTheStop(t *testing.T) {
 
 // The restart happens during a hold, so no action is running that could receive the driver's warning.
 func TestAStandbyThatDoesNotReturnToItsPrimaryIsLogged(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	standby := l.standby(primary.address, false, "")

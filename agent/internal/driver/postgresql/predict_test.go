@@ -31,6 +31,7 @@ func predict(t *testing.T, w statustest.Watcher) record.StartReport {
 }
 
 func TestAFileErrorIsPredictedExactlyIfTheServerDoesNotStart(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, m *member) {
 		const gone = "GONE"
 		for file, edits := range map[string][]string{
@@ -65,6 +66,7 @@ func TestAFileErrorIsPredictedExactlyIfTheServerDoesNotStart(t *testing.T) {
 }
 
 func TestSlotsAreJudgedAsTheServerJudgesThem(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, m *member) {
 		m.add("postgresql.conf", "wal_level = logical")
 		m.stop()
@@ -116,6 +118,7 @@ func (m *member) starts() bool {
 }
 
 func TestTheCommandLineAndTheDriversOwnSettingsAreNoChange(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, _ *lab, m *member) {
 		m.sql("ALTER ROLE replicante SET statement_timeout = '1min'")
 		m.add("postgresql.conf", "max_connections = 50\nwork_mem = 1MB\nsearch_path = public\nwal_buffers = -1\napp.key = hunter2")
@@ -129,6 +132,7 @@ func TestTheCommandLineAndTheDriversOwnSettingsAreNoChange(t *testing.T) {
 }
 
 func TestLimitsAreComparedWithServersThatHaveNoAgent(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	standby := l.standby(primary.address, false, "")
@@ -152,6 +156,7 @@ func TestLimitsAreComparedWithServersThatHaveNoAgent(t *testing.T) {
 }
 
 func TestAStandbyLowersALimitOnlyAfterItHasReplayedThePrimarysRestart(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	standby := l.standby(primary.address, true, "")

@@ -38,6 +38,7 @@ func (m *member) record(name string) {
 }
 
 func TestRecordStreamingReplication(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	primary.record("alone")
@@ -76,6 +77,7 @@ func TestRecordStreamingReplication(t *testing.T) {
 }
 
 func TestRecordSpecialStandbys(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	middle := l.standby(primary.address, false, "")

@@ -9,6 +9,7 @@ import (
 )
 
 func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
 	programs := debian(t)
 	for _, topology := range []drivertest.Topology{
 		{Name: "cascade", Start: func(in *drivertest.Lab) drivertest.Cluster {
@@ -24,6 +25,7 @@ func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
 		}},
 	} {
 		t.Run(topology.Name, func(t *testing.T) {
+			t.Parallel()
 			topology.Name = "PostgreSQL " + topology.Name
 			drivertest.Run(t, topology)
 		})
@@ -31,8 +33,10 @@ func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
 }
 
 func TestTheNewestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
-	drivertest.Run(t, drivertest.Topology{Name: "PostgreSQL 18", Only: []string{"check", "status check", "load"}, Start: func(in *drivertest.Lab) drivertest.Cluster {
+	t.Parallel()
+	drivertest.Run(t, drivertest.Topology{Name: "PostgreSQL 18", Start: func(in *drivertest.Lab) drivertest.Cluster {
 		l := newLab(in, conda(t, "18"), "")
+		l.standby(l.members[0].address, true, "")
 		l.standby(l.members[0].address, true, "")
 		return l.withAgents(", primary: in_place")
 	}})

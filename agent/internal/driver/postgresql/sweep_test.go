@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
@@ -178,8 +179,10 @@ func (s *sweep) restartWith(values map[string]string, reload bool) (changed []st
 }
 
 func TestThePredictionOfEverySettingEqualsARestart(t *testing.T) {
-	for _, version := range []string{"13", "debian", "18"} {
+	t.Parallel()
+	for _, version := range testenv.Versions("debian", "13", "18") {
 		t.Run(version, func(t *testing.T) {
+			t.Parallel()
 			programs := debian(t)
 			if version != "debian" {
 				programs = conda(t, version)

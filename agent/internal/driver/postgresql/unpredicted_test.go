@@ -17,17 +17,21 @@ func trio(in *drivertest.Lab) drivertest.Copies {
 }
 
 func TestTheFirstStandbyShowsWhatNoPlanCanSee(t *testing.T) {
+	t.Parallel()
 	t.Run("harmless", func(t *testing.T) {
+		t.Parallel()
 		drivertest.RunUnpredicted(t, drivertest.Unpredicted{Start: trio, Args: []string{"-c", "shared_buffers=64MB"},
 			Shown: "shared_buffers is 64MB instead of the predicted 8MB"})
 	})
 	t.Run("the primary would not start", func(t *testing.T) {
+		t.Parallel()
 		drivertest.RunUnpredicted(t, drivertest.Unpredicted{Args: []string{"-c", "max_replication_slots=1"}, Start: trio, Harm: true,
 			Shown: "max_replication_slots is 1 instead of the predicted 10"})
 	})
 }
 
 func TestANewPasswordForReplicationPausesNoRun(t *testing.T) {
+	t.Parallel()
 	drivertest.RunDrifts(t, drivertest.Drift{Name: "in primary_conninfo", Start: pair, PartlyChecked: true, Changes: map[string]string{"primary_conninfo": ""},
 		Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
 			primary, standby := c.(*lab).members[0], c.(*lab).members[1]

@@ -37,6 +37,7 @@ func awaitOutage(w statustest.Watcher, cause string) {
 }
 
 func TestBackupSessionsAreSeenWithoutTheirStatements(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, _ *lab, primary *member) {
 		seen, start := primary.driver(), "SELECT * FROM pg_backup_start('secret', true)"
 		if primary.sql("SELECT to_regproc('pg_backup_start')") == "" {
@@ -56,6 +57,7 @@ func TestBackupSessionsAreSeenWithoutTheirStatements(t *testing.T) {
 }
 
 func TestAStuckConsumerIsNamedBeforeAndDuringAShutdown(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		primary.set("wal_level", "logical")
 		primary.stop()
@@ -98,6 +100,7 @@ func TestAStuckConsumerIsNamedBeforeAndDuringAShutdown(t *testing.T) {
 }
 
 func TestAStandbyExplainsItsTrouble(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "synchronous_standby_names = '*'")
 	primary := l.members[0]
 	standby := l.standby(primary.address, false, "")
@@ -123,6 +126,7 @@ func TestAStandbyExplainsItsTrouble(t *testing.T) {
 }
 
 func TestAStandbySaysThatItsWALIsGoneOnlyIfItIs(t *testing.T) {
+	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "")
 		recycle := func() {
@@ -157,6 +161,7 @@ func TestAStandbySaysThatItsWALIsGoneOnlyIfItIs(t *testing.T) {
 }
 
 func TestAnnouncedDowntimeRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	l.standby(l.members[0].address, true, "")
 	fleet := l.withAgents(", primary: in_place").Attach()

@@ -14,6 +14,7 @@ import (
 )
 
 func TestAPlayThatChangesASettingRestartsEachNodeOnce(t *testing.T) {
+	t.Parallel()
 	l := drivertest.NewLab(t)
 	// Without an io-threads line above the include, CONFIG REWRITE would append such a line, which would override local.conf.
 	include := func(name string) string {

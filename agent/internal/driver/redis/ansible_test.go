@@ -146,6 +146,7 @@ const (
 )
 
 func TestAnAnsiblePlayNamesTheHostThatItLeavesHeld(t *testing.T) {
+	t.Parallel()
 	p := startPlays(t)
 	defer p.ShowIfFailed()
 	p.Apply("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}")
@@ -161,6 +162,7 @@ func TestAnAnsiblePlayNamesTheHostThatItLeavesHeld(t *testing.T) {
 }
 
 func TestAnsiblePlaysHoldTheirNodes(t *testing.T) {
+	t.Parallel()
 	p := startPlays(t)
 	defer p.ShowIfFailed()
 	withSerial := func(line string) string { return strings.Replace(p.text, "serial: 1", line, 1) }

@@ -13,6 +13,7 @@ import (
 )
 
 func TestShardsRestartTogetherButHandOverOneAtATimeAlsoAfterACrash(t *testing.T) {
+	t.Parallel()
 	const shards = 7
 	l := sharded(drivertest.NewLab(t), testenv.Redis(t), shards, shortNodeTimeout, make([]string, shards)...)
 	f := l.Attach()

@@ -49,6 +49,7 @@ func (l *lab) indexOf(address string) int {
 func (l *lab) nodeID(i int) string { return l.clients[i].ClusterMyID(l.Context()).Val() }
 
 func TestClusterFaultsAreSeenAndLoseNothing(t *testing.T) {
+	t.Parallel()
 	type fault = drivertest.Fault
 	const primary, successor = 0, 3
 	startWith := func(in *drivertest.Lab, program string, replicas ...string) drivertest.Direct {
@@ -158,6 +159,7 @@ func TestAPrimaryThatMissesTheResultOfItsFailoverStaysPaused(t *testing.T) {
 }
 
 func TestTheDriverNamesWhyAServerRefusesWrites(t *testing.T) {
+	t.Parallel()
 	for _, program := range []string{testenv.Redis(t), testenv.Program(t, "valkey", "valkey-server")} {
 		l := replicated(drivertest.NewLab(t), program, "", "", "")
 		d := l.driver(0)

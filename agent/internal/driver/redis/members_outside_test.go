@@ -20,6 +20,7 @@ func TestAnAtomicSlotMigrationIsAResharding(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]string{"Redis": newestRedis(t), "Valkey": testenv.Program(t, "valkey", "valkey-server")} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			l := clustered(drivertest.NewLab(t), program)
 			l.do(0, "MSET {b}1 1 {b}2 1") // slot 3300
 			l.do(0, "CONFIG SET rdb-key-save-delay 20000000")
@@ -127,6 +128,7 @@ func TestAHandOverWaitsForASuccessorThatWouldRefuseWrites(t *testing.T) {
 func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 	t.Parallel()
 	t.Run("Sentinel", func(t *testing.T) {
+		t.Parallel()
 		l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "").watch()
 		l.servers[2].Kill()
 		d := l.driver(1)
@@ -135,6 +137,7 @@ func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 		d.Await("may stop", statustest.Free)
 	})
 	t.Run("Cluster", func(t *testing.T) {
+		t.Parallel()
 		l := clustered(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "")
 		d, forget := l.driver(3), "CLUSTER FORGET "+l.nodeID(6)
 		l.servers[6].Kill()

@@ -5,15 +5,18 @@ package redis
 import (
 	"testing"
 
+	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestRedisIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
 	runSuite(t, "Redis", testenv.Redis(t), nil, "replication", "Sentinel", "Cluster")
 }
 
 func TestValkeyIsRestartedWithoutALoss(t *testing.T) {
-	runSuite(t, "Valkey", testenv.Program(t, "valkey", "valkey-server"), nil, "replication", "Sentinel", "Cluster")
+	t.Parallel()
+	runSuite(t, "Valkey", testenv.Program(t, "valkey", "valkey-server"), append([]string{"switchover"}, drivertest.Basics...), "replication", "Sentinel", "Cluster")
 }
 
 func newestRedis(t *testing.T) string {
@@ -21,5 +24,6 @@ func newestRedis(t *testing.T) string {
 }
 
 func TestTheNewestRedisIsRestartedWithoutALoss(t *testing.T) {
-	runSuite(t, "Redis 8.8", newestRedis(t), []string{"check", "load"}, "replication", "Sentinel", "Cluster")
+	t.Parallel()
+	runSuite(t, "Redis 8.8", newestRedis(t), nil, "replication", "Sentinel", "Cluster")
 }

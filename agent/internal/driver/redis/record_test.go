@@ -73,6 +73,7 @@ func (l *lab) record(name string, i int) {
 }
 
 func TestRecordPlainReplication(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "")
 	l.record("primary", 0)
 	l.record("replica", 1)
@@ -96,10 +97,12 @@ func TestRecordPlainReplication(t *testing.T) {
 }
 
 func TestRecordValkey(t *testing.T) {
+	t.Parallel()
 	replicated(drivertest.NewLab(t), testenv.Program(t, "valkey", "valkey-server"), "", `save ""`).record("valkey-alone", 0)
 }
 
 func TestRecordSentinel(t *testing.T) {
+	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "").watch()
 	l.record("sentinel-primary", 0)
 	l.record("sentinel-replica", 1)
@@ -118,6 +121,7 @@ func TestRecordSentinel(t *testing.T) {
 }
 
 func TestRecordCluster(t *testing.T) {
+	t.Parallel()
 	l, ctx := clustered(drivertest.NewLab(t), testenv.Redis(t), "", "", "replica-priority 0", ""), t.Context()
 	l.record("cluster-replica", 3)
 	l.record("cluster-primary", 0)

@@ -36,7 +36,7 @@ func runSuite(t *testing.T, name, program string, only []string, topologies ...s
 	}
 }
 
-// The whole suite is too slow for the integration lane, so this test runs only three trials. outside_test.go runs them all.
+// The whole suite is too slow for .ci/run, so this test runs only three trials. outside_test.go runs them all.
 func TestRedisIsRestartedAndHeldWithoutALoss(t *testing.T) {
 	t.Parallel()
 	runSuite(t, "Redis", testenv.Redis(t), []string{"check", "load", "held"}, "Sentinel")

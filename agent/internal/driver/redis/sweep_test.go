@@ -189,6 +189,7 @@ func (s *single) otherValue(name, now string) (value string, atRunTime bool) {
 }
 
 func TestTheSweepOfSettings(t *testing.T) {
+	t.Parallel()
 	// These settings would take the server away from the test, or need more than a value. Whole runs cover replicaof.
 	skipped := strings.Fields("daemonize unixsocket unixsocketgroup replicaof slaveof cluster-enabled aclfile tls-port tls-cluster tls-replication " +
 		"rdma-port rdma-bind mptcp repl-mptcp activedefrag watchdog-period")
@@ -229,6 +230,7 @@ func TestTheSweepOfSettings(t *testing.T) {
 }
 
 func TestFilesAreReadAsTheServerReadsThem(t *testing.T) {
+	t.Parallel()
 	eachProgram(t, func(t *testing.T, program string) {
 		s := startSingle(t, program)
 		for name, text := range map[string]string{"save.conf": "save 7 7\nsave 8 8\n", "d/a.conf": "hz 11\ntimeout 500\n", "d/b.conf": "hz 12\n", "d/.c.conf": "databases 3\n", "my d/x": "hz 14",
@@ -280,6 +282,7 @@ func TestFilesAreReadAsTheServerReadsThem(t *testing.T) {
 }
 
 func TestOpaqueLinesAreNotCheckedOnlyIfTheyHaveChanged(t *testing.T) {
+	t.Parallel()
 	eachProgram(t, func(t *testing.T, program string) {
 		s := startSingle(t, program)
 		check := func(when, want string) {
@@ -323,6 +326,7 @@ func TestOpaqueLinesAreNotCheckedOnlyIfTheyHaveChanged(t *testing.T) {
 }
 
 func TestEveryCommandOfTheServerMayBeRenamed(t *testing.T) {
+	t.Parallel()
 	eachProgram(t, func(t *testing.T, program string) {
 		s := startSingle(t, program)
 		commands, err := s.client.Do(t.Context(), "COMMAND").Slice()
@@ -339,6 +343,7 @@ func TestEveryCommandOfTheServerMayBeRenamed(t *testing.T) {
 }
 
 func TestArgumentsAreNeverTakenForChangesAtRunTime(t *testing.T) {
+	t.Parallel()
 	eachProgram(t, func(t *testing.T, program string) {
 		s := startSingle(t, program, "--appendonly", "yes", "--save", "", "--hz", "20")
 		s.Must(s.client.Set(t.Context(), "key", 1, 0).Err())
@@ -354,6 +359,7 @@ func TestArgumentsAreNeverTakenForChangesAtRunTime(t *testing.T) {
 }
 
 func TestALossIsReportedOnlyIfKeysAreLost(t *testing.T) {
+	t.Parallel()
 	const aof = "save \"\"\nappendonly yes\n"
 	eachProgram(t, func(t *testing.T, program string) {
 		for _, c := range []struct {

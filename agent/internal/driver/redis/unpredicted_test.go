@@ -3,7 +3,6 @@
 package redis
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -23,7 +22,8 @@ func TestTheFirstReplicaShowsWhatNoPlanCanSee(t *testing.T) {
 		c := trio(l)
 		for _, s := range l.Servers {
 			s.Command = append(s.Command, "--hz", "20")
-			l.Must(errors.Join(s.Stop(), s.Start()))
+			s.Kill() // a replica that is writing its first AOF would ignore SIGTERM
+			l.Must(s.Start())
 		}
 		return c
 	}
