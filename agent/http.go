@@ -83,8 +83,8 @@ func (a *Agent) postAction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, ended, err := a.lookup(id); err == nil && a.hold(r.Context(), ended, wait) {
-		if action, _, err := a.lookup(id); err == nil && action.State.Phase.Ended() {
+	if wait > 0 {
+		if action, err := a.await(r.Context(), id, wait); err == nil && action.State.Phase.Ended() {
 			return answer(w, http.StatusOK, action)
 		}
 	}
@@ -100,16 +100,20 @@ func (a *Agent) getAction(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	action, ended, err := a.lookup(id)
+	action, err := a.await(r.Context(), id, wait)
 	if err != nil {
 		return err
 	}
-	if a.hold(r.Context(), ended, wait) {
-		if action, _, err = a.lookup(id); err != nil {
-			return err
-		}
-	}
 	return answer(w, http.StatusOK, action)
+}
+
+// await returns an action as soon as it has ended, or as it is after the wait.
+func (a *Agent) await(ctx context.Context, id string, wait time.Duration) (wire.Action, error) {
+	action, ended, err := a.lookup(id)
+	if err == nil && a.hold(ctx, ended, wait) {
+		action, _, err = a.lookup(id)
+	}
+	return action, err
 }
 
 // readWait parses the wait parameter, which says how long the request may block.
