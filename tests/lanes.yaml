@@ -119,47 +119,36 @@
 - lane: verify
   limit: 300m
   parts:
-    - {part: demo, budget: 1m, cores: 1, run: make demo}
-    - {part: lab-files, budget: 5m, cores: 1, run: make lab-files}
-    - {part: releases, budget: 5m, cores: 1, run: tools/test-deps releases}
-
-    # The drivers. Their tests start side by side, as long as the processors have time to spare.
-    - {part: opensearch, budget: 30m, cores: 1.1, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/opensearch]}
-    - {part: kafka, budget: 30m, cores: 1.1, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/kafka]}
-    - {part: apt-dnf, budget: 30m, cores: 0.4, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
-    - {part: redis, budget: 30m, cores: 0.5, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [agent/internal/driver/redis]}
-    - {part: mysql, budget: 20m, cores: 0.5, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/mysql]}
-    - {part: patroni, budget: 20m, cores: 0.5, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/patroni]}
-    - {part: mongodb, budget: 20m, cores: 0.5, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [agent/internal/driver/mongodb]}
-    - {part: postgresql, budget: 10m, cores: 0.5, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [agent/internal/driver/postgresql]}
-    - {part: etcd, budget: 10m, cores: 0.5, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/etcd]}
-    - {part: readings, budget: 10m, cores: 1, needs: [programs], tags: [outside], tests: [agent/health]} # Cassandra, RabbitMQ, ZooKeeper
+    - {part: demo, budget: 1m, cores: 0.8, run: make demo}
+    - {part: lab-files, budget: 5m, cores: 0.8, run: make lab-files}
+    - {part: releases, budget: 5m, cores: 0.8, run: tools/test-deps releases}
 
     # Booted machines.
-    - {part: systemd, budget: 10m, cores: 0.4, tags: [outside], tests: [tests/systemd]}
+    - {part: apt-dnf, budget: 30m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
+    - {part: systemd, budget: 10m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
     - {part: packages, budget: 10m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
       budget: 10m
-      cores: 1.5
+      cores: 0.8
       needs: [lab-files]
       tags: [lab]
       env: &lab {PACKAGES: $ROOT/.cache/lab/dist, PROGRAMS: $ROOT/.cache/packages/$GOARCH, TOOLS: $ROOT/.cache/lab}
       tests: [tests/robustness/lab]
-    - {part: lab-quickstart, budget: 5m, cores: 1, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
-    - {part: lab-patching, budget: 8m, cores: 1, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
+    - {part: lab-quickstart, budget: 5m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
+    - {part: lab-patching, budget: 8m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
 
     # Whole installations.
-    - {part: chaos, budget: 8m, cores: 1.5, needs: [programs], tags: [integration, outside], tests: [tests/robustness]}
-    - {part: failover-rest, budget: 5m, cores: 1.5, needs: [programs], tags: [integration, outside], flags: [-parallel=4], tests: [tests/robustness/failover]}
-    - {part: store-faults, budget: 3m, cores: 1, tags: [integration], flags: [-parallel=4], tests: [store/mongo, tests/testenv]}
-    - {part: upgrade, budget: 4m, cores: 1, needs: [programs, releases], tags: [outside], tests: [tests/robustness/upgrade]}
-    - {part: page-screens, budget: 5m, cores: 1.5, needs: [programs], tags: [integration], flags: [-parallel=3], tests: [tests/page, tests/page TestAxeFindsNothing]}
-    - {part: examples, budget: 8m, cores: 0.5, needs: [programs], tags: [integration, outside], flags: [-p=1], tests: [examples/..., docs]}
-    - {part: recipes, budget: 8m, cores: 0.5, needs: [programs], tags: [outside], tests: [tests/recipes]}
+    - {part: chaos, budget: 8m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness]}
+    - {part: failover-rest, budget: 5m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-parallel=4], tests: [tests/robustness/failover]}
+    - {part: store-faults, budget: 3m, cores: 0.8, tags: [integration], flags: [-parallel=4], tests: [store/mongo, tests/testenv]}
+    - {part: upgrade, budget: 4m, cores: 0.8, needs: [programs, releases], tags: [outside], tests: [tests/robustness/upgrade]}
+    - {part: page-screens, budget: 5m, cores: 0.8, needs: [programs], tags: [integration], flags: [-parallel=3], tests: [tests/page, tests/page TestAxeFindsNothing]}
+    - {part: examples, budget: 8m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-p=1], tests: [examples/..., docs]}
+    - {part: recipes, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], tests: [tests/recipes]}
 
     - part: operations
       budget: 5m
-      cores: 1
+      cores: 0.8
       needs: [programs]
       tags: [integration]
       flags: [-p=1, -parallel=4]
@@ -167,18 +156,18 @@
 
     - part: integrations
       budget: 4m
-      cores: 0.5
+      cores: 0.8
       needs: [programs]
       tags: [integration, outside]
       flags: [-p=1]
       tests: [tests/clients, controller, controller/notify, cmd/internal/replica, cmd/repliagent, internal/etcd/embedded]
 
-    - {part: bench-tests, budget: 3m, cores: 1.5, needs: [programs], tags: [none, integration], tests: [cmd/replibench]}
-    - {part: bench, budget: 1m, cores: 1.5, run: make bench NODES=1000}
+    - {part: bench-tests, budget: 3m, cores: 0.8, needs: [programs], tags: [none, integration], tests: [cmd/replibench]}
+    - {part: bench, budget: 1m, cores: 0.8, run: make bench NODES=1000}
 
     - part: race-rest
       budget: 8m
-      cores: 1.5
+      cores: 0.8
       race: true
       env: {RAPID_CHECKS: "50", GOGC: "400"}
       flags: [-short, -p=3, -parallel=4]
@@ -222,6 +211,18 @@
         - internal/etcd
         - store/sqlite
 
+    # A driver's part starts more clusters while the processors have time to spare. One of the parts with 0.4 always fits beside two
+    # of the parts above it, and so uses the time in which they wait.
+    - {part: readings, budget: 10m, cores: 0.8, needs: [programs], tags: [outside], tests: [agent/health]} # Cassandra, RabbitMQ, ZooKeeper
+    - {part: opensearch, budget: 30m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/opensearch]}
+    - {part: kafka, budget: 30m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/kafka]}
+    - {part: redis, budget: 30m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [agent/internal/driver/redis]}
+    - {part: patroni, budget: 20m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/patroni]}
+    - {part: mysql, budget: 20m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/mysql]}
+    - {part: mongodb, budget: 20m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [agent/internal/driver/mongodb]}
+    - {part: postgresql, budget: 10m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [agent/internal/driver/postgresql]}
+    - {part: etcd, budget: 10m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/etcd]}
+
     # Without -short, the engine's property tests try five times as many histories.
     - {part: long, budget: 20m, cores: 0, env: {GOGC: "400"}, tests: *long, repeats: [controller/policy]}
     - {part: imports, budget: 5m, cores: 0, flags: [-count=1], tests: [internal/imports]} # make lint runs them too
@@ -256,6 +257,22 @@
       env: *matrix
       flags: [-parallel=6]
       repeats: [agent/internal/driver/mysql]
+
+    # Do today's servers still give the answers that the drivers' unit tests have on record?
+    - part: versions-recorded
+      budget: 30m
+      cores: 2
+      tags: [outside]
+      env: *matrix
+      flags: [-p=1, -parallel=4]
+      tests:
+        - agent/internal/driver/etcd/record_test.go
+        - agent/internal/driver/kafka/record_test.go
+        - agent/internal/driver/mongodb/record_test.go
+        - agent/internal/driver/mysql/record_test.go
+        - agent/internal/driver/patroni/record_test.go
+        - agent/internal/driver/postgresql/record_test.go
+        - agent/internal/driver/redis/record_test.go
 
     - {part: versions-patroni, budget: 40m, cores: 2, tags: [outside], env: *matrix, flags: [-parallel=6], repeats: [agent/internal/driver/patroni]}
     - {part: versions-etcd, budget: 30m, cores: 2, tags: [outside], env: *matrix, flags: [-parallel=6], repeats: [agent/internal/driver/etcd, examples/etcd]}

@@ -61,7 +61,7 @@ func TestCassandraIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	datastore, health := fromPage(t, "cassandra")
 	l := drivertest.NewLab(t)
 	// The Maven artifact has no start scripts.
-	options := "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Xmx512m -Djdk.attach.allowAttachSelf=true -Dlogback.configurationFile=" +
+	options := "-Xmx512m -Djdk.attach.allowAttachSelf=true -Dlogback.configurationFile=" +
 		l.WriteFile("logback.xml", `<configuration><appender name="c" class="ch.qos.logback.core.ConsoleAppender"><target>System.err</target>`+
 			`<encoder><pattern>%msg%n</pattern></encoder></appender><root level="INFO"><appender-ref ref="c"/></root></configuration>`)
 	for module, packages := range map[string]string{
@@ -72,14 +72,21 @@ func TestCassandraIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 			options += " --add-opens " + module + "/" + name + "=ALL-UNNAMED"
 		}
 	}
-	java := []string{testenv.Program(t, "cassandra", "java"), "@" + l.WriteFile("options", options), "-cp", libs + "*"}
+	options = "@" + l.WriteFile("options", options)
+	daemon := drivertest.JVM{Java: testenv.Program(t, "cassandra", "java"), ClassPath: libs + "*"}
+	tool := drivertest.JVM{Java: daemon.Java, ClassPath: daemon.ClassPath, Purpose: "nodetool"}
+	nodetool := func(jmx string) []string {
+		return tool.Command(l, options, "org.apache.cassandra.tools.NodeTool", "-p", jmx)
+	}
+	var jmx string
 	storage, native := l.Port(), l.Port()
 	for id := 1; id <= 3; id++ {
-		name, jmx := fmt.Sprint("cassandra-", id), strconv.Itoa(l.Port())
+		name := fmt.Sprint("cassandra-", id)
+		jmx = strconv.Itoa(l.Port())
 		file := l.WriteFile(name+".yaml", fmt.Sprintf(cassandraFile, fmt.Sprint("127.0.0.", id), storage, native))
 		l.Server(&drivertest.Server{Name: name, Datastore: datastore,
-			More: withPID(health, file+".pid", "[nodetool,", "['"+strings.Join(java, "', '")+"', org.apache.cassandra.tools.NodeTool, -p, '"+jmx+"',"),
-			Command: slices.Concat([]string{"sh", "-c", `echo $$ >"$0"; exec "$@"`, file + ".pid"}, java, []string{"-javaagent:" + libs + "jamm-0.4.0.jar",
+			More: withPID(health, file+".pid", "[nodetool,", "['"+strings.Join(nodetool(jmx), "', '")+"',"),
+			Command: slices.Concat([]string{"sh", "-c", `echo $$ >"$0"; exec "$@"`, file + ".pid"}, daemon.Command(l, options), []string{"-javaagent:" + libs + "jamm-0.4.0.jar",
 				"-Dcassandra-foreground=yes", "-Dcassandra.config=file://" + file, "-Dcassandra.storagedir=" + filepath.Join(l.Dir, name),
 				"-Dcassandra.jmx.local.port=" + jmx, "org.apache.cassandra.service.CassandraDaemon"})})
 	}
@@ -93,5 +100,8 @@ func TestCassandraIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	defer session.Close()
 	l.Must(session.Query("CREATE KEYSPACE test WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}").Exec())
 	l.Must(session.Query("CREATE TABLE test.numbers (n int PRIMARY KEY)").Exec())
+	l.Command(append(nodetool(jmx), "info")...)
+	tool.SaveClasses(l)
+	daemon.SaveClasses(l)
 	judgeReadings(l, ring{session: session}, "a node that is down")
 }

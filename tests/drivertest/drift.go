@@ -48,10 +48,12 @@ type Drift struct {
 	Advice []Advice
 }
 
+const asAdvised = ", as advised"
+
 // Advised returns a copy of a refused drift that follows the advice. The drift itself proves the harm, and the copy proves the cure.
 // The copy has no Then.
 func (d Drift) Advised(advice ...Advice) Drift {
-	d.Name, d.Advice, d.Then = d.Name+", as advised", advice, nil
+	d.Name, d.Advice, d.Then = d.Name+asAdvised, advice, nil
 	return d
 }
 
@@ -65,6 +67,9 @@ func RunDrifts(t *testing.T, drifts ...Drift) {
 	for _, d := range drifts {
 		overrides := len(d.Advice) == 0 && (!proved[d.Harm] || d.Then != nil || testenv.FullMatrix())
 		proved[d.Harm] = proved[d.Harm] || overrides
+		if !overrides && slices.ContainsFunc(drifts, func(other Drift) bool { return other.Name == d.Name+asAdvised }) {
+			continue // the advised copy checks the same refusal
+		}
 		t.Run(d.Name, func(t *testing.T) {
 			t.Parallel()
 			lab := NewLab(t)
@@ -107,6 +112,7 @@ func (d *driftTrial) run() {
 	var run record.Run
 	switch {
 	case len(d.Advice) > 0:
+		d.checkRefusal()
 		d.followAdvice()
 		run = d.runToDone()
 	case d.Harm == "":

@@ -14,7 +14,10 @@ import (
 
 // JVM is a Java program with its libraries. Most of a server's start goes into loading classes, so the servers share an archive of
 // loaded classes. The archive is kept in the user's cache directory. A JVM ignores an archive that no longer fits its libraries.
-type JVM struct{ Java, ClassPath string }
+type JVM struct {
+	Java, ClassPath string
+	Purpose         string // gives a second program in the same libraries its own archive
+}
 
 // archives has the copies of the archives that unprivileged servers can read.
 var archives struct {

@@ -57,8 +57,10 @@ type Topology struct {
 	Only []string
 }
 
-// Basics is the usual value for Topology.Only.
-var Basics = []string{"check", "status check", "load"}
+// Basics returns a value for Topology.Only: the trials that every topology gets, and the given trials.
+func Basics(more ...string) []string {
+	return append([]string{"check", "status check", "load"}, more...)
+}
 
 // Cluster is a running datastore, as its clients see it.
 type Cluster interface {

@@ -270,11 +270,11 @@ func (tr *trial) undisturbed(playbook string) {
 	}
 }
 
-func (tr *trial) idle() { tr.undisturbed(Quick) }
+func (tr *trial) idle() { tr.undisturbed("builtin.restart") }
 
 func (tr *trial) load() {
 	tr.write(load)
-	tr.undisturbed("builtin.restart")
+	tr.undisturbed(Quick)
 }
 
 // afterFirst starts a run, and uses a freeze to block it after the first node. It then calls fault with that node's server. The

@@ -228,3 +228,12 @@ func TestTheReportCountsEveryWayToFailAndGivesEachReasonOnce(t *testing.T) {
 	printed, _ = gotest(t, "-times")
 	wantCounts(t, printed, map[string]int{"\nunit FAILED": 1, "good TestGood": 1, "\nother NOT RUN": 1})
 }
+
+func TestTheTimeOfATestLeavesOutItsWaitForTheProcessors(t *testing.T) {
+	var out strings.Builder
+	fmt.Fprint(newReport(&out, false), `{"Action": "attr", "Package": "m/p", "Test": "TestQueued", "Key": "queued", "Value": "2m0s"}
+{"Action": "pass", "Package": "m/p", "Test": "TestOther", "Elapsed": 150}
+{"Action": "pass", "Package": "m/p", "Test": "TestQueued", "Elapsed": 150}
+`)
+	wantCounts(t, out.String(), map[string]int{"0:30: p TestQueued": 1, "2:30: p TestOther": 1})
+}

@@ -51,7 +51,7 @@ func parseOptions(args []string) (o options) {
 		flags.PrintDefaults()
 	}
 	_ = flags.Parse(args) // exits on error
-	o.selection = selection{lanes: strings.Fields(*lanes), parts: strings.Fields(*parts), packages: flags.Args()}
+	o.selection = selection{lanes: strings.Fields(*lanes), parts: strings.Fields(strings.ReplaceAll(*parts, ",", " ")), packages: flags.Args()}
 	o.verbose = o.verbose || slices.Contains(o.goFlags, "-v")
 	return o
 }

@@ -26,6 +26,11 @@ var admitting sync.Mutex
 // processes. A test that is alone in its process never waits for idle processors, so a busy machine only makes the tests sequential.
 func Admit(t testing.TB) {
 	t.Helper()
+	admit(t, hasSpareTime)
+}
+
+func admit(t testing.TB, hasSpareTime func(testing.TB) bool) {
+	t.Helper()
 	if own, _ := isAdmitted(t); own {
 		return
 	}

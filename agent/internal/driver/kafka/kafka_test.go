@@ -31,7 +31,7 @@ func TestKafkaIsRestartedWithoutALoss(t *testing.T) {
 		roles, only   []string
 	}{
 		{"combined nodes", newest, []string{combined, combined, combined}, nil},
-		{"separate controllers", oldest, []string{broker, broker, controller, controller, controller}, drivertest.Basics},
+		{"separate controllers", oldest, []string{broker, broker, controller, controller, controller}, drivertest.Basics()},
 	} {
 		t.Run(cluster.name, func(t *testing.T) {
 			t.Parallel()

@@ -34,7 +34,8 @@ type directLab struct {
 func startDirect(in *drivertest.Lab) drivertest.Direct {
 	l := directLab{replicated(in, nil, nil, nil), map[*drivertest.Server]*mongo.Client{}}
 	for _, s := range l.Servers {
-		l.clients[s] = l.connect(options.Client().SetHosts([]string{l.address(s)}).SetDirect(true).SetAuth(root).SetWriteConcern(writeconcern.Majority()))
+		l.clients[s] = l.connect(options.Client().SetHosts([]string{l.address(s)}).SetDirect(true).SetAuth(root).SetWriteConcern(writeconcern.Majority()).
+			SetRetryWrites(false)) // on a secondary, the library would retry without a pause
 		l.Cleanup(func() { disconnect(l.clients[s]) })
 	}
 	return l

@@ -71,7 +71,7 @@ func (l *lab) run(program string, flags ...string) *drivertest.Server {
 	return l.Server(&drivertest.Server{Name: "mongo-" + strconv.Itoa(len(l.addresses)),
 		Datastore: fmt.Sprintf("driver: mongodb, address: '%s', user: replicante, %s", address, l.Secured()),
 		Command: slices.Concat([]string{program, "--port", port, "--bind_ip", "127.0.0.1", "--nounixsocket",
-			"--setParameter", "diagnosticDataCollectionEnabled=false"}, l.secured, flags)})
+			"--setParameter", "diagnosticDataCollectionEnabled=false", "--setParameter", "scramSHA256IterationCount=5000"}, l.secured, flags)})
 }
 
 func (l *lab) address(s *drivertest.Server) string { return l.addresses[slices.Index(l.Servers, s)] }

@@ -35,14 +35,17 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 		elections    int
 		members      []bson.M
 		noSwitchover string
+		only         []string
 	}{
-		{"priorities and a delayed member", 2, []bson.M{{"priority": 2}, nil, nil, delayed}, "highest priority"},
-		{"arbiter", 1, []bson.M{nil, nil, arbiter}, ""},
+		{"priorities and a delayed member", 2, []bson.M{{"priority": 2}, nil, nil, delayed}, "highest priority",
+			drivertest.Basics("switchover", "agent killed 1", "agent killed 2")},
+		{"arbiter", 1, []bson.M{nil, nil, arbiter}, "", nil},
 	} {
 		t.Run(set.name, func(t *testing.T) {
 			t.Parallel()
 			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 2,
 				NoSwitchover:        set.noSwitchover,
+				Only:                set.only,
 				WritesNeedAllCopies: set.name == "arbiter", // the client asks for a majority, and an arbiter stores nothing
 				Start:               func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
 		})

@@ -92,7 +92,8 @@ func (l *lab) add(settings string, wrap func(command []string) []string) *node {
 	name := "db-" + strconv.Itoa(len(l.nodes)+1)
 	dir := filepath.Join(l.Dir, name)
 	base := fmt.Sprintf("[mysqld]\ndatadir=%[1]s/data\ntmpdir=%[1]s\nsocket=%[1]s/sock\ninnodb_buffer_pool_size=32M\ninnodb_use_native_aio=OFF\n"+
-		"innodb_flush_log_at_trx_commit=2\nsync_binlog=0\n%s\n", dir, l.choose("innodb_log_file_size=8M", "innodb_redo_log_capacity=8M\nmysqlx=OFF\ninnodb_doublewrite=OFF"))
+		"innodb_flush_log_at_trx_commit=2\nsync_binlog=0\nevent_scheduler=OFF\n%s\n", dir,
+		l.choose("innodb_log_file_size=8M", "innodb_redo_log_capacity=8M\nmysqlx=OFF\ninnodb_doublewrite=OFF"))
 	home := filepath.Dir(filepath.Dir(l.program))
 	base += l.choose("basedir="+home+"\n", "")
 	file := "--defaults-file=" + l.WriteFile(name+"/my.cnf", base)

@@ -27,7 +27,7 @@ func runSuite(t *testing.T, f flavor, full string) {
 		t.Run(topology.Name, func(t *testing.T) {
 			t.Parallel()
 			if !strings.HasPrefix(topology.Name, full) {
-				topology.Only = drivertest.Basics
+				topology.Only = drivertest.Basics()
 			}
 			topology.Name = f.name + " " + topology.Name
 			drivertest.Run(t, topology)

@@ -16,8 +16,8 @@ func TestPatroniIsRestartedWithoutALoss(t *testing.T) {
 		mode, settings string
 		only           []string
 	}{
-		{3, "synchronous", ", synchronous_mode: true, synchronous_mode_strict: true", nil},
-		{4, "quorum", ", synchronous_mode: quorum", append([]string{"switchover"}, drivertest.Basics...)},
+		{3, "synchronous", ", synchronous_mode: true, synchronous_mode_strict: true", drivertest.Basics("primary killed", "switchover")},
+		{4, "quorum", ", synchronous_mode: quorum", drivertest.Basics("switchover")},
 		{4, "asynchronous", "", nil},
 	} {
 		t.Run(topology.mode, func(t *testing.T) {

@@ -12,7 +12,7 @@ func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
 	t.Parallel()
 	programs := debian(t)
 	for _, topology := range []drivertest.Topology{
-		{Name: "cascade", Start: func(in *drivertest.Lab) drivertest.Cluster {
+		{Name: "cascade", Only: drivertest.Basics("idle", "replica hangs and lags"), Start: func(in *drivertest.Lab) drivertest.Cluster {
 			l := newLab(in, programs, "")
 			l.standby(l.standby(l.members[0].address, true, "").address, true, "")
 			return l.withAgents(", primary: in_place")

@@ -16,7 +16,7 @@ func TestRedisIsRestartedWithoutALoss(t *testing.T) {
 
 func TestValkeyIsRestartedWithoutALoss(t *testing.T) {
 	t.Parallel()
-	runSuite(t, "Valkey", testenv.Program(t, "valkey", "valkey-server"), append([]string{"switchover"}, drivertest.Basics...), "replication", "Sentinel", "Cluster")
+	runSuite(t, "Valkey", testenv.Program(t, "valkey", "valkey-server"), drivertest.Basics("switchover"), "replication", "Sentinel", "Cluster")
 }
 
 func newestRedis(t *testing.T) string {
