@@ -280,9 +280,9 @@
     - {part: versions-opensearch, budget: 60m, cores: 2, tags: [outside], env: *matrix, repeats: [agent/internal/driver/opensearch]}
     - {part: versions-probes, budget: 10m, cores: 2, tags: [outside], env: *matrix, repeats: [docs]}
     - {part: versions-examples, budget: 30m, cores: 2, run: "tools/other-versions redis-server={6.2,8.8} postgresql={13,18}"}
-    - {part: versions-mongodb-5.0, budget: 40m, cores: 2, run: tools/other-versions mongodb=5.0}
-    - {part: versions-mongodb-6.0, budget: 40m, cores: 2, run: tools/other-versions mongodb=6.0}
-    - {part: versions-mongodb-8.3, budget: 40m, cores: 2, run: tools/other-versions mongodb=8.3}
+    - {part: versions-mongodb-5.0, budget: 40m, cores: 2, env: *matrix, run: tools/other-versions mongodb=5.0}
+    - {part: versions-mongodb-6.0, budget: 40m, cores: 2, env: *matrix, run: tools/other-versions mongodb=6.0}
+    - {part: versions-mongodb-8.3, budget: 40m, cores: 2, env: *matrix, run: tools/other-versions mongodb=8.3}
     - {part: versions-replicante, budget: 30m, cores: 2, tags: [outside], env: *matrix, repeats: [tests/robustness/upgrade/upgrade_test.go]}
 
 # More seeds, more rounds and longer faults.

@@ -56,17 +56,10 @@ func writeEvents(ctx context.Context, s store.Store, term int64, run record.Run,
 func followDeliversInOrder(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	followWhileWriting(t, s, s)
-}
-
-// replicaFollows uses a second replica if the store allows one.
-func replicaFollows(t *testing.T, backend Backend) {
-	database := backend(t)
-	writer := openDatabase(t, database, neverExpires)
-	follower := writer
-	if database.Shared {
-		follower = openDatabase(t, database, neverExpires)
+	if database := backend(t); database.Shared {
+		t.Log("a replica follows what another one writes")
+		followWhileWriting(t, openDatabase(t, database, neverExpires), openDatabase(t, database, neverExpires))
 	}
-	followWhileWriting(t, writer, follower)
 }
 
 func followWhileWriting(t *testing.T, writer, reader store.Store) {

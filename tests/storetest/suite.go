@@ -115,7 +115,6 @@ var tests = []struct {
 
 	{"following delivers each event once and in order", followDeliversInOrder},
 	{"following ends with its context and with deliver's error", followEnds},
-	{"a replica follows what another one writes", replicaFollows},
 
 	{"deliveries track new events until they are delivered", deliveriesFollowTheirEvents},
 	{"deliveries of a stale term are refused", deliveriesAreFenced},

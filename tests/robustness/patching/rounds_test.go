@@ -73,13 +73,9 @@ func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
 		rounds, time.Since(begun).Round(time.Second), len(granted), rounds, len(restarts), len(w.acknowledged), w.longestGap.Round(time.Millisecond))
 }
 
-// round tells all machines to patch and reboot, and waits until they are done. Every third round uses a script instead of the
+// round tells all machines to patch and reboot, and waits until they are done. One machine uses a script instead of the
 // drop-in. The leader is killed either while the machines request their holds, or while one of them patches.
 func (s *site) round(t *testing.T, round int) {
-	command := "systemctl start --no-block apt-daily-upgrade"
-	if round%3 == 2 {
-		command = "systemd-run repliagent hold -- sh -c 'apt-get -y upgrade && repliagent hold --reboot -- systemctl reboot'"
-	}
 	s.publish(t, "")
 	var boots []string
 	for _, m := range s.nodes {
@@ -94,7 +90,11 @@ func (s *site) round(t *testing.T, round int) {
 	var rebooting sync.WaitGroup
 	defer rebooting.Wait()
 	defer cancel()
-	for _, m := range s.nodes {
+	for i, m := range s.nodes {
+		command := "systemctl start --no-block apt-daily-upgrade"
+		if i == round%len(s.nodes) {
+			command = "systemd-run repliagent hold -- sh -c 'apt-get -y upgrade && repliagent hold --reboot -- systemctl reboot'"
+		}
 		rebooting.Go(func() {
 			_, err := m.Run(ctx, command)
 			if err == nil {
