@@ -46,13 +46,28 @@ const tick = 10 * time.Millisecond
 // StartedExactly returns when a process started according to the current clock, or nil if the process does not exist. Started can
 // be up to a second early, but always gives the same result for a process.
 func StartedExactly(pid int) *time.Time {
-	var uptime unix.Timespec
-	now := time.Now()
 	stat, err := statOf(pid)
-	if err != nil || unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime) != nil {
+	boot := bootTime(time.Now)
+	if err != nil || boot.IsZero() {
 		return nil
 	}
-	return new(now.Add(time.Duration(stat.Starttime)*tick - time.Duration(uptime.Nano())))
+	return new(boot.Add(time.Duration(stat.Starttime) * tick))
+}
+
+// bootTime subtracts the uptime from the clock, or returns zero. If a busy machine interrupts the agent between reading the two, the
+// result is too early. So the latest of several results counts.
+func bootTime(clock func() time.Time) (latest time.Time) {
+	for range 3 {
+		var uptime unix.Timespec
+		now := clock()
+		if unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime) != nil {
+			return time.Time{}
+		}
+		if boot := now.Add(-time.Duration(uptime.Nano())); boot.After(latest) {
+			latest = boot
+		}
+	}
+	return latest
 }
 
 // Started returns the time at which a process started, or nil if the process does not exist.
