@@ -61,11 +61,11 @@ func (d Drift) Advised(advice ...Advice) Drift {
 // must leave every acknowledged write on every server. A refusal is right only if the overridden run does the harm that it named.
 //
 // Every refusal is checked. Whether the harm then happens depends on the server's version, and not on our code. So the refusal is
-// overridden for the first drift of each harm and for those with Then, and for all drifts only in the full matrix.
+// overridden for the first drift of each harm and for those with Then or AlsoOverride, and for all drifts only in the full matrix.
 func RunDrifts(t *testing.T, drifts ...Drift) {
 	proved := map[record.HarmKind]bool{}
 	for _, d := range drifts {
-		overrides := len(d.Advice) == 0 && (!proved[d.Harm] || d.Then != nil || testenv.FullMatrix())
+		overrides := len(d.Advice) == 0 && (!proved[d.Harm] || d.Then != nil || d.AlsoOverride != nil || testenv.FullMatrix())
 		proved[d.Harm] = proved[d.Harm] || overrides
 		if !overrides && slices.ContainsFunc(drifts, func(other Drift) bool { return other.Name == d.Name+asAdvised }) {
 			continue // the advised copy checks the same refusal
@@ -245,6 +245,9 @@ func (d *driftTrial) checkRefusal() {
 	}
 	if d.Harm != record.HarmReplicaLimit && !slices.ContainsFunc(f.Lab.Servers, d.showsHarm) {
 		f.T.Error("want the harm shown by node get and repliagent check; got it for no node")
+	}
+	if d.AlsoOverride != nil {
+		return // those rules may refuse the plan itself, so runIntoHarm checks the kind of harm
 	}
 	plan := f.Try("", nil, slices.Concat(d.plan(), []string{"-o", "json"})...)
 	if !strings.Contains(plan.Stdout, strconv.Quote(string(d.Harm))) {
