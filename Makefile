@@ -111,13 +111,13 @@ demo: ## run playbooks on a simulated fleet, all on this machine
 
 # tests/lanes.yaml lists the lanes and their parts.
 test: ## run the quick tests, which need only Go; PKG=./controller/policy ARGS="-run Batch"
-	@tools/gotest $(if $(PKG),$(PKG) -- -short,-lane test --) $(ARGS)
+	@tools/gotest $(if $(PKG),$(PKG) -- -short,-lane test -parts '$(PARTS)' --) $(ARGS)
 
 ci: $(MODULES) ## run what .ci/run runs after 'make demo' and 'make test'
 	@tools/gotest -lane ci -parts '$(PARTS)' $(PKG) -- $(ARGS)
 
 verify: $(MODULES) ## test every feature, and leave out what has passed on this commit (needs root and 'make test-deps'); PARTS="redis page" AGAIN=1
-	@REQUIRE=all tools/gotest -lane 'test ci verify' $(if $(AGAIN),,-resume) -parts '$(PARTS)' $(PKG) -- $(ARGS)
+	@REQUIRE=all tools/gotest -lane 'test ci verify' $(if $(filter-out 0,$(AGAIN)),,-resume) -parts '$(PARTS)' $(PKG) -- $(ARGS)
 
 test-times: ## print where the time of each lane went when it last ran, and its slowest tests
 	@tools/gotest -times -parts '$(PARTS)'

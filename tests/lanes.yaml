@@ -10,12 +10,12 @@
 #   job_limit  the largest budget of one part, if each part is a nightly job
 #
 # The keys of a part:
-#   budget   how long it should take on two cores, with an empty build cache. A slower part is marked in the table, but does not fail.
+#   budget   how long it should take on two cores beside other parts, such as 5m. A slower part is marked in the table, but does not fail.
 #   cores    its share of the machine. Parts start from the top, and run side by side as far as their shares fit.
-#            Parts with 0 run one at a time, on the processor time that the others leave.
+#            Parts with 0, the default, run one at a time, on the processor time that the others leave.
 #   needs    parts that must have passed first
 #   env      default values of environment variables; $ROOT is the repository, and $GOARCH the machine's architecture
-#   run      a shell command, in place of the following keys
+#   run      a command for bash -eu, in place of the following keys
 #   tests    the tests that belong to the part. An entry is "folder/..." with its subfolders, "folder", "folder/name_test.go" or
 #            "folder TestName". If several entries in this file match a test, the most precise one wins.
 #   repeats  tests of other parts, to run again in another way, such as with the race detector or on another version

@@ -52,11 +52,23 @@ func (p *part) command(ctx context.Context, all []test) (*exec.Cmd, error) {
 	return command, nil
 }
 
+// tie makes a command's process group end when the returned function is called, or when this program dies, even by SIGKILL. A shell
+// in the group waits for the end of a pipe that only this program can write to.
+func tie(command *exec.Cmd) (cut func(), err error) {
+	theirs, ours, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	const script = `( (trap '' TERM; read line <&3; kill -KILL 0) >/dev/null 2>&1 & ); exec "$@" 3<&-`
+	command.Path, command.Args, command.ExtraFiles = "/bin/sh", append([]string{"sh", "-c", script, "sh"}, command.Args...), []*os.File{theirs}
+	return func() { _, _ = theirs.Close(), ours.Close() }, nil
+}
+
 // goTest returns the command line for the part's tests. It disables vet, which make check runs, and links without symbols, for speed.
 func (p *part) goTest(root string, all []test) ([]string, error) {
 	tags := tagsOf(p.chosen)
 	args := []string{"go", "test", "-json", "-vet=off", "-ldflags=-s -w", "-timeout=" + p.timeout().String(), "-tags=" + strings.Join(tags, ",")}
-	if len(tags) > 0 { // Go's cache of results does not know the servers and programs that such tests start
+	if len(tags) > 0 || requiresAll() { // Go's cache of results does not know the servers and programs that tests start
 		args = append(args, "-count=1")
 	}
 	if p.Race {

@@ -77,7 +77,7 @@ func TestTheMostPreciseEntryGetsATest(t *testing.T) {
 	})
 	printed, _ := gotest(t, "-list")
 	wantCounts(t, printed, map[string]int{"all ": 7, "rest a/a_test.go": 1, "rest b/b_test.go TestName": 1, "tree b/c/a_test.go": 1,
-		"tree b/b_test.go TestFile": 1, "folder b/a_test.go": 1, "server-one b/c_test.go": 1, "again b/a_test.go": 1})
+		"tree b/b_test.go TestFile": 1, "folder b/a_test.go": 1, "server-one b/c_test.go": 1, "again b/a_test.go TestFolder (repeated)": 1, "repeated": 1})
 	for args, want := range map[string]string{
 		"-names -parts server":  "server-one\n <nil>",
 		"-names -parts c":       "tree\n <nil>",
@@ -85,6 +85,7 @@ func TestTheMostPreciseEntryGetsATest(t *testing.T) {
 		"-parts serv":           `no part "serv"; there are: rest tree`,
 		"-lane al":              `no lane "al"; there are: all`,
 		"-parts folder ./b ./a": "run: tools/gotest -parts rest ./a",
+		"./a -run X":            "those of go test after --",
 		"./nowhere":             "there are no tests in ./nowhere",
 	} {
 		printed, _ := gotest(t, strings.Fields(args)...)
@@ -104,6 +105,7 @@ func TestAWrongListIsRefusedBeforeAnythingRuns(t *testing.T) {
 		"part two needs either run":                    oneLane(all, "two"),
 		"line 4: field test not found":                 oneLane("one, test: [a]"),
 		"need 4m0s on two cores":                       strings.ReplaceAll(oneLane(all, "two, run: date"), "1m, cores: 1", "2m, cores: 2"),
+		`"b TestGone" under except`:                    oneLane(all, "two, repeats: [./b], except: [b TestGone]"),
 		"split the part":                               strings.Replace(oneLane(all), "limit: 3m", "job_limit: 9s", 1),
 	} {
 		module(t, map[string]string{"a/a_test.go": testFile("", "TestA", ""), "a/b_test.go": testFile("", "TestB", ""), "b/a_test.go": testFile("", "TestB", ""), listFile: list})
@@ -236,4 +238,25 @@ func TestTheTimeOfATestLeavesOutItsWaitForTheProcessors(t *testing.T) {
 {"Action": "pass", "Package": "m/p", "Test": "TestQueued", "Elapsed": 150}
 `)
 	wantCounts(t, out.String(), map[string]int{"0:30: p TestQueued": 1, "2:30: p TestOther": 1})
+}
+
+func TestAPartInWhichNoTestRunsFails(t *testing.T) {
+	module(t, map[string]string{"a/a_test.go": testFile("", "TestA", ""), listFile: oneLane("empty, tests: [a], flags: [-run=Renamed]")})
+	printed, _ := gotest(t, "-lane", "all")
+	wantCounts(t, printed, map[string]int{"no test has run": 1, "\nempty FAILED": 1})
+}
+
+func TestTheProcessesOfAPartEndWithTheRunner(t *testing.T) {
+	command, err := (&part{Run: "sleep 1000 & echo begun; wait", Cores: 1}).command(t.Context(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cut, err := tie(command)
+	if err != nil {
+		t.Fatal(err)
+	}
+	command.Stdout, command.WaitDelay = writerFunc(cut), 0 // Run waits until sleep has closed its output too
+	if err := command.Run(); !strings.Contains(fmt.Sprint(err), "killed") {
+		t.Errorf("want the part killed; got %v", err)
+	}
 }

@@ -131,6 +131,7 @@ func (l lane) checkBudgets() error {
 // folder, and a folder beats the folders above it.
 func precision(entry string, t test) int {
 	const folder, file, name = 1000, 1001, 1002
+	entry = strings.TrimPrefix(entry, "./")
 	switch above, isTree := strings.CutSuffix(entry, "..."); {
 	case entry == t.dir()+" "+t.name:
 		return name
@@ -193,6 +194,11 @@ func (l *list) assign() (problems []error) {
 			take(entry, keep(l.tests, func(t test) bool {
 				return slices.Contains(p.Tags, t.tag) && precision(entry, t) > 0 && !matching(p.Except...)(t)
 			}))
+		}
+		for _, entry := range p.Except {
+			if !slices.ContainsFunc(l.tests, matching(entry)) || len(p.Repeats) == 0 {
+				problems = append(problems, fmt.Errorf("part %s has %q under except, which must name a test, and applies only to repeats", p.Name, entry))
+			}
 		}
 		if _, err := nameFilter(p.chosen, l.tests); err != nil {
 			problems = append(problems, fmt.Errorf("part %s: %w", p.Name, err))

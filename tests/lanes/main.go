@@ -77,7 +77,11 @@ func run(ctx context.Context, out io.Writer, args []string) error {
 	case o.list:
 		for _, p := range parts {
 			for _, t := range p.chosen {
-				fmt.Fprintln(out, p.lane, p.Name, t)
+				note := ""
+				if l.claims(t)[0].part != p.Name {
+					note = " (repeated)"
+				}
+				fmt.Fprintf(out, "%s %s %s%s\n", p.lane, p.Name, t, note)
 			}
 		}
 	default:
@@ -95,7 +99,7 @@ func (o options) partsOf(l *list) (parts []*part, err error) {
 		if len(tagged) == 0 {
 			return nil, fmt.Errorf("no test has the tag %q; there are: %s", o.tag, strings.Join(buildTags, " "))
 		}
-		parts, err = l.byPackage([]*part{{Name: "packages", Budget: time.Hour, Cores: 1, chosen: tagged, narrowed: true}}, o.packages)
+		parts, err = l.byPackage([]*part{{Name: "chosen", Budget: time.Hour, Cores: 1, chosen: tagged, narrowed: true}}, o.packages)
 	}
 	for _, p := range parts {
 		if p.Run == "" && (o.race || len(o.goFlags) > 0) {
@@ -122,20 +126,28 @@ func (o options) runParts(ctx context.Context, out io.Writer, l *list, parts []*
 	last := lastAttempts(parts, attempts)
 	if r.commit == "" || slices.ContainsFunc(last, func(a attempt) bool { return a.Result != notRun && a.Commit != r.commit }) {
 		fmt.Fprintln(out, "\nResults of a tree with changes, which count for no commit:")
+	} else if slices.ContainsFunc(parts, func(p *part) bool { return p.narrowed }) {
+		fmt.Fprintln(out, "\nResults with your own choice of tests or flags, which does not count for the commit:")
 	} else {
 		fmt.Fprintf(out, "\nResults of commit %.8s:\n", r.commit)
 	}
 	printTable(out, parts, attempts)
 	sum := total(last)
 	fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", sum.Passed, sum.Failed, sum.Skipped)
+	if sum.Passed+sum.Failed+sum.Skipped == 0 && len(o.goFlags) > 0 {
+		fmt.Fprintln(out, "No test has run. To find the part of a test, run: tools/gotest -list | grep NAME")
+	}
 	return verdict(last)
 }
+
+// requiresAll reports whether every test must really run, as in make verify and .ci/run.
+func requiresAll() bool { return os.Getenv("REQUIRE") != "" }
 
 // verdict names the parts that have not passed. A skip counts against a part only if $REQUIRE is set.
 func verdict(last []attempt) error {
 	var names []string
 	for _, a := range last {
-		if a.Result != passed && (a.Result != incomplete || os.Getenv("REQUIRE") != "") {
+		if a.Result != passed && (a.Result != incomplete || requiresAll()) {
 			names = append(names, a.Part)
 		}
 	}

@@ -124,6 +124,9 @@ func (r *report) endTest(e event) {
 				reason = strings.TrimSpace(logged.ReplaceAllString(line, ""))
 			}
 		}
+		if r.skipped[reason] == 0 {
+			fmt.Fprintf(r.out, "skipped: %s %s\n", e.Package, e.Test)
+		}
 		r.skipped[reason]++
 	case "fail":
 		r.fail(e.Package, e.Test, lines)

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -111,6 +110,11 @@ func (r runner) execute(ctx context.Context, p *part, a *attempt, live bool) err
 	if err != nil {
 		return err
 	}
+	cut, err := tie(command)
+	if err != nil {
+		return err
+	}
+	defer cut() // leftover servers would slow the later parts
 	compileTimes, err := filepath.Abs(a.Log + ".compile")
 	if err != nil {
 		return err
@@ -129,7 +133,6 @@ func (r runner) execute(ctx context.Context, p *part, a *attempt, live bool) err
 	if err := command.Run(); command.ProcessState == nil {
 		return err
 	}
-	_ = syscall.Kill(-command.Process.Pid, syscall.SIGKILL) // leftover servers would slow the later parts
 	report.finish()
 
 	state := command.ProcessState
@@ -143,8 +146,12 @@ func (r runner) execute(ctx context.Context, p *part, a *attempt, live bool) err
 		a.Result = timedOut
 	case !state.Success() || a.Failed > 0:
 		a.Result = failed
+		fmt.Fprintf(report.out, "%s: %s\n", p.Name, state)
 	case a.Skipped > 0:
 		a.Result = incomplete
+	case p.Run == "" && a.Passed == 0 && !p.narrowed:
+		a.Result = failed
+		fmt.Fprintf(report.out, "%s: no test has run; check -run and -skip in the part's flags and in $GOFLAGS\n", p.Name)
 	default:
 		a.Result = passed
 	}

@@ -26,6 +26,11 @@ func (l *list) choose(s selection) ([]*part, error) {
 	parts := keep(l.parts, func(p *part) bool { return len(s.lanes) == 0 || slices.Contains(s.lanes, p.lane) })
 	parts, err := byName(parts, s.parts)
 	if err != nil {
+		for _, name := range s.parts {
+			if p := l.part(name); p != nil && len(s.lanes) > 0 && !slices.Contains(s.lanes, p.lane) {
+				return nil, fmt.Errorf("part %s is in the lane %s; run: tools/gotest -parts %[1]s", name, p.lane)
+			}
+		}
 		return nil, err
 	}
 	return l.byPackage(parts, s.packages)
@@ -65,6 +70,9 @@ func (l *list) byPackage(parts []*part, patterns []string) ([]*part, error) {
 		return parts, nil
 	}
 	for _, pattern := range patterns {
+		if strings.HasPrefix(pattern, "-") {
+			return nil, fmt.Errorf("%s is no package; put the flags of gotest first, and those of go test after --", pattern)
+		}
 		if len(narrow(parts, matching(pattern))) > 0 {
 			continue
 		}

@@ -50,7 +50,7 @@ func printTable(out io.Writer, parts []*part, attempts []attempt) {
 	row := func(name, budget string, a attempt, note string) {
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", name, a.Result, a.Passed, clock(a.Took), budget, clock(a.Compiling), clock(a.Processor), clock(a.waiting()), note)
 	}
-	fmt.Fprintln(table, "PART\tRESULT\tTESTS\tTIME\tBUDGET\tCOMPILING\tPROCESSOR\tWAITING\t")
+	fmt.Fprintln(table, "PART\tRESULT\tPASSED\tTIME\tBUDGET\tCOMPILING\tPROCESSOR\tWAITING\t")
 	var shown []attempt
 	for _, p := range parts {
 		last := latest(attempts, p.Name)
