@@ -76,7 +76,8 @@ func TestCassandraIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	daemon := drivertest.JVM{Java: testenv.Program(t, "cassandra", "java"), ClassPath: libs + "*"}
 	tool := drivertest.JVM{Java: daemon.Java, ClassPath: daemon.ClassPath, Purpose: "nodetool"}
 	nodetool := func(jmx string) []string {
-		return tool.Command(l, options, "org.apache.cassandra.tools.NodeTool", "-p", jmx)
+		// A waiting run repeats the readings at once. Without a pause, six of these JVMs would leave a starting server no processor time.
+		return append([]string{"sh", "-c", `sleep 5; exec "$0" "$@"`}, tool.Command(l, options, "org.apache.cassandra.tools.NodeTool", "-p", jmx)...)
 	}
 	var jmx string
 	storage, native := l.Port(), l.Port()
@@ -88,7 +89,7 @@ func TestCassandraIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 			More: withPID(health, file+".pid", "[nodetool,", "['"+strings.Join(nodetool(jmx), "', '")+"',"),
 			Command: slices.Concat([]string{"sh", "-c", `echo $$ >"$0"; exec "$@"`, file + ".pid"}, daemon.Command(l, options), []string{"-javaagent:" + libs + "jamm-0.4.0.jar",
 				"-Dcassandra-foreground=yes", "-Dcassandra.config=file://" + file, "-Dcassandra.storagedir=" + filepath.Join(l.Dir, name),
-				"-Dcassandra.jmx.local.port=" + jmx, "org.apache.cassandra.service.CassandraDaemon"})})
+				"-Dcassandra.skip_wait_for_gossip_to_settle=0", "-Dcassandra.jmx.local.port=" + jmx, "org.apache.cassandra.service.CassandraDaemon"})})
 	}
 	for _, s := range l.Servers {
 		awaitLog(l, s, "Startup complete")

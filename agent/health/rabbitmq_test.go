@@ -78,7 +78,7 @@ func TestRabbitMQIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 			More: withPID(health, file+".pid", "127.0.0.1:15672", b.addresses[id-1], "/etc/replicante/rabbitmq.pw", l.PasswordFile),
 			Env: []string{"PATH=" + home + "/bin:/usr/bin:/bin", "HOME=" + l.Dir, "LC_ALL=C.UTF-8", "ERL_EPMD_PORT=" + mapper, "RUNNING_UNDER_SYSTEMD=true",
 				"RABBITMQ_NODENAME=" + name + "@localhost", fmt.Sprint("RABBITMQ_DIST_PORT=", l.Port()), "RABBITMQ_CONFIG_FILE=" + file,
-				"RABBITMQ_MNESIA_BASE=" + l.Dir, "RABBITMQ_LOGS=-", "RABBITMQ_LOG_BASE=" + l.Dir,
+				"RABBITMQ_MNESIA_BASE=" + l.Dir, "RABBITMQ_LOGS=-", "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=+S 1", "RABBITMQ_LOG_BASE=" + l.Dir,
 				"RABBITMQ_ENABLED_PLUGINS_FILE=" + l.WriteFile("plugins", "[rabbitmq_management].")}}), "Server startup complete")
 	}
 	for path, body := range map[string]string{

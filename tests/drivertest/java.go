@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -53,8 +55,10 @@ func (j JVM) SaveClasses(l *Lab) {
 			longest = text[:bytes.LastIndexByte(text, '\n')+1] // the server is still writing
 		}
 	}
+	const maxLine = 4096 // Java writes longer lines for some lambdas, but refuses to read them
+	lines := slices.DeleteFunc(strings.SplitAfter(string(longest), "\n"), func(line string) bool { return len(line) >= maxLine })
 	draft := filepath.Join(l.Dir, "draft.jsa")
-	l.Command(j.Java, "-cp", j.ClassPath, "-Xshare:dump", "-XX:SharedClassListFile="+l.WriteFile("classes", string(longest)), "-XX:SharedArchiveFile="+draft)
+	l.Command(j.Java, "-cp", j.ClassPath, "-Xshare:dump", "-XX:SharedClassListFile="+l.WriteFile("classes", strings.Join(lines, "")), "-XX:SharedArchiveFile="+draft)
 	l.copyAtomically(draft, j.cached(l))
 	l.copyAtomically(draft, archive)
 }
