@@ -117,37 +117,37 @@
         - store
 
 - lane: verify
-  limit: 300m
+  limit: 108m # of the 120 minutes of make verify; the two lanes above need about 12 with a warm build cache
   parts:
     - {part: demo, budget: 1m, cores: 0.8, run: make demo}
-    - {part: lab-files, budget: 5m, cores: 0.8, run: make lab-files}
-    - {part: releases, budget: 5m, cores: 0.8, run: tools/test-deps releases}
+    - {part: lab-files, budget: 3m, cores: 0.8, run: make lab-files}
+    - {part: releases, budget: 1m, cores: 0.8, run: tools/test-deps releases}
 
     # Booted machines.
-    - {part: apt-dnf, budget: 30m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
-    - {part: systemd, budget: 10m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
-    - {part: packages, budget: 10m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
+    - {part: apt-dnf, budget: 26m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
+    - {part: systemd, budget: 13m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
+    - {part: packages, budget: 13m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
-      budget: 10m
+      budget: 12m
       cores: 0.8
       needs: [lab-files]
       tags: [lab]
       env: &lab {PACKAGES: $ROOT/.cache/lab/dist, PROGRAMS: $ROOT/.cache/packages/$GOARCH, TOOLS: $ROOT/.cache/lab}
       tests: [tests/robustness/lab]
-    - {part: lab-quickstart, budget: 5m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
-    - {part: lab-patching, budget: 8m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
+    - {part: lab-quickstart, budget: 4m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
+    - {part: lab-patching, budget: 6m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
 
     # Whole installations.
-    - {part: chaos, budget: 8m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness]}
-    - {part: failover-rest, budget: 5m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-parallel=4], tests: [tests/robustness/failover]}
+    - {part: chaos, budget: 9m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness]}
+    - {part: failover-rest, budget: 9m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-parallel=4], tests: [tests/robustness/failover]}
     - {part: store-faults, budget: 3m, cores: 0.8, tags: [integration], flags: [-parallel=4], tests: [store/mongo, tests/testenv]}
-    - {part: upgrade, budget: 4m, cores: 0.8, needs: [programs, releases], tags: [outside], tests: [tests/robustness/upgrade]}
-    - {part: page-screens, budget: 5m, cores: 0.8, needs: [programs], tags: [integration], flags: [-parallel=3], tests: [tests/page, tests/page TestAxeFindsNothing]}
-    - {part: examples, budget: 8m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-p=1], tests: [examples/..., docs]}
+    - {part: upgrade, budget: 2m, cores: 0.8, needs: [programs, releases], tags: [outside], tests: [tests/robustness/upgrade]}
+    - {part: page-screens, budget: 9m, cores: 0.8, needs: [programs], tags: [integration], flags: [-parallel=3], tests: [tests/page, tests/page TestAxeFindsNothing]}
+    - {part: examples, budget: 16m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-p=1], tests: [examples/..., docs]}
     - {part: recipes, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], tests: [tests/recipes]}
 
     - part: operations
-      budget: 5m
+      budget: 7m
       cores: 0.8
       needs: [programs]
       tags: [integration]
@@ -155,18 +155,18 @@
       tests: [tests/robustness/identity, tests/robustness/operations, tests/robustness/commands, tests/robustness/secrets]
 
     - part: integrations
-      budget: 4m
+      budget: 8m
       cores: 0.8
       needs: [programs]
       tags: [integration, outside]
       flags: [-p=1]
       tests: [tests/clients, controller, controller/notify, cmd/internal/replica, cmd/repliagent, internal/etcd/embedded]
 
-    - {part: bench-tests, budget: 3m, cores: 0.8, needs: [programs], tags: [none, integration], tests: [cmd/replibench]}
+    - {part: bench-tests, budget: 2m, cores: 0.8, needs: [programs], tags: [none, integration], tests: [cmd/replibench]}
     - {part: bench, budget: 1m, cores: 0.8, run: make bench NODES=1000}
 
     - part: race-rest
-      budget: 8m
+      budget: 16m
       cores: 0.8
       race: true
       env: {RAPID_CHECKS: "50", GOGC: "400"}
@@ -213,15 +213,15 @@
 
     # A driver's part starts more clusters while the processors have time to spare. One of the parts with 0.4 always fits beside two
     # of the parts above it, and so uses the time in which they wait.
-    - {part: readings, budget: 10m, cores: 0.8, needs: [programs], tags: [outside], tests: [agent/health]} # Cassandra, RabbitMQ, ZooKeeper
-    - {part: opensearch, budget: 30m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/opensearch]}
-    - {part: kafka, budget: 30m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/kafka]}
-    - {part: redis, budget: 30m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [agent/internal/driver/redis]}
-    - {part: patroni, budget: 20m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/patroni]}
-    - {part: mysql, budget: 20m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/mysql]}
-    - {part: mongodb, budget: 20m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [agent/internal/driver/mongodb]}
-    - {part: postgresql, budget: 10m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [agent/internal/driver/postgresql]}
-    - {part: etcd, budget: 10m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/etcd]}
+    - {part: readings, budget: 11m, cores: 0.8, needs: [programs], tags: [outside], tests: [agent/health]} # Cassandra, RabbitMQ, ZooKeeper
+    - {part: opensearch, budget: 17m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/opensearch]}
+    - {part: kafka, budget: 16m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/kafka]}
+    - {part: redis, budget: 26m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [agent/internal/driver/redis]}
+    - {part: patroni, budget: 30m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/patroni]}
+    - {part: mysql, budget: 15m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/mysql]}
+    - {part: mongodb, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [agent/internal/driver/mongodb]}
+    - {part: postgresql, budget: 18m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [agent/internal/driver/postgresql]}
+    - {part: etcd, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/etcd]}
 
     # Without -short, the engine's property tests try five times as many histories.
     - {part: long, budget: 20m, cores: 0, env: {GOGC: "400"}, tests: *long, repeats: [controller/policy]}
