@@ -119,6 +119,11 @@
 - lane: verify
   limit: 108m # of the 120 minutes of make verify; the two lanes above need about 12 with a warm build cache
   parts:
+    # Clusters of JVMs. With this share, no two of these parts run at once; their servers would starve and hold elections.
+    - {part: kafka, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [agent/internal/driver/kafka]}
+    - {part: opensearch, budget: 12m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [agent/internal/driver/opensearch]}
+    - {part: readings, budget: 8m, cores: 1.2, needs: [programs], tags: [outside], tests: [agent/health]} # Cassandra, RabbitMQ, ZooKeeper
+
     - {part: demo, budget: 1m, cores: 0.8, run: make demo}
     - {part: lab-files, budget: 3m, cores: 0.8, run: make lab-files}
     - {part: releases, budget: 1m, cores: 0.8, run: tools/test-deps releases}
@@ -212,15 +217,12 @@
         - store/sqlite
 
     # A driver's part starts more clusters while the processors have time to spare. One of the parts with 0.4 always fits beside two
-    # of the parts above it, and so uses the time in which they wait.
-    - {part: readings, budget: 11m, cores: 0.8, needs: [programs], tags: [outside], tests: [agent/health]} # Cassandra, RabbitMQ, ZooKeeper
-    - {part: opensearch, budget: 17m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/opensearch]}
-    - {part: kafka, budget: 16m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=3], tests: [agent/internal/driver/kafka]}
+    # parts with 0.8, and so uses the time in which they wait.
     - {part: redis, budget: 26m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [agent/internal/driver/redis]}
-    - {part: patroni, budget: 30m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/patroni]}
+    - {part: patroni, budget: 22m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/patroni]}
     - {part: mysql, budget: 15m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/mysql]}
     - {part: mongodb, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [agent/internal/driver/mongodb]}
-    - {part: postgresql, budget: 18m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [agent/internal/driver/postgresql]}
+    - {part: postgresql, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [agent/internal/driver/postgresql]}
     - {part: etcd, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/etcd]}
 
     # Without -short, the engine's property tests try five times as many histories.

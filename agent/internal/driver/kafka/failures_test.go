@@ -19,7 +19,7 @@ import (
 
 func TestAnElectionThatIsRefusedIsReported(t *testing.T) {
 	t.Parallel()
-	l := start(drivertest.NewLab(t), newest, combined, broker)
+	l := (&lab{Lab: drivertest.NewLab(t), version: newest, tls: true}).start(combined, broker)
 	d := l.open(l.brokers[1], "replicante")
 	l.await(d, "it is in sync", free)
 	denial := kadm.NewACLs().Deny("User:replicante").DenyHosts("*").Clusters().Operations(kadm.OpAlter)

@@ -37,7 +37,7 @@ func TestKafkaIsRestartedWithoutALoss(t *testing.T) {
 			t.Parallel()
 			drivertest.Run(t, drivertest.Topology{Name: "Kafka, " + cluster.name, Elections: 1, FailsOver: true, Only: cluster.only,
 				Start: func(l *drivertest.Lab) drivertest.Cluster {
-					return (&lab{Lab: l, version: cluster.version, tls: cluster.only != nil || testenv.FullMatrix()}).start(cluster.roles...)
+					return (&lab{Lab: l, version: cluster.version, tls: testenv.FullMatrix()}).start(cluster.roles...)
 				}})
 		})
 	}

@@ -121,6 +121,9 @@ func (l *lab) start(roles ...string) *lab {
 		protocol, login = "SASL_SSL", l.Secured()
 	}
 	common += fmt.Sprintf("listener.security.protocol.map=BROKER:%s,CONTROLLER:%[1]s\n", protocol)
+	if l.version == oldest { // it has no pre-vote, so a controller that starts slowly would force an election
+		common += "controller.quorum.fetch.timeout.ms=30000\n"
+	}
 	var servers []*drivertest.Server
 	for i, role := range roles {
 		name, listeners, address, mechanism := "kafka-"+strconv.Itoa(i+1), []string{}, l.controllers[i], "PLAIN"
