@@ -38,7 +38,8 @@ func (f *Fleet) processorTime(pid int) time.Duration {
 // figures measures the cost of a status check, and how long a restart pauses writes.
 func (tr *trial) figures() {
 	name, cost := tr.topology.Name+", version "+tr.Nodes()[0].StoreVersion, tr.statusCheckCost()
-	tr.load()
+	tr.write(load)
+	tr.undisturbed("builtin.restart")
 	figures.Add(tr.T, figures.Row{What: name + ": processor time of a status check", Ours: figures.Spread("ms", cost.Seconds()*1000)},
 		figures.Row{What: name + ": longest pause of writes", Ours: figures.Spread("s", tr.writer.LongestPause().Seconds())})
 }
