@@ -236,11 +236,7 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 		e.backOff(n, retry, backoff(retry, entry.FailedAttempts))
 	default:
 		e.ledger.AddEvent(failureEvent(n, record.EventActionFailed, record.Document{}))
-		if a.State == record.ActionUnknown {
-			e.endNode(n, record.NodeUnknown, a.Error)
-		} else {
-			e.failNode(n, a.Error)
-		}
+		e.endNode(n, choose.StateAfter(a), a.Error)
 	}
 }
 

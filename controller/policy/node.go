@@ -13,7 +13,7 @@ import (
 
 // Every way in which a node becomes FAILED is in this file:
 //
-//	failNode     in a stage: before its batch, in a step or in the health check
+//	endNode      in a stage: before its batch, in a step or in the health check
 //	failPassed   after a stage, because the node did not stay HEALTHY
 //	finishNode   when the run stops between two attempts, or before a retry has reached the node
 //	endCleanup   in an `always` stage

@@ -378,6 +378,25 @@ func TestUnknownStepIsRetriedOnceItsAgentSaysItIsOver(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
+func TestACancelBetweenAttemptsLeavesTheNodeWithTheOutcomeOfTheLastOne(t *testing.T) {
+	for _, c := range []struct {
+		attempt record.ActionState
+		code    string
+		want    record.NodeState
+	}{
+		{record.ActionFailed, record.CodeExit, record.NodeFailed},
+		{record.ActionUnknown, record.CodeLost, record.NodeUnknown},
+	} {
+		w := newWorld(t, 1, strings.Replace(oneStep, "timeout: 1m", "timeout: 1m, on_unknown: retry, retry: {attempts: 2}", 1))
+		w.apply(policy.Admit{})
+		w.observe()
+		w.end("node-1", c.attempt, c.code)
+		w.apply(command(record.VerbCancel))
+		w.ended(record.RunCancelled)
+		w.want("node-1", c.want)
+	}
+}
+
 func TestUnknownStepWithoutAttemptsIsTriedAgainAndAFailedOneIsNot(t *testing.T) {
 	spec := strings.Replace(oneStep, "timeout: 1m", "timeout: 1m, on_unknown: retry", 1)
 	w := newWorld(t, 1, spec)

@@ -63,7 +63,9 @@ func memberEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Endin
 	case n.AwaitsEnd():
 		end = Ending{State: record.NodeUnknown, Entry: record.NodeStageUnknown, Cause: n.LastAction().Error, Failure: true}
 	case n.LastEntry().FailedAttempts > 0:
-		end = Ending{State: record.NodeFailed, Entry: record.NodeStageFailed, Cause: n.LastActionOf(n.LastEntry()).Error, Failure: true}
+		last := n.LastActionOf(n.LastEntry())
+		state := StateAfter(last)
+		end = Ending{State: state, Entry: record.NodeStageState(state), Cause: last.Error, Failure: true}
 	case outcome == record.RunCancelled:
 		end.State, end.Entry = record.NodeCancelled, record.NodeStageCancelled
 	case n.Worked():
@@ -71,6 +73,14 @@ func memberEnd(r *ledger.Records, n *ledger.Node, outcome record.RunState) Endin
 	}
 	end.EntryCause = end.Cause
 	return end
+}
+
+// StateAfter returns the final state of a node that gets no further attempt after this unsuccessful one.
+func StateAfter(attempt *record.Action) record.NodeState {
+	if attempt.State == record.ActionUnknown {
+		return record.NodeUnknown
+	}
+	return record.NodeFailed
 }
 
 // Position describes how far a node in a batch had progressed when its work was interrupted.

@@ -33,7 +33,7 @@ func (h *history) gentleFaults() {
 		}
 		clusters[run.Cluster] = true
 		hostile := slices.ContainsFunc(n.Actions, func(a Action) bool { return h.wroteHostile(a.ID) })
-		if slices.Contains([]string{"FAILED", "UNKNOWN", "REMOVED"}, n.State) && !hostile {
+		if slices.Contains([]string{"FAILED", "UNKNOWN", "REMOVED"}, n.State) && !hostile && !h.retryCancelled(n) {
 			h.report(Violation{Run: n.RunID, Node: n.Node}, "it is %s (%s) in a run of %s, and its agent only was slow or restarted", n.State, n.failure(), run.Playbook.Name)
 		}
 	}
@@ -46,6 +46,22 @@ func (h *history) gentleFaults() {
 			h.report(Violation{Run: r.ID}, "it is FAILED because of %+v, and no node of its own has failed", r.Error)
 		}
 	}
+}
+
+// retryCancelled reports whether a node is UNKNOWN because an operator cancelled its run before a lost action could be repeated.
+func (h *history) retryCancelled(n *Node) bool {
+	var cancelling, cancelled bool
+	for _, e := range h.eventsOf[n.RunID] {
+		switch {
+		case e.Type == "run.cancelling":
+			cancelling = true
+		case e.Type == "run.finished":
+			cancelling = false
+		case e.Type == "node.state" && e.Node == n.Node:
+			cancelled = cancelling
+		}
+	}
+	return cancelled && n.State == "UNKNOWN" && n.failure() == "lost"
 }
 
 func (n *Node) failure() string {

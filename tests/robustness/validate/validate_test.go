@@ -413,6 +413,28 @@ func TestAnUnknownEndIsNoViolationButKeepsOtherActionsFromItsNode(t *testing.T) 
 	}
 }
 
+func TestALostActionMayLeaveAGentleNodeUnknownOnlyAfterACancel(t *testing.T) {
+	for _, c := range []struct {
+		state, code string
+		cancelAt    int // the node ends at 1100
+		reported    bool
+	}{
+		{"UNKNOWN", "lost", 1050, false},
+		{"UNKNOWN", "lost", 1150, true},
+		{"UNKNOWN", "agent_lost", 1050, true},
+		{"FAILED", "lost", 1050, true},
+	} {
+		e := example()
+		e.Gentle = []string{"n1"}
+		e.Nodes[2].State, e.Nodes[2].Error = c.state, &Error{Code: c.code}
+		e.add(Event{RunID: "b", TS: at(c.cancelAt), Type: "run.cancelling"})
+		found := Validate(*e)
+		if slices.ContainsFunc(found, func(v Violation) bool { return v.Rule == "gentle faults" }) != c.reported {
+			t.Errorf("want %+v; got %v", c, found)
+		}
+	}
+}
+
 func TestTheSizeOfABatchIsThatOfThePlaybook(t *testing.T) {
 	for _, test := range []struct {
 		batch        any
