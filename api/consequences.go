@@ -191,7 +191,7 @@ func (r *documentRoutes) ifFreezeDeleted(ctx context.Context, in *nameInput) (st
 	}
 	waiting := 0
 	for i := range runs {
-		if wait := runs[i].Waiting; wait != nil && wait.For == record.WaitFreeze && wait.Data["freeze"] == in.Name {
+		if wait := runs[i].Waiting; wait != nil && wait.For == record.WaitFreeze && record.KeyFreeze.Get(wait.Data) == in.Name {
 			waiting++
 		}
 	}

@@ -49,7 +49,7 @@ const (
 // Data returns the initial data for a wait, an error or an event about the approval. The caller may modify the result.
 func (a *Approval) Data() record.Document {
 	if a.Confirmation {
-		return record.Document{"confirmation": true}
+		return record.WaitData(nil, record.KeyConfirmation.Is(true))
 	}
 	return record.Document{}
 }

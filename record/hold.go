@@ -107,7 +107,8 @@ func (r *Run) UnsettledHold() *Hold {
 
 // Data describes the hold in a wait or an error.
 func (h *Hold) Data() map[string]any {
-	data := map[string]any{"run": h.RunID, "cluster": h.Cluster, "node": h.Node, "holder": h.Holder, "state": string(h.State)}
+	data := map[string]any{"cluster": h.Cluster, "node": h.Node, "holder": h.Holder, "state": string(h.State)}
+	KeyRun.Set(data, h.RunID)
 	for key, value := range map[string]string{"reason": h.Reason, "overdue": string(h.Overdue), "replaces": h.Replaces, "released_by": h.ReleasedBy} {
 		if value != "" {
 			data[key] = value

@@ -56,5 +56,5 @@ func (n *Node) Objection() string {
 
 // OtherWorkOverdue reports whether a wait for other work has lasted long enough to notify a person. The receiver may be nil.
 func (w *Wait) OtherWorkOverdue() bool {
-	return w != nil && w.Data["code"] == CauseOtherWork && w.Data["overdue"] == true
+	return w.Cause() == CauseOtherWork && KeyOverdue.Get(w.Data)
 }

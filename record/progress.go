@@ -116,7 +116,7 @@ func (w *Wait) Routine(now time.Time) bool {
 }
 
 // FollowsHandOver reports whether the wait is for a cluster to settle after the run has moved a primary's role.
-func (w *Wait) FollowsHandOver() bool { return w != nil && w.Data["handed_over"] == true }
+func (w *Wait) FollowsHandOver() bool { return w != nil && KeyHandedOver.Get(w.Data) }
 
 // stoppedBy reports whether w blocks the whole run. Some waits are part of normal progress, and some block only one group.
 func (r *Run) stoppedBy(w *Wait) bool {
@@ -124,8 +124,7 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	case WaitAgent, WaitStore, WaitLeader, WaitUnsettled, WaitFacts, WaitStep, WaitEffect, WaitRetry:
 		return true
 	case WaitGate: // without these keys, the nodes are healthy and only have to stay so
-		named, _ := w.Data["named"].([]any)
-		return len(named) > 0 || w.Data["step"] != nil
+		return len(KeyNamed.Get(w.Data)) > 0 || KeyStep.In(w.Data)
 	case WaitSleep, WaitAction, WaitTogether:
 		return false
 	case WaitMaintenance:
@@ -133,7 +132,7 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	}
 	st := r.OpenStage()
 	return st == nil || !slices.ContainsFunc(st.Groups, func(g StageGroup) bool {
-		return g.State == GroupChecking || g.State == GroupOpen && g.Waiting == nil && w.Data["step"] == nil
+		return g.State == GroupChecking || g.State == GroupOpen && g.Waiting == nil && !KeyStep.In(w.Data)
 	})
 }
 

@@ -62,10 +62,9 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 	why = &Error{}
 	if w := r.Waiting; w != nil && (w.For == WaitWindow || w.For == WaitGuard) {
 		why.Code, why.Data = string(w.For), w.Data
-	} else if w != nil && w.For == WaitNode && (w.Until != nil || w.Data["hold"] != nil || w.Data["code"] == CauseOtherWork) {
-		why.Code, _ = w.Data["code"].(string)
-		why.Data = w.Data
-	} else if w != nil && w.For == WaitGate && w.Data["cluster_fault"] == true {
+	} else if w != nil && w.For == WaitNode && (w.Until != nil || KeyHold.In(w.Data) || w.Cause() == CauseOtherWork) {
+		why.Code, why.Data = string(w.Cause()), w.Data
+	} else if w != nil && w.For == WaitGate && KeyClusterFault.Get(w.Data) {
 		return RuleClusterFault, &Error{Code: string(w.For), Data: w.Data}
 	} else if r.Error != nil && r.Error.Code == CodeGuardTimeout {
 		*why = *r.Error
@@ -76,10 +75,10 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 	} else if refusal := r.Error.ofNamedNode(CodeBadStart); refusal != nil && r.State == RunFailed {
 		return RuleBadStart, refusal
 	}
-	switch ofCluster := why.Data["cluster_rule"] == true; {
+	switch ofCluster := KeyClusterRule.Get(why.Data); {
 	case slices.Contains([]string{CauseCopies, CauseFailover, CauseUnsafeToStop, CauseOtherWork, CodeDataLoss, CodeSharedMachine, CodeLostSlot}, why.Code):
 		return Rule(why.Code), why
-	case why.Code == CauseMaxUnavailable && (ofCluster || why.Data["default"] == true):
+	case why.Code == CauseMaxUnavailable && (ofCluster || KeyDefaultLimit.Get(why.Data)):
 		return RuleLimit, why
 	case ofCluster && why.Code == string(WaitWindow):
 		return RuleWindow, why

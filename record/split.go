@@ -115,7 +115,8 @@ func (s *Split) Data() Document {
 		sides = append(sides, map[string]any{"nodes": named, "count": int64(len(nodes))})
 	}
 	data := Document{"shard": s.Shard, "sides": sides, "stray": s.Stray(), "tie": slices.Contains(s.Strays, s.Sides[0][0]), "repair": s.Repair,
-		"unsettled": !s.Settled, "silent": s.Silent}
+		"silent": s.Silent}
+	KeyUnsettled.Set(data, !s.Settled)
 	if s.SilentTS != nil {
 		data["silent_ts"] = s.SilentTS.Format(time.RFC3339)
 	}
@@ -135,7 +136,7 @@ func SplitWarnings(splits []Split) (warnings []Error) {
 
 // IsSplit reports whether the wait is for a split that a person has to repair. The receiver may be nil.
 func (w *Wait) IsSplit() bool {
-	return w != nil && w.Data["code"] == CauseSplit && w.Data["unsettled"] != true
+	return w.Cause() == CauseSplit && !KeyUnsettled.Get(w.Data)
 }
 
 // SplitsAmong returns the split shards among the nodes of one cluster.

@@ -128,6 +128,7 @@ const (
 )
 
 // Wait describes what a run, stage, group or node is waiting for. Treat it as immutable: to change it, replace it with a copy.
+// Data is the encoding for storage and display. Decisions read and write it through a WaitKey.
 // Message is not stored: the API builds it from the other fields.
 type Wait struct {
 	For     WaitReason `json:"for"`
@@ -145,7 +146,7 @@ type Wait struct {
 
 // IsConfirmation reports whether a wait, which may be nil, is for a confirmation.
 func (w *Wait) IsConfirmation() bool {
-	return w != nil && w.For == WaitApproval && w.Data["confirmation"] == true
+	return w != nil && w.For == WaitApproval && KeyConfirmation.Get(w.Data)
 }
 
 // Same reports whether two waits have the same reason, stage, node and deadline. It ignores their other fields.

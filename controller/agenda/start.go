@@ -108,8 +108,8 @@ func (r *rules) opening(campaign, spec *playbook.Spec, due time.Time) opening {
 		if choose.ByClusterRule(wait) {
 			whose = "cluster"
 		}
-		if name, isFreeze := wait.Data["freeze"].(string); isFreeze {
-			o.freeze = cmp.Or(o.freeze, name)
+		if record.KeyFreeze.In(wait.Data) {
+			o.freeze = cmp.Or(o.freeze, record.KeyFreeze.Get(wait.Data))
 		} else {
 			o.window = cmp.Or(o.window, whose)
 		}

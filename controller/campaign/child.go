@@ -336,9 +336,10 @@ func (e *Engine) forgetFailure(n *ledger.Node) {
 // waitForChildren makes the campaign wait for the children of some clusters.
 func (e *Engine) waitForChildren(clusters []*ledger.Node, data record.Document) {
 	child := clusters[0].Child()
-	data["run"], data["clusters"] = child.RunID, int64(len(clusters))
+	record.KeyRun.Set(data, child.RunID)
+	data["clusters"] = int64(len(clusters))
 	if clusters[0].NeedsPerson() {
-		data["needs"] = string(child.Needs)
+		record.KeyNeeds.Set(data, child.Needs)
 	}
 	e.wait = &record.Wait{For: record.WaitChild, Stage: child.Stage, Node: clusters[0].ID(), Data: data}
 }

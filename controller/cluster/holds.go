@@ -75,12 +75,11 @@ func wantsTurn(r *record.Run) bool {
 }
 
 // awaitedHold returns the run ID of the hold that a rollback waits for, or "".
-func awaitedHold(r *record.Run) (id string) {
-	if w := r.Waiting; w != nil && w.Data["rollback"] == true {
-		hold, _ := w.Data["hold"].(map[string]any)
-		id, _ = hold["run"].(string)
+func awaitedHold(r *record.Run) string {
+	if w := r.Waiting; w != nil && record.KeyRollback.Get(w.Data) {
+		return w.HoldRun()
 	}
-	return id
+	return ""
 }
 
 // wake notifies a run if the set of holds that own locks has changed, if a rollback begins or ceases to wait for the run, or if the

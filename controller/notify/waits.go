@@ -8,28 +8,29 @@ import (
 
 // needsPerson reports whether only an operator can end a wait. The argument ends is true if the wait has a deadline. The argument
 // about holds the wait's data.
-func needsPerson(reason record.WaitReason, ends bool, about map[string]any) bool {
+func needsPerson(reason record.WaitReason, ends bool, about record.Document) bool {
 	switch reason {
 	case record.WaitApproval, record.WaitLeader:
 		return true
 	case record.WaitPause, record.WaitUnsettled, record.WaitHold:
 		return !ends
 	case record.WaitChild:
-		return about["needs"] != nil
+		return record.KeyNeeds.In(about)
 	case record.WaitMaintenance: // a deadline means that a node went down and needs repair
 		return ends
 	case record.WaitNode:
-		if about["code"] == record.CauseOtherWork {
-			return about["overdue"] == true
+		cause := record.KeyCause.Get(about)
+		if cause == record.CauseOtherWork {
+			return record.KeyOverdue.Get(about)
 		}
-		if about["code"] == record.CauseSplit {
-			return about["unsettled"] != true
+		if cause == record.CauseSplit {
+			return !record.KeyUnsettled.Get(about)
 		}
-		if about["handed_over"] == true && about["overdue"] != true { // nodes need a moment to follow a new primary
+		if record.KeyHandedOver.Get(about) && !record.KeyOverdue.Get(about) { // nodes need a moment to follow a new primary
 			return false
 		}
 		// A deadline with one of these codes means that nodes need repair first.
-		return ends && slices.Contains([]any{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported}, about["code"])
+		return ends && slices.Contains([]record.WaitCause{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported}, cause)
 	}
 	return false
 }

@@ -282,7 +282,7 @@ func (e *core) skipReopened(n *ledger.Node, state record.NodeStageState, cause *
 
 // await sets a node's state in the stage, and makes the node wait at its current step.
 func (e *core) await(n *ledger.Node, state record.NodeStageState, reason record.WaitReason, timeout time.Duration, data record.Document) {
-	data["step"] = e.ledger.Step(n).Name
+	record.KeyStep.Set(data, e.ledger.Step(n).Name)
 	e.ledger.SetEntry(n, n.LastEntry(), state, nil)
 	e.ledger.SetNodeWait(n, e.ledger.NewWait(reason, timeout, n.ID(), data))
 	e.agenda.add(n)

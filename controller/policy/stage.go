@@ -108,7 +108,7 @@ func (e *stager) onFailure(err *record.Error) {
 
 // onTimeout applies on_timeout after the stage has waited too long for its guard or a limit.
 func (e *stager) onTimeout(err *record.Error) {
-	if err.Data["on_timeout"] == string(playbook.TimeoutFail) {
+	if record.KeyOnTimeout.Get(err.Data) == string(playbook.TimeoutFail) {
 		e.failStage(err)
 	} else {
 		e.pauseNow(err)

@@ -80,7 +80,7 @@ func (e *stepper) runSteps(n *ledger.Node) {
 
 // awaitSettled delays a node's step because a maintenance action may still be running on the node. The node fails if the wait times out.
 func (e *stepper) awaitSettled(n *ledger.Node) {
-	data := record.Document{"run": e.ledger.Run.ID, "node": n.ID(), "stage": e.ledger.StageSpec().Name}
+	data := record.WaitData(record.Document{"node": n.ID(), "stage": e.ledger.StageSpec().Name}, record.KeyRun.Is(e.ledger.Run.ID))
 	if wait := n.LastEntry().Waiting; wait == nil {
 		e.ledger.SetNodeWait(n, e.ledger.NewWait(record.WaitUnsettled, choose.FactsTimeout, n.ID(), data))
 	} else if e.ledger.Due(wait.Until) {
@@ -371,6 +371,6 @@ func (e *stepper) verify(n *ledger.Node) {
 		e.endNode(n, record.NodeUnknown, &record.Error{Code: record.CodeHealthTimeout, Data: record.Document{
 			"step": n.LastAction().Step, "timeout": health.Timeout.Round(time.Second).String(), "why": ledger.ErrorData(why)}})
 	} else {
-		e.ledger.ExplainNodeWait(n, record.Document{"step": e.ledger.Step(n).Name, "error": ledger.ErrorData(why)})
+		e.ledger.ExplainNodeWait(n, record.WaitData(record.Document{"error": ledger.ErrorData(why)}, record.KeyStep.Is(e.ledger.Step(n).Name)))
 	}
 }

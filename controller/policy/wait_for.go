@@ -26,9 +26,9 @@ func (e *stepper) awaitEffect(n *ledger.Node, doubt bool) {
 }
 
 func effectData(step *playbook.Step, doubt bool) record.Document {
-	data := record.Document{"step": step.Name, "wait_for": step.WaitFor.String()}
+	data := record.WaitData(record.Document{"wait_for": step.WaitFor.String()}, record.KeyStep.Is(step.Name))
 	if doubt {
-		data["in_doubt"] = true
+		record.KeyInDoubt.Set(data, true)
 	}
 	return data
 }

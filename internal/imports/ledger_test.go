@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -22,7 +23,7 @@ var owned = []string{
 }
 
 func TestOnlyTheLedgerChangesRecords(t *testing.T) {
-	c := newChecker(t)
+	c := newChecker(t, "controller/preview")
 	for _, p := range list(t, "./controller/policy", "./controller/policy/choose", "./controller/campaign", "./controller/preview") {
 		sources := map[string]any{}
 		for _, name := range p.GoFiles {
@@ -41,22 +42,25 @@ func TestOnlyTheLedgerChangesRecords(t *testing.T) {
 		"*r.Stage() = r.Run.Stages[0]":    true,
 		"c := r.Run; c.Stages[0].Batch++": true,
 		"c := r.Run; c.Kill = true":       false,
+
+		"record.KeyKill.Set(r.Run.Waiting.Data, true)": true,
 	} {
-		source := `package p; import "` + module + `controller/policy/ledger"; func f(r *ledger.Records, n *ledger.Node) {` + statement + `}`
+		source := `package p; import "` + module + `controller/policy/ledger"; import "` + module + `record"
+			func f(_ record.Run, r *ledger.Records, n *ledger.Node) {` + statement + `}`
 		if found := c.changes(t, map[string]any{"p.go": source}); len(found) > 0 != changes {
 			t.Errorf("%s: found changes at %v", statement, found)
 		}
 	}
 }
 
-// checker type-checks source against the compiled packages of the engine.
+// checker type-checks source against a compiled package and its dependencies.
 type checker struct {
 	set      *token.FileSet
 	importer types.Importer
 }
 
-func newChecker(t *testing.T) checker {
-	out, err := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", module+"controller/preview").Output()
+func newChecker(t *testing.T, top string) checker {
+	out, err := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}", module+top).Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
@@ -68,9 +72,8 @@ func newChecker(t *testing.T) checker {
 	return checker{set, importer.ForCompiler(set, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
 }
 
-// changes returns the positions at which a package modifies a record. The sources are keyed by file name. A nil source is read
-// from disk.
-func (c checker) changes(t *testing.T, sources map[string]any) (found []token.Position) {
+// check parses and type-checks a package. The sources are keyed by file name. A nil source is read from disk.
+func (c checker) check(t *testing.T, sources map[string]any) ([]*ast.File, *types.Info) {
 	var files []*ast.File
 	for name, source := range sources {
 		file, err := parser.ParseFile(c.set, name, source, parser.SkipObjectResolution)
@@ -83,6 +86,12 @@ func (c checker) changes(t *testing.T, sources map[string]any) (found []token.Po
 	if _, err := (&types.Config{Importer: c.importer}).Check("p", c.set, files, info); err != nil {
 		t.Fatal(err)
 	}
+	return files, info
+}
+
+// changes returns the positions at which a package modifies a record.
+func (c checker) changes(t *testing.T, sources map[string]any) (found []token.Position) {
+	files, info := c.check(t, sources)
 	for _, file := range files {
 		for node := range ast.Preorder(file) {
 			if slices.ContainsFunc(assigned(node), func(target ast.Expr) bool { return inRecord(info, target, false) }) {
@@ -93,6 +102,8 @@ func (c checker) changes(t *testing.T, sources map[string]any) (found []token.Po
 	return found
 }
 
+var writesWaitKey = regexp.MustCompile(`^record\.(Key\w+\.(Set|Delete)|WaitData)$`)
+
 func assigned(node ast.Node) []ast.Expr {
 	switch node := node.(type) {
 	case *ast.AssignStmt:
@@ -100,7 +111,8 @@ func assigned(node ast.Node) []ast.Expr {
 	case *ast.IncDecStmt:
 		return []ast.Expr{node.X}
 	case *ast.CallExpr:
-		if slices.Contains([]string{"delete", "clear", "copy", "maps.Copy", "maps.DeleteFunc", "slices.DeleteFunc", "slices.SortFunc"}, types.ExprString(node.Fun)) {
+		if slices.Contains([]string{"delete", "clear", "copy", "maps.Copy", "maps.DeleteFunc", "slices.DeleteFunc", "slices.SortFunc"}, types.ExprString(node.Fun)) ||
+			writesWaitKey.MatchString(types.ExprString(node.Fun)) {
 			return node.Args[:1]
 		}
 	}

@@ -169,7 +169,7 @@ func (h *Holder) why(s *record.HoldStatus) string {
 // routine returns a calm line for a wait that every hold has, or "". The wait's own one-line message reads like a failure.
 func (h *Holder) routine(s *record.HoldStatus) string {
 	w := s.Waiting
-	if h.OnTerminal || s.Activity == record.ActivityWaiting || !w.Routine(time.Now()) || !w.FollowsHandOver() && w.Data["named"] == nil {
+	if h.OnTerminal || s.Activity == record.ActivityWaiting || !w.Routine(time.Now()) || !w.FollowsHandOver() && !record.KeyNamed.In(w.Data) {
 		return ""
 	}
 	return oneLine(w.Explained())

@@ -127,8 +127,8 @@ func (p *Planner) Turns(ctx context.Context, runID string) (map[string]record.Tu
 		if turn.Wait == nil || turn.Wait.For != record.WaitQueue {
 			continue
 		}
-		if other, _ := p.Runners.Get(fmt.Sprint(turn.Wait.Data["run"])); other != nil {
-			turn.Wait.Data["needs"] = string(new(other.Committed()).NeedsOperator())
+		if other, _ := p.Runners.Get(record.KeyRun.Get(turn.Wait.Data)); other != nil {
+			record.KeyNeeds.Set(turn.Wait.Data, new(other.Committed()).NeedsOperator())
 		}
 	}
 	return turns, nil

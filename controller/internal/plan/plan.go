@@ -53,7 +53,8 @@ func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Pla
 	record.SortWarnings(plan.Warnings)
 	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
 	plan.Objections = slices.DeleteFunc(plan.Objections, func(e record.Error) bool { // WouldWait may say the same
-		return create.Run.Overrides(record.RuleUnsafeToStop) || plan.WouldWait != nil && plan.WouldWait.Data["code"] == e.Code && plan.WouldWait.Data["next"] == e.Data["next"]
+		return create.Run.Overrides(record.RuleUnsafeToStop) ||
+			plan.WouldWait != nil && plan.WouldWait.Cause() == record.WaitCause(e.Code) && record.KeyNext.Get(plan.WouldWait.Data) == record.KeyNext.Get(e.Data)
 	})
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
 	holds, err := store.Holds(ctx, p.Store, req.Cluster)

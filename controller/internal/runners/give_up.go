@@ -140,7 +140,7 @@ func (p *Pool) leaveUnknown(ctx context.Context, id string) (bool, error) {
 	p.mu.Unlock()
 	p.config.Log.Error("skipping a run that needs features this version lacks; upgrade this replica, or let another replica lead",
 		"run", id, "cluster", run.Cluster, "error", unknown)
-	if w := run.Waiting; w == nil || w.For != record.WaitLeader || w.Data["code"] != record.CodeUnknownFeature { // skip the write if an earlier leader has already recorded this reason
+	if w := run.Waiting; w == nil || w.For != record.WaitLeader || w.Cause() != record.CodeUnknownFeature { // skip the write if an earlier leader has already recorded this reason
 		p.recordLeft(ctx, id, record.CodeUnknownFeature, unknown)
 	}
 	return true, nil
@@ -149,8 +149,8 @@ func (p *Pool) leaveUnknown(ctx context.Context, id string) (bool, error) {
 // recordLeft stores that a run waits for another leader, so that every replica can show the reason. If the write fails, the
 // reason is only in the log.
 func (p *Pool) recordLeft(ctx context.Context, id, code string, reason error) {
-	wait := record.Wait{For: record.WaitLeader, Since: p.shared.Clock.Now(), Data: record.Document{
-		"code": code, "error": record.CleanText(reason.Error(), record.MaxReason)}}
+	wait := record.Wait{For: record.WaitLeader, Since: p.shared.Clock.Now(), Data: record.WaitData(record.Document{"error": record.CleanText(reason.Error(), record.MaxReason)},
+		record.KeyCause.Is(record.WaitCause(code)))}
 	err := store.RetryUnavailable(ctx, func() error { return p.shared.Store.SetWaiting(ctx, p.shared.Term.Term, id, wait) })
 	if err != nil && ctx.Err() == nil && !errors.Is(err, store.ErrNotFound) {
 		p.config.Log.Warn("cannot record that this leader is skipping a run", "run", id, "error", err)

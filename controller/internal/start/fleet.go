@@ -58,7 +58,7 @@ func (f *Fleet) Hold(cluster string, req campaign.Start) *record.Wait {
 		return wait
 	}
 	if by := f.Capacity.InTheWay(&record.Run{Cluster: cluster, Concurrency: spec.Concurrency}); by != "" && by != req.Own {
-		return &record.Wait{For: record.WaitQueue, Data: record.Document{"run": by}}
+		return &record.Wait{For: record.WaitQueue, Data: record.WaitData(nil, record.KeyRun.Is(by))}
 	}
 	return nil
 }

@@ -214,8 +214,8 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 		}
 		named = append(named, item)
 	}
-	data := record.Document{"code": record.CauseMaxUnavailable, "default": v.StageSpec().MaxUnavailable == nil || why.siblings != nil, "max_unavailable": int64(why.limit),
-		"nodes": int64(len(v.Nodes)), "out": int64(len(out)), "named": named}
+	data := record.WaitData(record.Document{"max_unavailable": int64(why.limit), "nodes": int64(len(v.Nodes)), "out": int64(len(out))},
+		record.KeyCause.Is(record.CauseMaxUnavailable), record.KeyDefaultLimit.Is(v.StageSpec().MaxUnavailable == nil || why.siblings != nil), record.KeyNamed.Is(named))
 	if stopsNode(v.StageSpec().Steps, &why.node.Fact) || record.IsBuiltin(v.Run.Playbook.Name) { // nobody is advised to edit such a stage
 		data["restarts"] = true
 	}

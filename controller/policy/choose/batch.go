@@ -242,18 +242,18 @@ func worksOn(holders map[string]reservation.Holder, id string) bool {
 // node while that node stays locked.
 func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[string]reservation.Holder) *record.Wait {
 	w := r.GroupRecord(g).Waiting
-	if w != nil && w.For == record.WaitNode && worksOn(holders, w.Node) && w.Data["run"] == holders[w.Node].RunID && slices.Contains(ids, w.Node) {
+	if w != nil && w.For == record.WaitNode && worksOn(holders, w.Node) && w.IsForRun(holders[w.Node].RunID) && slices.Contains(ids, w.Node) {
 		return w
 	}
 	for _, id := range ids {
-		if holder := holders[id]; holder.Ahead && w != nil && w.For == record.WaitQueue && w.Data["run"] == holder.RunID {
+		if holder := holders[id]; holder.Ahead && w != nil && w.For == record.WaitQueue && w.IsForRun(holder.RunID) {
 			return w
 		} else if holder.Ahead {
 			return aheadWait(r, holder)
 		}
 		if worksOn(holders, id) {
 			return &record.Wait{For: record.WaitNode, Since: r.Now, Stage: r.StageSpec().Name, Node: id,
-				Data: record.Document{"code": record.CauseLocked, "run": holders[id].RunID}}
+				Data: record.WaitData(nil, record.KeyCause.Is(record.CauseLocked), record.KeyRun.Is(holders[id].RunID))}
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ func (v *View) closedWith(ruled bool) *record.Wait {
 	}
 	v.calendar = calendarMemo{known: true, ruled: ruled}
 	if held, until := v.freezes.Holding(v.WallClock()); held != nil && !v.Run.OverrideFreeze {
-		data := record.Document{"freeze": held.Name}
+		data := record.WaitData(nil, record.KeyFreeze.Is(held.Name))
 		if held.Spec.Reason != "" {
 			data["why"] = held.Spec.Reason
 		}
@@ -95,7 +95,7 @@ func (v *View) closedWith(ruled bool) *record.Wait {
 	}
 	opens := nextOpen(v.Spec.Windows, v.WallClock())
 	if opens != nil && ruled && !isOpen(v.document.Windows, *opens) {
-		wait := record.Wait{For: record.WaitWindow, Since: v.Now, Data: record.Document{clusterRule: true}}
+		wait := record.Wait{For: record.WaitWindow, Since: v.Now, Data: record.WaitData(nil, record.KeyClusterRule.Is(true))}
 		wait.Until, v.calendar.searched = bothOpen(v.Spec.Windows, v.document.Windows, *opens)
 		v.calendar.wait = &wait
 	} else if !isOpen(v.Spec.Windows, v.WallClock()) {

@@ -37,9 +37,11 @@ func Guard(v *View, seen *Facts) GuardVerdict {
 
 // guardWait returns a new wait for a guard.
 func guardWait(v *View, guard *playbook.Guard, why *record.Error) record.Wait {
-	wait := *v.NewWait(record.WaitGuard, guard.Timeout, "", record.Document{"error": ledger.ErrorData(why), "on_timeout": string(guard.OnTimeout)})
+	wait := *v.NewWait(record.WaitGuard, guard.Timeout, "", record.WaitData(nil,
+		record.KeyGuardError.Is(ledger.ErrorData(why)), record.KeyOnTimeout.Is(string(guard.OnTimeout))))
 	if guard != v.StageSpec().Guard {
-		wait.Data[clusterRule], wait.Data["timeout"] = true, guard.Timeout.String()
+		record.KeyClusterRule.Set(wait.Data, true)
+		record.KeyTimeout.Set(wait.Data, guard.Timeout)
 	}
 	return wait
 }
@@ -58,9 +60,11 @@ func falseGuard(v *View, guard *playbook.Guard, why *record.Error) GuardVerdict 
 
 // guardTimeout returns the error for a guard that stayed false until its timeout.
 func guardTimeout(r *ledger.Records, wait *record.Wait) *record.Error {
-	err := overdue(r, record.CodeGuardTimeout, wait.Data["error"])
+	err := overdue(r, record.CodeGuardTimeout, record.KeyGuardError.Get(wait.Data))
 	if ByClusterRule(wait) {
-		err.Data[clusterRule], err.Data["timeout"], err.Data["on_timeout"] = true, wait.Data["timeout"], wait.Data["on_timeout"]
+		record.KeyClusterRule.Set(err.Data, true)
+		record.KeyTimeout.Set(err.Data, record.KeyTimeout.Get(wait.Data))
+		record.KeyOnTimeout.Set(err.Data, record.KeyOnTimeout.Get(wait.Data))
 	}
 	return err
 }

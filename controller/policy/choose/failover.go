@@ -167,7 +167,8 @@ func (v *View) heedsFailovers() bool {
 }
 
 func failoverData(why *shortage) record.Document {
-	data := withPrimaryStatus(record.Document{"code": record.CauseFailover, "primary": why.primary.ID(), "shard": why.shard}, why.primary)
+	data := withPrimaryStatus(record.WaitData(record.Document{"primary": why.primary.ID(), "shard": why.shard},
+		record.KeyCause.Is(record.CauseFailover)), why.primary)
 	if until := why.primary.FailoverUntil; until != nil {
 		data["goes_on_ts"] = until.Format(time.RFC3339Nano)
 	}

@@ -70,11 +70,11 @@ func FinalCheck(r *ledger.Records, seen *Facts) FinalVerdict {
 		wait.Since, wait.Until = begun.Since, begun.Until
 	}
 	if len(problems) > 0 {
-		wait.Data = record.Document{"nodes": int64(len(problems)), "named": problems[:min(len(problems), MaxNamed)]}
+		wait.Data = record.WaitData(record.Document{"nodes": int64(len(problems))}, record.KeyNamed.Is(problems[:min(len(problems), MaxNamed)]))
 	}
 	switch {
 	case len(problems) > 0 && r.Due(wait.Until):
-		wait.Data["timeout"] = r.Spec.FinalCheck.String()
+		record.KeyTimeout.Set(wait.Data, r.Spec.FinalCheck)
 		return FinalVerdict{Outcome: Fail, Err: &record.Error{Code: record.CodeFinalCheck, Data: wait.Data}}
 	case len(problems) > 0 || len(r.Lost()) > 0:
 		return FinalVerdict{Outcome: Wait, Wait: &wait}

@@ -43,7 +43,7 @@ func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *Heal
 	wait := *v.GroupRecord(g).Waiting
 	h.settled = settled
 	if !settled && !v.Due(wait.Until) && !seen.steps.Spent() { // an expression over its cost limit would fail again
-		h.Relapse = len(h.unhealthy) > 0 && wait.Data["unhealthy"] == int64(0)
+		h.Relapse = len(h.unhealthy) > 0 && wait.OnlySettles()
 		wait.Data = gateData(v, members, reasons, seen)
 		h.Wait = &wait
 	}
@@ -166,11 +166,11 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 			named = append(named, item)
 		}
 	}
-	data := record.Document{"nodes": int64(len(members)), "unhealthy": int64(len(reasons))}
+	data := record.WaitData(record.Document{"nodes": int64(len(members))}, record.KeyUnhealthy.Is(int64(len(reasons))))
 	if len(named) > 0 {
-		data["named"] = named
+		record.KeyNamed.Set(data, named)
 		if heldByClusterFault(v, reasons, seen) {
-			data["cluster_fault"] = true
+			record.KeyClusterFault.Set(data, true)
 		}
 		if down := passedAndDown(v.Records); len(down) > 0 {
 			data["also_down"] = down

@@ -154,7 +154,7 @@ func ownHoldWait(r *ledger.Records) *record.Wait {
 	if h == nil || h.Is(record.HoldWaiting) || r.Ending() || h.Overdue == "" && !awaits(r.Node(h.Node)) {
 		return nil
 	}
-	wait := record.Wait{For: record.WaitHold, Since: r.Now, Node: h.Node, Data: record.Document{"hold": h.Data()}}
+	wait := record.Wait{For: record.WaitHold, Since: r.Now, Node: h.Node, Data: record.WaitData(nil, record.KeyHold.Is(h.Data()))}
 	if h.Overdue == "" {
 		wait.Until = h.ExpiresTS
 	} else if h.Is(record.HoldReleased) {
@@ -173,18 +173,18 @@ func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 	if w == nil || !WaitsWithoutTimeout(r) {
 		return w
 	}
-	at := slices.IndexFunc(r.Holds, func(h *record.Hold) bool { return h.Node == w.Node || h.RunID == w.Data["run"] })
-	blocked := w.For == record.WaitGuard || w.For == record.WaitQueue && at >= 0 || w.For == record.WaitNode && w.Data["code"] != record.CauseKeyGone
+	at := slices.IndexFunc(r.Holds, func(h *record.Hold) bool { return h.Node == w.Node || w.IsForRun(h.RunID) })
+	blocked := w.For == record.WaitGuard || w.For == record.WaitQueue && at >= 0 || w.For == record.WaitNode && w.Cause() != record.CauseKeyGone
 	if !blocked && (r.Run.Hold == nil || w.For != record.WaitGate) {
 		return w
 	}
 	shown := *w
 	shown.Until, shown.Data = nil, maps.Clone(w.Data)
-	delete(shown.Data, "on_timeout")
-	if blocked && len(r.Holds) > 0 && (at >= 0 || w.Data["code"] != record.CauseLocked) {
-		shown.Data["hold"] = r.Holds[max(at, 0)].Data()
+	record.KeyOnTimeout.Delete(shown.Data)
+	if blocked && len(r.Holds) > 0 && (at >= 0 || w.Cause() != record.CauseLocked) {
+		record.KeyHold.Set(shown.Data, r.Holds[max(at, 0)].Data())
 		if r.Pass.Kind == record.PassRollback {
-			shown.Data["rollback"] = true
+			record.KeyRollback.Set(shown.Data, true)
 		}
 	}
 	return &shown
@@ -193,7 +193,7 @@ func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
 // withBlockedRun adds to the wait of a hold that a rollback waits for this hold, so that the two may be waiting for each other. The wait
 // may be nil.
 func withBlockedRun(v *View, w *record.Wait) *record.Wait {
-	if w == nil || v.BlockedRollback == "" || v.Run.Hold.Is(record.HoldGranted) || v.Ending() || v.Ended() || w.Data["unhealthy"] == int64(0) {
+	if w == nil || v.BlockedRollback == "" || v.Run.Hold.Is(record.HoldGranted) || v.Ending() || v.Ended() || w.OnlySettles() {
 		return w
 	}
 	shown := *w
@@ -207,9 +207,9 @@ func isHold(holder reservation.Holder) bool { return holder.Hold != nil }
 
 // aheadWait returns a wait that names another run with priority over this run. The wait also shows if either run is a hold.
 func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
-	data := record.Document{"run": holder.RunID}
+	data := record.WaitData(nil, record.KeyRun.Is(holder.RunID))
 	if holder.Hold != nil {
-		data["hold"] = holder.Hold.Data()
+		record.KeyHold.Set(data, holder.Hold.Data())
 	} else if r.Run.Hold != nil {
 		data["unbroken"] = true
 	}

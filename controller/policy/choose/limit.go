@@ -115,7 +115,8 @@ func Spare(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]res
 	wait := why.wait(v, g, locked)
 	if alone, _ := admitted(v, g, nodes[:1], nil); alone == 0 {
 		timeout, onTimeout := WaitTimeout(v.Records)
-		wait.Until, wait.Data["on_timeout"] = v.After(timeout), string(onTimeout)
+		wait.Until = v.After(timeout)
+		record.KeyOnTimeout.Set(wait.Data, string(onTimeout))
 		if old := LimitWait(v.Records, g); old != nil && old.Until != nil {
 			wait.Until = old.Until
 		}
@@ -147,10 +148,10 @@ func (why *shortage) wait(v *View, g *ledger.Group, locked map[string]reservatio
 	}
 	if why.held != nil {
 		wait.Node = why.held.ID()
-	} else if named := namedNodes(wait.Data); len(named) > 0 {
+	} else if named := wait.NamedNodes(); len(named) > 0 {
 		wait.Node = named[0]
 	}
-	wait.Data["next"] = why.node.ID()
+	record.KeyNext.Set(wait.Data, why.node.ID())
 	return wait
 }
 
@@ -180,15 +181,16 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 		named = append(named, item)
 	}
 	wait := newLimitWait(v.Records, g)
-	wait.Data = record.Document{"code": record.CauseMaxUnavailable, "max_unavailable": int64(limit.Most), "nodes": int64(len(limit.Known)),
-		"out": int64(len(out)), "named": named}
+	wait.Data = record.WaitData(record.Document{"max_unavailable": int64(limit.Most), "nodes": int64(len(limit.Known)), "out": int64(len(out))},
+		record.KeyCause.Is(record.CauseMaxUnavailable), record.KeyNamed.Is(named))
 	_, ofCluster := v.mostOut(len(limit.Known))
 	if ofCluster {
-		wait.Data[clusterRule] = true
+		record.KeyClusterRule.Set(wait.Data, true)
 	}
 	if down := slices.IndexFunc(out, func(o reservation.Out) bool { return o.Holder.RunID == "" }); down >= 0 && (v.SafeDefaults() || ofCluster) {
 		timeout, onTimeout := WaitTimeout(v.Records)
-		wait.Node, wait.Until, wait.Data["on_timeout"] = out[down].Node, new(wait.Since.Add(timeout)), string(onTimeout)
+		wait.Node, wait.Until = out[down].Node, new(wait.Since.Add(timeout))
+		record.KeyOnTimeout.Set(wait.Data, string(onTimeout))
 	}
 	return &wait
 }
@@ -196,7 +198,7 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 // LimitWait returns a group's wait for the cluster to spare a node, or nil.
 func LimitWait(r *ledger.Records, g *ledger.Group) *record.Wait {
 	w := r.GroupRecord(g).Waiting
-	if w != nil && w.For == record.WaitNode && w.Data["code"] != record.CauseKeyGone && w.Data["code"] != record.CauseLocked {
+	if w != nil && w.For == record.WaitNode && w.Cause() != record.CauseKeyGone && w.Cause() != record.CauseLocked {
 		return w
 	}
 	return nil
@@ -221,9 +223,9 @@ func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 			return guardTimeout(r, w)
 		}
 		if w := LimitWait(r, g); w != nil && r.Due(w.Until) {
-			err := overdue(r, record.CodeLimitTimeout, map[string]any{"code": w.Data["code"], "data": map[string]any(w.Data)})
+			err := overdue(r, record.CodeLimitTimeout, map[string]any{"code": string(w.Cause()), "data": map[string]any(w.Data)})
 			if ByClusterRule(w) {
-				err.Data[clusterRule] = true
+				record.KeyClusterRule.Set(err.Data, true)
 			}
 			return err
 		}
@@ -233,5 +235,6 @@ func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 
 func overdue(r *ledger.Records, code string, why any) *record.Error {
 	timeout, onTimeout := WaitTimeout(r)
-	return &record.Error{Code: code, Data: record.Document{"stage": r.StageSpec().Name, "timeout": timeout.String(), "on_timeout": string(onTimeout), "why": why}}
+	return &record.Error{Code: code, Data: record.WaitData(record.Document{"stage": r.StageSpec().Name, "why": why},
+		record.KeyTimeout.Is(timeout), record.KeyOnTimeout.Is(string(onTimeout)))}
 }

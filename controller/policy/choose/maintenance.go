@@ -321,5 +321,6 @@ func maintenanceWait(r *ledger.Records) *record.Wait {
 	n := r.Node(r.Maintenance().Lost[0])
 	_, onTimeout := WaitTimeout(r)
 	return &record.Wait{For: record.WaitMaintenance, Since: r.Now, Until: until, Stage: r.StageSpec().Name, Node: n.ID(),
-		Data: WithStatus(record.Document{"maintenance": string(record.MaintenanceOff), "on_timeout": string(onTimeout)}, currentStatus(n))}
+		Data: WithStatus(record.WaitData(record.Document{"maintenance": string(record.MaintenanceOff)},
+			record.KeyOnTimeout.Is(string(onTimeout))), currentStatus(n))}
 }

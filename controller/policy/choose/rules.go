@@ -11,11 +11,8 @@ import (
 
 // A cluster document can add windows, a guard and a max_unavailable to the playbook's own. This file decides when these rules apply.
 
-// clusterRule is the data key that marks a wait or an error as caused by the cluster document.
-const clusterRule = "cluster_rule"
-
 // ByClusterRule reports whether the cluster document caused a wait. The wait may be nil.
-func ByClusterRule(w *record.Wait) bool { return w != nil && w.Data[clusterRule] == true }
+func ByClusterRule(w *record.Wait) bool { return w != nil && record.KeyClusterRule.Get(w.Data) }
 
 // Ruled reports whether cluster rules apply to a stage. They do if the stage takes nodes out of service and is not a cleanup.
 func Ruled(stage *playbook.Stage) bool { return TakesOut(stage) && !stage.Always }
@@ -80,7 +77,7 @@ func (v *View) mostOut(nodes int) (most int, ofCluster bool) {
 // GuardLifted reports whether the stage waits for a cluster guard that has since been removed, overridden or given a different timeout.
 func GuardLifted(v *View) bool {
 	w, guard := v.StageWait(record.WaitGuard), v.clusterGuard()
-	return ByClusterRule(w) && (guard == nil || w.Data["timeout"] != guard.Timeout.String() || w.Data["on_timeout"] != string(guard.OnTimeout))
+	return ByClusterRule(w) && (guard == nil || record.KeyTimeout.Get(w.Data) != guard.Timeout || record.KeyOnTimeout.Get(w.Data) != string(guard.OnTimeout))
 }
 
 // LimitLifted reports whether a group waits for a limit of the cluster that was removed or overridden.

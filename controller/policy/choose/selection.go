@@ -83,7 +83,7 @@ func (s *selection) nonCandidateWait() *record.Wait {
 		return HeldWait(v.Records, s.group, []string{hold.Node}, map[string]reservation.Holder{hold.Node: {RunID: hold.RunID}})
 	case s.gone != nil:
 		return &record.Wait{For: record.WaitNode, Since: *s.gone.GoneTS, Until: new(s.gone.GoneTS.Add(v.Grace)), Stage: v.StageSpec().Name,
-			Node: s.gone.ID(), Data: record.Document{"code": record.CauseKeyGone}}
+			Node: s.gone.ID(), Data: record.WaitData(nil, record.KeyCause.Is(record.CauseKeyGone))}
 	}
 	return nil
 }
@@ -179,7 +179,8 @@ func (s *selection) nodes() (chosen []*ledger.Node, blocked []blockedNode, err e
 	ready, blocked := s.reachable(s.take(ordered))
 	for _, c := range ready {
 		if holder := s.view.Holders[c.node.ID()]; holder.Unsettled || c.node.Unsettled() {
-			blocked = append(blocked, blockedNode{c, record.WaitUnsettled, &record.Error{Code: record.CodeUnsettled, Data: record.Document{"run": cmp.Or(holder.RunID, s.view.Run.ID), "node": c.node.ID()}}})
+			blocked = append(blocked, blockedNode{c, record.WaitUnsettled, &record.Error{Code: record.CodeUnsettled, Data: record.WaitData(record.Document{"node": c.node.ID()},
+				record.KeyRun.Is(cmp.Or(holder.RunID, s.view.Run.ID)))}})
 		} else {
 			chosen = append(chosen, c.node)
 		}

@@ -51,7 +51,7 @@ func (v *View) awaitsReunion(n *ledger.Node) *shortage {
 
 func splitData(r *ledger.Records, split *record.Split) record.Document {
 	data := split.Data()
-	data["code"] = record.CauseSplit
+	record.KeyCause.Set(data, record.CauseSplit)
 	if split.Silent != "" {
 		data["cluster"] = r.Run.Cluster
 	}

@@ -94,7 +94,7 @@ func knownNotServing(n *ledger.Node) bool {
 
 // atStep returns a copy of a wait's data, with the names of the node and its step added.
 func atStep(v *View, n *ledger.Node, data record.Document) record.Document {
-	with := record.Document{"next": n.ID(), "step": v.Step(n).Name}
+	with := record.WaitData(nil, record.KeyNext.Is(n.ID()), record.KeyStep.Is(v.Step(n).Name))
 	maps.Copy(with, data)
 	return with
 }
@@ -208,7 +208,8 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)
 	case caveat != nil:
-		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": caveat.Code, "why": caveat.Message})
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{"why": caveat.Message},
+			record.KeyCause.Is(record.WaitCause(caveat.Code))))
 	case knownNotServing(n):
 		return nil
 	case healthy && len(s.out) > 0 && s.downOutside:
@@ -218,20 +219,21 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	case obstacle != nil:
 		wait = *obstacle
 	case n.Fact.Objection() != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
-		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseUnsafeToStop, "why": n.Fact.UnsafeToStop})
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{"why": n.Fact.UnsafeToStop},
+			record.KeyCause.Is(record.CauseUnsafeToStop)))
 	default:
 		return nil
 	}
 	wait.Since, wait.Until, wait.Data = v.Now, v.After(timeout), atStep(v, n, wait.Data)
-	wait.Data["on_timeout"] = string(onTimeout)
+	record.KeyOnTimeout.Set(wait.Data, string(onTimeout))
 	if since != nil && since.For == wait.For && ByClusterRule(since) == ByClusterRule(&wait) {
 		wait.Since, wait.Until = since.Since, cmp.Or(since.Until, wait.Until)
 	}
 	if followsHandOver(n, &wait) {
-		wait.Data["handed_over"] = true
+		record.KeyHandedOver.Set(wait.Data, true)
 	}
 	if wait.FollowsHandOver() && !wait.Routine(v.Now) {
-		wait.Data["overdue"] = true
+		record.KeyOverdue.Set(wait.Data, true)
 	}
 	return forOtherWork(v, wait)
 }
@@ -245,14 +247,14 @@ func forOtherWork(v *View, wait record.Wait) *record.Wait {
 		work := n.Fact.Upkeep.AllOtherWork()
 		if at := slices.IndexFunc(work, func(w record.OtherWork) bool { return w.Kind == record.WorkLock || w.Kind == record.WorkBackup }); at >= 0 {
 			wait.Data = workData(work[at])
-			wait.Data["next"] = n.ID()
+			record.KeyNext.Set(wait.Data, n.ID())
 		}
 	}
-	if wait.Data["code"] == record.CauseOtherWork { // a backup may take many hours, so a person decides how long to wait
+	if wait.Cause() == record.CauseOtherWork { // a backup may take many hours, so a person decides how long to wait
 		wait.Until = nil
-		delete(wait.Data, "on_timeout")
+		record.KeyOnTimeout.Delete(wait.Data)
 		if v.Now.Sub(wait.Since) >= record.OtherWorkOverdueAfter {
-			wait.Data["overdue"] = true
+			record.KeyOverdue.Set(wait.Data, true)
 		}
 	}
 	return &wait
@@ -260,13 +262,14 @@ func forOtherWork(v *View, wait record.Wait) *record.Wait {
 
 // followsHandOver reports whether the node's own hand-over may have caused a wait, because nodes need a moment to follow a new primary.
 func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
-	code := wait.Data["code"]
+	cause := wait.Cause()
 	return len(n.Actions) > 0 && n.LastAction().HandedOver() &&
-		(AwaitsRepair(wait) || code == record.CauseFailover || code == record.CauseUnsafeToStop || wait.Data["unsettled"] == true)
+		(AwaitsRepair(wait) || cause == record.CauseFailover || cause == record.CauseUnsafeToStop || record.KeyUnsettled.Get(wait.Data))
 }
 
 func workData(w record.OtherWork) record.Document {
-	return record.Document{"code": record.CauseOtherWork, "why": w.What, "kind": string(w.Kind), "work_since": w.Since.Format(time.RFC3339), "advice": w.Advice}
+	return record.WaitData(record.Document{"why": w.What, "kind": string(w.Kind), "work_since": w.Since.Format(time.RFC3339), "advice": w.Advice},
+		record.KeyCause.Is(record.CauseOtherWork))
 }
 
 // obstacle returns the wait for other work on a node, or for a hand-over that cannot begin. It returns nil if there is neither.
@@ -278,14 +281,15 @@ func obstacle(v *View, n *ledger.Node) *record.Wait {
 		return v.NewWait(record.WaitNode, 0, n.ID(), WithSilence(workData(work[0]), &n.Fact))
 	case n.Fact.Status == record.StatusUnreachable: // see StopsUnheard
 	case upkeep.HandOverBlocked != "" && (step.HandsOver() || n.LastEntry().Postponed > 0):
-		return v.NewWait(record.WaitNode, 0, n.ID(), record.Document{"code": record.CauseHandOverBlocked, "why": upkeep.HandOverBlocked})
+		return v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{"why": upkeep.HandOverBlocked},
+			record.KeyCause.Is(record.CauseHandOverBlocked)))
 	}
 	return nil
 }
 
 // AwaitsRepair reports whether a stop step waits for other nodes to return to service.
 func AwaitsRepair(wait *record.Wait) bool {
-	return wait.Data["code"] == record.CauseMaxUnavailable || wait.Data["code"] == record.CauseCopies
+	return wait.Cause() == record.CauseMaxUnavailable || wait.Cause() == record.CauseCopies
 }
 
 // SwitchedOff reports whether somebody else has turned maintenance off while the run believes that it is on.

@@ -277,7 +277,7 @@ func (p Place) Data(err error) record.Document {
 		data["node"] = p.Node
 	}
 	if p.Step != "" {
-		data["step"] = p.Step
+		record.KeyStep.Set(data, p.Step)
 	}
 	return data
 }

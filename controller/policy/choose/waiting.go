@@ -56,7 +56,7 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 	case len(v.Blocked) > 0:
 		n := nodeToName(v.Records, record.WaitStep, maps.Keys(v.Blocked))
 		return &record.Wait{For: record.WaitStep, Since: v.Now, Node: n.ID(),
-			Data: record.Document{"step": n.LastAction().Step, "why": v.Blocked[n], "nodes": int64(len(v.Blocked))}}
+			Data: record.WaitData(record.Document{"why": v.Blocked[n], "nodes": int64(len(v.Blocked))}, record.KeyStep.Is(n.LastAction().Step))}
 	}
 	if wait := stageWait(v.Records); wait != nil {
 		return wait
@@ -86,7 +86,8 @@ func pauseWait(r *ledger.Records) *record.Wait {
 		}
 	}
 	if held > 0 {
-		data["named"], data["nodes"] = named, int64(held)
+		record.KeyNamed.Set(data, named)
+		data["nodes"] = int64(held)
 	}
 	return &record.Wait{For: record.WaitPause, Since: r.Now, Data: data}
 }
@@ -106,7 +107,7 @@ func ApprovalWait(v *View, approval *playbook.Approval, stage string, since time
 		data["message"] = text
 	}
 	if until != nil {
-		data["on_timeout"] = string(approval.OnTimeout)
+		record.KeyOnTimeout.Set(data, string(approval.OnTimeout))
 	}
 	return &record.Wait{For: record.WaitApproval, Since: since, Until: until, Stage: stage, Data: data}
 }
@@ -118,9 +119,9 @@ func queueWait(v *View, queue Queue) *record.Wait {
 	if queue.Behind == "" { // this leader does not know yet which run is ahead
 		return runWait(v.Records, record.WaitQueue)
 	}
-	data := record.Document{"run": queue.Behind}
+	data := record.WaitData(nil, record.KeyRun.Is(queue.Behind))
 	if queue.Needs != "" {
-		data["needs"] = string(queue.Needs)
+		record.KeyNeeds.Set(data, queue.Needs)
 	}
 	return &record.Wait{For: record.WaitQueue, Since: v.Now, Data: data}
 }
@@ -137,7 +138,7 @@ func unsettledWait(r *ledger.Records) *record.Wait {
 	if n == nil || !n.Unsettled() {
 		n = r.Nodes[slices.IndexFunc(r.Nodes, (*ledger.Node).Unsettled)]
 	}
-	data := record.Document{"actions": int64(r.Run.Unsettled), "step": n.LastAction().Step}
+	data := record.WaitData(record.Document{"actions": int64(r.Run.Unsettled)}, record.KeyStep.Is(n.LastAction().Step))
 	if n.LastAction().CannotStop {
 		data["cannot_stop"] = true
 	}
@@ -172,7 +173,7 @@ func togetherWait(r *ledger.Records) *record.Wait {
 		then = record.RunCancelled
 	}
 	return &record.Wait{For: record.WaitTogether, Since: r.Now, Stage: stages[len(stages)-1],
-		Data: record.Document{"together": ledger.ListData(stages), "then": string(then)}}
+		Data: record.WaitData(record.Document{"together": ledger.ListData(stages)}, record.KeyThen.Is(then))}
 }
 
 // actionsWait returns the wait of a run that will pause or end once no action is in flight. To avoid a scan of all nodes, it keeps
@@ -182,11 +183,11 @@ func actionsWait(v *View) *record.Wait {
 	if RollbackDue(v) {
 		then = record.RunRollingBack
 	}
-	data := record.Document{"then": string(then), "kill": v.Run.Kill, "nodes": int64(v.ActionsInFlight)}
+	data := record.WaitData(record.Document{"nodes": int64(v.ActionsInFlight)}, record.KeyThen.Is(then), record.KeyKill.Is(v.Run.Kill))
 	var until *time.Time
 	var acting []*ledger.Node
-	if old := runWait(v.Records, record.WaitAction); old != nil && old.Data["then"] == data["then"] && old.Data["kill"] == data["kill"] {
-		until, acting = old.Until, v.Named(namedNodes(old.Data))
+	if old := runWait(v.Records, record.WaitAction); old != nil && record.KeyThen.Get(old.Data) == then && record.KeyKill.Get(old.Data) == v.Run.Kill {
+		until, acting = old.Until, v.Named(old.NamedNodes())
 	}
 	if len(acting) == 0 || slices.ContainsFunc(acting, func(n *ledger.Node) bool { return !n.Acts() }) {
 		acting = v.Filter((*ledger.Node).Acts)
@@ -201,7 +202,7 @@ func actionsWait(v *View) *record.Wait {
 			unstoppable = append(unstoppable, n.ID())
 		}
 	}
-	data["named"] = named
+	record.KeyNamed.Set(data, named)
 	if len(unstoppable) > 0 {
 		data["cannot_stop"] = unstoppable
 	}
@@ -214,17 +215,6 @@ func givenUpAt(n *ledger.Node) time.Time {
 		return *a.CancelUntil
 	}
 	return n.LastAction().DeadlineTS.Add(ledger.StopTimeout)
-}
-
-// namedNodes returns the nodes that are listed in a wait's data.
-func namedNodes(data record.Document) []string {
-	items, _ := data["named"].([]any)
-	ids := make([]string, len(items))
-	for i := range items {
-		item, _ := items[i].(map[string]any)
-		ids[i], _ = item["node"].(string)
-	}
-	return ids
 }
 
 // stageWait returns the current stage's wait. If there is none, it returns the wait of the first waiting group.

@@ -44,7 +44,7 @@ func (n *Node) AwaitsEnd() bool {
 // InDoubt reports whether the result of the node's reboot action is unknown, and the run waits for a new boot ID.
 func (n *Node) InDoubt() bool {
 	entry := n.LastEntry()
-	return entry != nil && entry.Waiting != nil && entry.Waiting.Data["in_doubt"] == true
+	return entry != nil && entry.Waiting != nil && record.KeyInDoubt.Get(entry.Waiting.Data)
 }
 
 // Sleeps reports whether the node is in the middle of a `sleep` step.

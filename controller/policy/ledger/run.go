@@ -236,7 +236,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 		return
 	}
 	old, next = l.worthAnEvent(old), l.worthAnEvent(next)
-	if old.Same(next) && (old == nil || old.Data["overdue"] == next.Data["overdue"] && old.IsSplit() == next.IsSplit()) ||
+	if old.Same(next) && (old == nil || record.KeyOverdue.Get(old.Data) == record.KeyOverdue.Get(next.Data) && old.IsSplit() == next.IsSplit()) ||
 		next == nil && l.Ended() && old.For != record.WaitUnsettled {
 		return
 	}
@@ -258,7 +258,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 
 // worthAnEvent returns w, or nil if w only waits for healthy nodes to settle. That wait follows every batch, so it gets no event.
 func (r *Records) worthAnEvent(w *record.Wait) *record.Wait {
-	if w != nil && w.For == record.WaitGate && r.SafeDefaults() && w.Data["unhealthy"] == int64(0) {
+	if w != nil && w.For == record.WaitGate && r.SafeDefaults() && w.OnlySettles() {
 		return nil
 	}
 	return w
