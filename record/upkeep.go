@@ -2,7 +2,6 @@ package record
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -41,60 +40,64 @@ const BuiltinPrefix = "builtin."
 func IsBuiltin(name string) bool { return strings.HasPrefix(name, BuiltinPrefix) }
 
 // Upkeep says what maintenance a node needs, and which risks that maintenance involves.
+//
+// This is the only declaration of these facts. Drivers set them here, and they are sent and stored as they are. The tag "urgent" says
+// which changes an agent reports at once: "set" if the fact appears or disappears, "value" if it changes, or "no". A fact that is
+// neither a text nor a flag also needs a bound in Storable.
 type Upkeep struct {
-	Driver       string     `json:"driver,omitempty"`         // the agent's driver; empty if it has none
-	StoreStartTS *time.Time `json:"store_start_ts,omitempty"` // when the datastore's process started; nil if the agent does not know that process
-	BootTS       *time.Time `json:"boot_ts,omitempty"`        // when the machine started
-	NeedsRestart string     `json:"needs_restart,omitempty"`  // why the datastore needs a restart; "" if it does not
-	NeedsReboot  string     `json:"needs_reboot,omitempty"`   // why the machine needs a reboot; "" if it does not
-	Caveats      []Caveat   `json:"caveats,omitempty"`
+	Driver       string     `json:"driver,omitempty" urgent:"no"`         // the agent's driver; empty if it has none
+	StoreStartTS *time.Time `json:"store_start_ts,omitempty" urgent:"no"` // when the datastore's process started; nil if the agent does not know that process
+	BootTS       *time.Time `json:"boot_ts,omitempty" urgent:"no"`        // when the machine started
+	NeedsRestart string     `json:"needs_restart,omitempty" urgent:"set"` // why the datastore needs a restart; "" if it does not
+	NeedsReboot  string     `json:"needs_reboot,omitempty" urgent:"set"`  // why the machine needs a reboot; "" if it does not
+	Caveats      []Caveat   `json:"caveats,omitempty" urgent:"value"`
 	// WatchesFiles is true if the agent watches files of the datastore, so that NeedsRestart covers changes to those files.
-	WatchesFiles bool `json:"watches_files,omitempty"`
+	WatchesFiles bool `json:"watches_files,omitempty" urgent:"set"`
 	// RestartUnknown says why it is unknown whether the datastore needs a restart. It has no meaning if NeedsRestart is set.
-	RestartUnknown string `json:"restart_unknown,omitempty"`
+	RestartUnknown string `json:"restart_unknown,omitempty" urgent:"set"`
 	// UnfinishedPackages says what dpkg or rpm has left half done; "" if nothing is known.
-	UnfinishedPackages string `json:"unfinished_packages,omitempty"`
+	UnfinishedPackages string `json:"unfinished_packages,omitempty" urgent:"set"`
 	// LeftFor is the run ID of the hold that took the node out of service. It is empty once the node has rejoined.
-	LeftFor string `json:"left_for,omitempty"`
+	LeftFor string `json:"left_for,omitempty" urgent:"value"`
 	// Marks identify the datastore that the node belongs to. Members of the same datastore share at least one mark. Marks is empty
 	// if the node's membership is in doubt.
-	Marks []string `json:"marks,omitempty"`
+	Marks []string `json:"marks,omitempty" urgent:"no"`
 	// MemberID is the node's id among the members of its datastore; "" if it is not known.
-	MemberID string `json:"member_id,omitempty"`
+	MemberID string `json:"member_id,omitempty" urgent:"no"`
 	// Members lists a few of the datastore's other members. In a large datastore, each node lists a different subset.
-	Members []Member `json:"members,omitempty"`
+	Members []Member `json:"members,omitempty" urgent:"no"`
 	// MemberCount is the number of members that the node knows, including itself. It is 0 if the node does not report it.
-	MemberCount int `json:"member_count,omitempty"`
+	MemberCount int `json:"member_count,omitempty" urgent:"no"`
 	// ClusterFault is true if the node is UNHEALTHY only because of a fault of its whole cluster, whose cure may need a restart of
 	// all nodes. An example is etcd's full quota. The node is a full member otherwise.
-	ClusterFault bool `json:"cluster_fault,omitempty"`
+	ClusterFault bool `json:"cluster_fault,omitempty" urgent:"no"`
 	// Writes is nil if the node cannot tell whether its shard takes writes.
-	Writes *WritesReport `json:"writes,omitempty"`
+	Writes *WritesReport `json:"writes,omitempty" urgent:"value"`
 	// OtherWork lists the work that a hand-over or a stop of this node would break, the oldest first.
-	OtherWork []OtherWork `json:"other_work,omitempty"`
+	OtherWork []OtherWork `json:"other_work,omitempty" urgent:"set"`
 	// HandOverBlocked says why a hand-over cannot begin. An agent reports it only after it has postponed a hand-over.
-	HandOverBlocked string `json:"hand_over_blocked,omitempty"`
+	HandOverBlocked string `json:"hand_over_blocked,omitempty" urgent:"set"`
 	// Side is nil unless the node takes the writes of a shard. Two sides of one shard are a split.
-	Side *Side `json:"side,omitempty"`
+	Side *Side `json:"side,omitempty" urgent:"value"`
 	// Explained is true if the node's status reason has a cause that the server, or its log, reports. It changes only texts.
-	Explained bool `json:"explained,omitempty"`
+	Explained bool `json:"explained,omitempty" urgent:"no"`
 	// RestartCures is true if the node is UNHEALTHY until it is restarted, such as a Kafka broker with an offline directory.
-	RestartCures bool `json:"restart_cures,omitempty"`
+	RestartCures bool `json:"restart_cures,omitempty" urgent:"set"`
 	// VotingShard names a shard that stands for the cluster's voters and holds no data of clients. A batch may take several of its
 	// copies. Primaries that name the same voting shard hand their roles over one at a time.
-	VotingShard string `json:"voting_shard,omitempty"`
+	VotingShard string `json:"voting_shard,omitempty" urgent:"no"`
 	// GoesLate is true if the node should come after the other nodes with the same order_by value, such as a node that can be a manager.
-	GoesLate bool `json:"goes_late,omitempty"`
+	GoesLate bool `json:"goes_late,omitempty" urgent:"no"`
 	// StopsInPlace is true for a primary that is stopped without a hand-over.
-	StopsInPlace bool `json:"stops_in_place,omitempty"`
+	StopsInPlace bool `json:"stops_in_place,omitempty" urgent:"no"`
 	// Switchover is nil unless the node is a primary whose agent supports switchovers.
-	Switchover *Switchover `json:"switchover,omitempty"`
+	Switchover *Switchover `json:"switchover,omitempty" urgent:"no"`
 	// Individual names the attributes that differ between the nodes of a sound cluster, such as addresses and counters.
-	Individual []string `json:"individual,omitempty"`
+	Individual []string `json:"individual,omitempty" urgent:"no"`
 	// Updates is nil if the agent does not count the system's pending updates.
-	Updates *Updates `json:"updates,omitempty"`
+	Updates *Updates `json:"updates,omitempty" urgent:"value"`
 	// Unpredicted lists the settings with which the server has come back from a restart, against the agent's prediction.
-	Unpredicted []UnpredictedChange `json:"unpredicted,omitempty"`
+	Unpredicted []UnpredictedChange `json:"unpredicted,omitempty" urgent:"value"`
 }
 
 // Updates counts the packages that builtin.patch would install, according to the machine's cached package lists.
@@ -208,95 +211,4 @@ func (u *Upkeep) AllCaveats() []Caveat {
 		return nil
 	}
 	return u.Caveats
-}
-
-// Urgency returns a fingerprint of the fields whose changes must be reported immediately. The receiver may be nil.
-func (u *Upkeep) Urgency() (urgency string) {
-	if u == nil {
-		return ""
-	}
-	for _, caveat := range u.Caveats {
-		urgency += caveat.Code + " "
-	}
-	if u.NeedsRestart != "" {
-		urgency += "restart "
-	}
-	if u.RestartUnknown != "" {
-		urgency += "unknown "
-	}
-	if u.WatchesFiles {
-		urgency += "watches "
-	}
-	if u.NeedsReboot != "" {
-		urgency += "reboot "
-	}
-	if u.UnfinishedPackages != "" {
-		urgency += "packages "
-	}
-	if u.Writes != nil {
-		urgency += string(u.Writes.State) + " "
-	}
-	if len(u.OtherWork) > 0 {
-		urgency += "work "
-	}
-	if u.HandOverBlocked != "" {
-		urgency += "blocked "
-	}
-	if u.RestartCures {
-		urgency += "cure "
-	}
-	for _, c := range u.Unpredicted {
-		urgency += c.Name + "=" + c.Seen + " "
-	}
-	if count, known := u.PendingUpdates(); known {
-		urgency += strconv.Itoa(count) + " "
-	}
-	return urgency + u.Side.urgency() + u.LeftFor
-}
-
-const (
-	maxCaveats     = 16  // limits both the caveats per node and the actions per caveat
-	maxID          = 300 // a host's name and a port
-	maxMemberCount = 1 << 20
-	maxIndividual  = 16
-)
-
-// Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
-func (u *Upkeep) Storable() *Upkeep {
-	if u == nil {
-		return nil
-	}
-	clean := func(text string) string { return CleanText(text, MaxName) }
-	stored := &Upkeep{Driver: clean(u.Driver), NeedsRestart: clean(u.NeedsRestart), NeedsReboot: clean(u.NeedsReboot), UnfinishedPackages: clean(u.UnfinishedPackages)}
-	stored.Explained = u.Explained
-	stored.Side, stored.RestartCures, stored.VotingShard = u.Side.storable(), u.RestartCures, CleanText(u.VotingShard, maxID)
-	stored.MemberID, stored.MemberCount = CleanText(u.MemberID, maxID), min(max(u.MemberCount, 0), maxMemberCount)
-	stored.WatchesFiles, stored.RestartUnknown, stored.GoesLate = u.WatchesFiles, clean(u.RestartUnknown), u.GoesLate
-	stored.LeftFor, stored.ClusterFault, stored.Switchover = CleanText(u.LeftFor, maxID), u.ClusterFault, u.Switchover.storable()
-	stored.Writes, stored.OtherWork, stored.HandOverBlocked = u.Writes.storable(), storableWork(u.OtherWork), clean(u.HandOverBlocked)
-	stored.Updates, stored.Unpredicted = u.Updates.storable(), StorableUnpredicted(u.Unpredicted)
-	stored.StopsInPlace = u.StopsInPlace
-	for _, name := range u.Individual[:min(len(u.Individual), maxIndividual)] {
-		stored.Individual = append(stored.Individual, CleanText(name, maxID))
-	}
-	for _, mark := range u.Marks[:min(len(u.Marks), MaxMarks)] {
-		stored.Marks = append(stored.Marks, CleanText(mark, maxID))
-	}
-	for _, m := range u.Members[:min(len(u.Members), MaxMembers)] {
-		stored.Members = append(stored.Members, Member{CleanText(m.ID, maxID), CleanText(m.Address, maxID)})
-	}
-	if u.StoreStartTS != nil {
-		stored.StoreStartTS = new(Time(*u.StoreStartTS))
-	}
-	if u.BootTS != nil {
-		stored.BootTS = new(Time(*u.BootTS))
-	}
-	for _, caveat := range u.Caveats[:min(len(u.Caveats), maxCaveats)] {
-		actions := slices.Clone(caveat.Actions[:min(len(caveat.Actions), maxCaveats)])
-		for i := range actions {
-			actions[i] = clean(actions[i])
-		}
-		stored.Caveats = append(stored.Caveats, Caveat{clean(caveat.Code), clean(caveat.Message), actions, caveat.Offline})
-	}
-	return stored
 }

@@ -3,26 +3,16 @@ package view
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 )
 
-// shardsOf returns a node's current or last known data shards. It omits the pseudo-shards that the Redis and MongoDB drivers use to
-// count votes.
+// shardsOf returns the shards to draw for a node. If its data shards have no roles, as in Kafka, only the voters' shard shows who leads.
 func shardsOf(n *record.Node) []record.Shard {
-	shards := n.Shards
-	if shards == nil {
-		shards = n.LastShards
+	if data := n.DataShards(); len(data) > 0 && data[0].Role != "" {
+		return data
 	}
-	if len(shards) < 2 || n.Upkeep == nil {
-		return shards
-	}
-	last := shards[len(shards)-1].ID
-	if n.Upkeep.Driver == "redis" && last == "votes" || n.Upkeep.Driver == "mongodb" && strings.HasSuffix(last, "-votes") {
-		return shards[:len(shards)-1]
-	}
-	return shards
+	return n.KnownShards()
 }
 
 // arrange chooses the shape of a picture, and fills in its shards.

@@ -97,12 +97,12 @@ type primary struct {
 	shared bool
 }
 
-// rolesOf returns the role of a node in each of its data shards. If it has no such role, as in Kafka and OpenSearch, its own role
+// rolesIn returns the role of a node in each of its data shards. If it has no such role, as in Kafka and OpenSearch, its own role
 // counts for a shard without an ID.
-func rolesOf(n *record.Node, shards []record.Shard, role string) map[string]string {
+func rolesIn(shards []record.Shard, role string) map[string]string {
 	roles := make(map[string]string, len(shards))
 	for _, s := range shards {
-		if s.Role != "" && s.ID != n.VotingShard() {
+		if s.Role != "" {
 			roles[s.ID] = s.Role
 		}
 	}
@@ -112,8 +112,15 @@ func rolesOf(n *record.Node, shards []record.Shard, role string) map[string]stri
 	return roles
 }
 
+func rolesOf(n *record.Node) map[string]string {
+	if n.Shards == nil {
+		return rolesIn(nil, n.Role)
+	}
+	return rolesIn(n.DataShards(), n.Role)
+}
+
 func lastRolesOf(n *record.Node) map[string]string {
-	return rolesOf(n, slices.Concat(n.Shards, n.LastShards), roleOf(n))
+	return rolesIn(n.DataShards(), roleOf(n))
 }
 
 // remember takes note of a primary that has stopped reporting, unless its shard has another one.
@@ -130,7 +137,7 @@ func (all primaries) update(before, now *record.Node) (changes []change) {
 	if before.Role == now.Role && slices.EqualFunc(before.Shards, now.Shards, func(a, b record.Shard) bool { return a.ID == b.ID && a.Role == b.Role }) {
 		return nil
 	}
-	had, has, last := rolesOf(before, before.Shards, before.Role), rolesOf(now, now.Shards, now.Role), lastRolesOf(before)
+	had, has, last := rolesOf(before), rolesOf(now), lastRolesOf(before)
 	for shard, role := range had {
 		key := shardKey{now.ClusterID, shard}
 		if p := all[key]; role == record.RolePrimary && has[shard] != role && (p.node == now.NodeID || p.shared) {

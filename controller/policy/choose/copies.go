@@ -55,17 +55,9 @@ func (s *shard) add(v *View, n *ledger.Node, by int) {
 	}
 }
 
-// lastShards returns the current shards of a node, or else the shards that it last reported.
-func lastShards(fact *record.Node) []record.Shard {
-	if fact.Shards == nil {
-		return fact.LastShards
-	}
-	return fact.Shards
-}
-
 // copiesOn returns the shards that have a copy on a node. A node that an operator has forgotten has no copies.
 func copiesOn(n *ledger.Node) []record.Shard {
-	held, empty := lastShards(&n.Fact), func(s record.Shard) bool { return !s.IsCopy() }
+	held, empty := n.Fact.KnownShards(), func(s record.Shard) bool { return !s.IsCopy() }
 	switch {
 	case len(held) == 0 && n.Fact.AgentURL != "" && n.Fact.Status != record.StatusNotInCluster && !empty(record.Shard{Role: lastRole(&n.Fact)}):
 		return wholeClusterCopy

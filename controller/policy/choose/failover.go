@@ -30,7 +30,7 @@ type failovers struct {
 // leads the whole cluster.
 func LedShards(fact *record.Node) (ids []string) {
 	hasRoles := false
-	for _, held := range lastShards(fact) {
+	for _, held := range fact.KnownShards() {
 		hasRoles = hasRoles || held.Role != ""
 		if held.Role == record.RolePrimary {
 			ids = append(ids, held.ID)
@@ -49,7 +49,7 @@ func eligibleFor(n *ledger.Node) (ids []string) {
 			ids = append(ids, held.ID)
 		}
 	}
-	if role := lastRole(&n.Fact); len(ids) == 0 && len(copiesOn(n)) > 0 && (role != "" || len(lastShards(&n.Fact)) > 0) && (record.Shard{Role: role}).IsCopy() {
+	if role := lastRole(&n.Fact); len(ids) == 0 && len(copiesOn(n)) > 0 && (role != "" || len(n.Fact.KnownShards()) > 0) && (record.Shard{Role: role}).IsCopy() {
 		return []string{wholeCluster}
 	}
 	return ids

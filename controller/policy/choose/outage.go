@@ -16,16 +16,16 @@ func WritableNodes(r *ledger.Records, seen *Facts) []*ledger.Node {
 	up := map[string]bool{}
 	for _, n := range r.Nodes {
 		if fact := observed(n, seen); fact.Upkeep != nil && fact.Upkeep.Writes.Is(record.WritesUp) && fact.Status != record.StatusUnreachable {
-			up[writeShard(n)] = true
+			up[n.Fact.WriteShard()] = true
 		}
 	}
-	return r.Filter(func(n *ledger.Node) bool { return !n.TookWrites && up[writeShard(n)] })
+	return r.Filter(func(n *ledger.Node) bool { return !n.TookWrites && up[n.Fact.WriteShard()] })
 }
 
 // lostWrites returns the shards that took writes when the run began, and take none now. Announced downtime does not count.
 func lostWrites(r *ledger.Records) []record.ShardWrites {
 	return slices.DeleteFunc(slices.Clone(r.Run.Writes.Down()), func(s record.ShardWrites) bool {
-		return s.Announced && !s.Alarm || !slices.ContainsFunc(r.Nodes, func(n *ledger.Node) bool { return n.TookWrites && writeShard(n) == s.Shard })
+		return s.Announced && !s.Alarm || !slices.ContainsFunc(r.Nodes, func(n *ledger.Node) bool { return n.TookWrites && n.Fact.WriteShard() == s.Shard })
 	})
 }
 
@@ -41,7 +41,7 @@ func (v *View) awaitsWrites(n *ledger.Node) *shortage {
 		return nil
 	}
 	for _, shard := range lostWrites(v.Records) {
-		if shard.Alarm && shard.Shard == writeShard(n) {
+		if shard.Alarm && shard.Shard == n.Fact.WriteShard() {
 			return &shortage{node: n, outage: &shard}
 		}
 	}

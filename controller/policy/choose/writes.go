@@ -47,21 +47,12 @@ func (old WritesEvidence) With(fact *record.Node, at time.Time) WritesEvidence {
 	return next
 }
 
-// writeShard returns the shard on whose writes a node reports. A node with several shards reports on the first shard if it has a role
-// there; the others may only count votes. Otherwise it reports on the cluster as a whole.
-func writeShard(n *ledger.Node) string {
-	if held := lastShards(&n.Fact); len(held) == 1 || len(held) > 1 && held[0].Role != "" {
-		return held[0].ID
-	}
-	return wholeCluster
-}
-
 // WriteShards groups the nodes by shard. It leaves out the shards without a driver, and those in which the run has no work.
 func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 	shards := map[string][]*ledger.Node{}
 	for _, n := range r.Nodes {
-		if !n.Fact.Disabled && (len(lastShards(&n.Fact)) > 0 || !n.Fact.NeverHealthy) {
-			shards[writeShard(n)] = append(shards[writeShard(n)], n)
+		if n.Fact.InWriteShard() {
+			shards[n.Fact.WriteShard()] = append(shards[n.Fact.WriteShard()], n)
 		}
 	}
 	for id, nodes := range shards {

@@ -1,0 +1,112 @@
+package record
+
+import (
+	"reflect"
+	"strconv"
+	"strings"
+)
+
+// This file derives from the declaration of Upkeep when a report is sent, and how much of it is stored.
+
+// upkeepUrgencies has the tag "urgent" of each field of Upkeep.
+var upkeepUrgencies = func() (tags []string) {
+	for field := range reflect.TypeFor[Upkeep]().Fields() {
+		tags = append(tags, field.Tag.Get("urgent"))
+	}
+	return tags
+}()
+
+// Urgency returns a fingerprint of the fields whose changes must be reported immediately. The receiver may be nil.
+func (u *Upkeep) Urgency() string {
+	if u == nil {
+		return ""
+	}
+	var urgency strings.Builder
+	for i, tag := range upkeepUrgencies {
+		value := ""
+		switch field := reflect.ValueOf(u).Elem().Field(i); {
+		case tag == "no", field.IsZero(), field.Kind() == reflect.Slice && field.Len() == 0:
+		case tag == "set":
+			value = tag
+		default:
+			value = urgentPart(field)
+		}
+		if value != "" {
+			urgency.WriteString(strconv.Itoa(i) + "=" + value + " ")
+		}
+	}
+	return urgency.String()
+}
+
+// urgentPart returns the part of a value whose change is urgent. The value is a text, has the method urgency, or is a list of such values.
+func urgentPart(value reflect.Value) (part string) {
+	switch value.Kind() {
+	case reflect.String:
+		return value.String()
+	case reflect.Slice:
+		for i := range value.Len() {
+			part += urgentPart(value.Index(i).Addr()) + ","
+		}
+		return part
+	}
+	return value.Interface().(interface{ urgency() string }).urgency()
+}
+
+func (c *Caveat) urgency() string            { return c.Code }
+func (r *WritesReport) urgency() string      { return string(r.State) }
+func (c *UnpredictedChange) urgency() string { return c.Name + "=" + c.Seen }
+
+func (u *Updates) urgency() string {
+	if u.Count == nil {
+		return ""
+	}
+	return strconv.Itoa(*u.Count)
+}
+
+const (
+	maxCaveats     = 16  // limits both the caveats per node and the actions per caveat
+	maxID          = 300 // a host's name and a port
+	maxMemberCount = 1 << 20
+	maxIndividual  = 16
+)
+
+// Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
+func (u *Upkeep) Storable() *Upkeep {
+	if u == nil {
+		return nil
+	}
+	stored := new(*u)
+	for i := range upkeepUrgencies {
+		if field := reflect.ValueOf(stored).Elem().Field(i); field.Kind() == reflect.String && field.Len() > 0 {
+			field.SetString(storableName(field.String()))
+		}
+	}
+	stored.VotingShard, stored.MemberID, stored.LeftFor = storableID(u.VotingShard), storableID(u.MemberID), storableID(u.LeftFor)
+	stored.MemberCount = min(max(u.MemberCount, 0), maxMemberCount)
+	stored.Side, stored.Switchover, stored.Writes, stored.Updates = u.Side.storable(), u.Switchover.storable(), u.Writes.storable(), u.Updates.storable()
+	stored.OtherWork, stored.Unpredicted = storableWork(u.OtherWork), StorableUnpredicted(u.Unpredicted)
+	stored.Individual, stored.Marks = storableList(u.Individual, maxIndividual, storableID), storableList(u.Marks, MaxMarks, storableID)
+	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })
+	stored.Caveats = storableList(u.Caveats, maxCaveats, func(c Caveat) Caveat {
+		c.Code, c.Message, c.Actions = storableName(c.Code), storableName(c.Message), storableList(c.Actions, maxCaveats, storableName)
+		return c
+	})
+	if u.StoreStartTS != nil {
+		stored.StoreStartTS = new(Time(*u.StoreStartTS))
+	}
+	if u.BootTS != nil {
+		stored.BootTS = new(Time(*u.BootTS))
+	}
+	return stored
+}
+
+func storableName(text string) string { return CleanText(text, MaxName) }
+func storableID(text string) string   { return CleanText(text, maxID) }
+
+// storableList returns the storable forms of a list's first items.
+func storableList[T any](list []T, most int, storable func(T) T) (stored []T) {
+	for _, item := range list[:min(len(list), most)] {
+		stored = append(stored, storable(item))
+	}
+	return stored
+}
