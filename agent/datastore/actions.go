@@ -158,8 +158,8 @@ func (w *work) handOver(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case status.Unsupported != "":
-		return errors.New(status.Unsupported)
+	case status.Cause(driver.Unsupported) != "":
+		return errors.New(status.Cause(driver.Unsupported))
 	case status.Status == wire.StatusUnknown:
 		return fmt.Errorf("nobody knows whether it is the primary: %s", status.Reason)
 	case w.args.Switchover:
@@ -239,8 +239,8 @@ func (w *work) orderRestart(ctx context.Context) error {
 	return w.server.with(func(d driver.Driver) error {
 		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || w.file.Unit == "") {
 			w.call.Say("asking %s for a restart", w.file.Address)
-			if primary, ok := d.(driver.InPlaceRestarter); ok && w.inPlace {
-				return primary.RestartInPlace(ctx)
+			if w.inPlace {
+				return restarter.RestartInPlace(ctx)
 			}
 			return restarter.Restart(ctx)
 		}

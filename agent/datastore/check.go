@@ -42,10 +42,10 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	}
 	line("Allowed", cmp.Or(strings.Join(d.file.Allow, ", "), "nothing; datastore.allow turns the built-in actions on"))
 	for _, caveat := range d.caveats(ctx, &status) {
-		if caveat.Code == record.CodeUnsupported {
-			problems = append(problems, errors.New(caveat.Message))
+		if caveat.Kind == record.ObstacleUnsupported {
+			problems = append(problems, errors.New(caveat.Cause))
 		} else {
-			line("Caveat", caveat.Code+": "+caveat.Message)
+			line("Caveat", asCaveat(caveat).Code+": "+caveat.Cause)
 		}
 	}
 	// If one of these actions is allowed, the caveats above already report a wrong unit.
@@ -61,7 +61,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	}
 	if status.answers() {
 		problems = append(problems, d.checkPeers(ctx, line))
-	} else if err == nil && status.Unsupported == "" {
+	} else if err == nil && status.Cause(driver.Unsupported) == "" {
 		problems = append(problems, errors.New("the datastore does not answer: "+status.Reason))
 	}
 	if err := table.Flush(); err != nil {
@@ -81,7 +81,7 @@ func (d *Datastore) CheckReboot(ctx context.Context) error {
 	file.Allow = []string{"reboot"}
 	var problems []error
 	for _, caveat := range (&machineCheck{file: &file, systemd: d.systemd}).fresh(ctx, &status) {
-		problems = append(problems, errors.New(caveat.Message))
+		problems = append(problems, errors.New(caveat.Cause))
 	}
 	return errors.Join(problems...)
 }
@@ -101,9 +101,9 @@ func describe(status *serverStatus, line func(name, value string)) {
 	for _, name := range slices.Sorted(maps.Keys(status.Attributes)) {
 		line("Attribute", fmt.Sprintf("%s=%v", name, status.Attributes[name]))
 	}
-	line("Unsafe to stop", status.UnsafeToStop)
-	for _, work := range status.OtherWork {
-		line("Other work", work.What)
+	line("Unsafe to stop", status.UnsafeToStop())
+	for _, work := range status.OtherWork() {
+		line("Other work", work.Cause)
 	}
 	if writes := status.Writes; writes != nil {
 		line("Writes", strings.TrimSuffix(strings.TrimSpace(fmt.Sprintf("%s: %s %s", writes.State, writes.Cause, writes.Advice)), ":"))
@@ -112,7 +112,7 @@ func describe(status *serverStatus, line func(name, value string)) {
 	if status.PID != 0 {
 		line("Process", strings.TrimSpace(fmt.Sprintf("%d %s %s", status.PID, machine.Name(status.PID), machine.Service(status.PID))))
 	}
-	line("Needs restart", agent.JoinReasons(status.PendingRestart, facts.Outdated))
+	line("Needs restart", agent.JoinReasons(status.NeedsRestart, facts.Outdated))
 	line("Needs reboot", facts.NeedsReboot)
 }
 

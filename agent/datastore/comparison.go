@@ -215,7 +215,7 @@ func (s *serverStatus) rejects() bool {
 func (w *work) review(before, after *driver.Snapshot) *record.StartReport {
 	report := &record.StartReport{Changes: after.ChangesSince(before), NotChecked: cmp.Or(after.NotChecked, before.NotChecked)}
 	_ = w.server.with(func(d driver.Driver) error {
-		if reviewer, reviews := d.(driver.Reviewer); reviews {
+		if reviewer, reviews := d.(driver.Snapshotter); reviews {
 			report.Harms = reviewer.Review(*before, *after)
 		}
 		return nil

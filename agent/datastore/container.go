@@ -81,7 +81,7 @@ func (w *work) restartWithRuntime(ctx context.Context, update *runtimeUpdate) er
 		if err := w.forgetStop(); err != nil {
 			return err
 		}
-		if _, err := w.awaitSafe(ctx, before.UnsafeToStop != ""); err != nil { // the download may have waited for minutes
+		if _, err := w.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil { // the download may have waited for minutes
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -97,10 +98,10 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	switch {
 	case err != nil:
 		return Trial{}, err
-	case status.UnsupportedErr != nil:
-		return Trial{}, status.UnsupportedErr
-	case status.Unsupported != "":
-		return Trial{}, fmt.Errorf("%w: %s", ErrUnsupported, status.Unsupported)
+	case status.Cause(driver.Unsupported) == redis.NoSentinel: // the operator can fix this on the spot
+		return Trial{}, ErrNoSentinel
+	case status.Cause(driver.Unsupported) != "":
+		return Trial{}, fmt.Errorf("%w: %s", ErrUnsupported, status.Cause(driver.Unsupported))
 	case status.Status == wire.StatusUnavailable:
 		return Trial{}, fmt.Errorf("%w: %s", ErrDown, status.Reason)
 	case !status.answers():
@@ -116,11 +117,11 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	}
 	for _, caveat := range d.caveats(ctx, &status) {
 		// A driver's caveat only warns, because its cure may be a key in the file that the join has yet to write.
-		byDriver := slices.ContainsFunc(status.Caveats, func(c record.Caveat) bool { return c.Message == caveat.Message })
-		if caveat.Code == record.CodeUnsupported && !byDriver {
-			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat.Message)
+		byDriver := slices.ContainsFunc(status.Caveats(), func(c record.Obstacle) bool { return c.Cause == caveat.Cause })
+		if caveat.Kind == record.ObstacleUnsupported && !byDriver {
+			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat.Cause)
 		}
-		t.Warnings = append(t.Warnings, caveat.Message)
+		t.Warnings = append(t.Warnings, caveat.Cause)
 	}
 	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
 	own, _ := machine.Listener(d.file.Address)

@@ -113,9 +113,9 @@ func (w *work) closing() bool {
 
 // prepareHandOver makes the checks that precede a hand-over. It checks for other work last, because such work can begin at any time.
 func (w *work) prepareHandOver(ctx context.Context, status *serverStatus) error {
-	for _, caveat := range status.Caveats {
-		if caveat.Code == record.CodeUnsupported {
-			return errors.New(caveat.Message)
+	for _, caveat := range status.Caveats() {
+		if caveat.Kind == record.ObstacleUnsupported {
+			return errors.New(caveat.Cause)
 		}
 	}
 	if err := w.refuseBadStart(ctx, status); err != nil {
@@ -127,8 +127,8 @@ func (w *work) prepareHandOver(ctx context.Context, status *serverStatus) error 
 	switch latest, _ := w.server.check(ctx); { // if the check fails, the status is UNKNOWN
 	case !w.handsOver(&latest): // a command would otherwise take the role from another primary
 		return w.postpone(agent.JoinReasons("the server no longer reports that it is the primary", latest.Reason))
-	case len(latest.OtherWork) > 0 && !w.args.IgnoreOtherWork:
-		return w.postpone(latest.OtherWork[0].What)
+	case len(latest.OtherWork()) > 0 && !w.args.IgnoreOtherWork:
+		return w.postpone(latest.OtherWork()[0].Cause)
 	}
 	return nil
 }
@@ -139,10 +139,14 @@ func (w *work) requestHandOver(ctx context.Context) error {
 		return w.call.Command(ctx, name)
 	}
 	return w.server.with(func(d driver.Driver) error {
-		if switcher, chooses := d.(driver.Switcher); chooses && w.args.Switchover {
+		switcher, switches := d.(driver.Switcher)
+		switch {
+		case !switches:
+			return errors.New("the driver " + w.file.Driver + " cannot hand the role over")
+		case w.args.Switchover:
 			return switcher.SwitchOver(ctx, w.pending, w.args.To)
 		}
-		return d.HandOver(ctx, w.pending)
+		return switcher.HandOver(ctx, w.pending)
 	})
 }
 

@@ -84,6 +84,10 @@ func (p *primary) HandOver(ctx context.Context, _ driver.Notes) error {
 	return err
 }
 
+func (p *primary) SwitchOver(ctx context.Context, notes driver.Notes, _ string) error {
+	return p.HandOver(ctx, notes)
+}
+
 func (p *primary) Finish(_ context.Context, notes driver.Notes) (err error) {
 	p.with(func() { err, p.notes = p.unfinished, notes.Get("earlier") })
 	return err

@@ -15,6 +15,9 @@ import (
 // Some facts take several status checks to learn. The agent saves those that it can, and delays stops until it has learned the others
 // again. docs/reference/agent-memory.md lists them all.
 
+// learning is the obstacle of a new agent that cannot tell yet whether a stop is safe. It is reported as record.ObstacleUnsafe.
+const learning record.ObstacleKind = "learning"
+
 // learned is what status checks pass on to the next agent. It changes rarely. Treat it as immutable.
 type learned struct {
 	PrimaryDuty driver.Duty `json:"primary_duty,omitempty"` // see serverStatus
@@ -77,21 +80,21 @@ func (s *server) learn(status *serverStatus, lagUnknown bool, now time.Time) {
 		}
 	}
 	watched := now.Sub(s.watchedSince)
-	switch unsure := watched < status.WatchFor && len(status.OtherWork) == 0; {
+	switch unsure := watched < status.WatchFor && len(status.OtherWork()) == 0; {
 	case unsure && len(s.workAges) > 0:
 		for _, kind := range slices.Sorted(maps.Keys(s.workAges)) {
 			status.AddWork(kind, time.Time{}, "its agent has just started, and has not seen the end of the "+string(kind)+" yet", "")
 		}
 	case unsure:
-		status.learning = "its agent has just started, and needs " + status.WatchFor.String() + " to rule out other work"
+		status.Mark(learning, "its agent has just started, and needs %s to rule out other work", status.WatchFor)
 	case lagUnknown:
-		status.learning = "its agent has just started, and is still measuring the replication lag"
+		status.Mark(learning, "its agent has just started, and is still measuring the replication lag")
 	}
 	if watched < stallShows && same && before.Outage != nil && !status.Writes.Is(record.WritesDown) {
 		status.Writes, status.Side = before.Outage, nil
 	}
 	s.side.complete(&status.Facts, s.config.Options["shard"], now)
-	s.workAges.complete(status.OtherWork, now)
+	s.workAges.complete(&status.Facts, now)
 
 	s.learned = learned{StartID: status.StartID, Role: status.Role, Healthy: status.Status == wire.StatusHealthy, Side: s.side}
 	if len(s.workAges) > 0 {
@@ -125,6 +128,6 @@ func (w *work) awaitLearned(ctx context.Context) (serverStatus, error) {
 		if w.args.IgnoreOtherWork {
 			return "", nil
 		}
-		return status.learning, nil
+		return status.Cause(learning), nil
 	})
 }

@@ -30,11 +30,11 @@ type machineCheck struct {
 	mu    sync.Mutex // no other lock of this package is taken while mu is held
 	pid   int
 	until time.Time
-	found []record.Caveat
+	found []record.Obstacle
 }
 
 // caveats returns the problems on the machine. It caches them for a short time, or until the server's PID changes.
-func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []record.Caveat {
+func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []record.Obstacle {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if status.PID != s.pid || time.Now().After(s.until) {
@@ -50,7 +50,7 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 }
 
 // fresh returns the problems that refuse an action, without using the cache.
-func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.Caveat) {
+func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.Obstacle) {
 	var byUnit []string
 	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
 		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade)
@@ -61,17 +61,17 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 	}
 	if len(byUnit) > 0 {
 		if why := s.wrongUnit(ctx, status); why != "" {
-			caveats = append(caveats, record.Caveat{Code: record.CodeUnsupported, Message: why, Actions: byUnit})
+			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why, Actions: byUnit})
 		}
 	}
 	if reboots && len(caveats) == 0 {
 		if why := s.staysDown(ctx); why != "" {
-			caveats = append(caveats, record.Caveat{Code: record.CodeUnsupported, Message: why, Actions: []string{record.ActionReboot}})
+			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why, Actions: []string{record.ActionReboot}})
 		}
 	}
 	if s.file.Allows("upgrade", "patch", "reboot") {
 		if why := otherInstances(status); why != "" {
-			caveats = append(caveats, record.Caveat{Code: record.CodeSharedMachine, Message: why, Actions: record.MachineActions})
+			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleSharedMachine, Cause: why, Actions: record.MachineActions})
 		}
 	}
 	return caveats

@@ -16,14 +16,14 @@ import (
 
 // risks returns the problems on the machine that only cause a warning. Their texts contain no PIDs or measurements, so that a run can
 // merge the warnings of its nodes.
-func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats []record.Caveat) {
+func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats []record.Obstacle) {
 	var unit units.Unit
 	if s.file.Unit != "" && len(s.file.Allow) > 0 {
 		unit, _ = s.systemd.Unit(ctx, s.file.Unit) // wrongUnit reports the error
 	}
 	// MariaDB asks systemd for more time when it needs more.
 	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); why != "" && machine.Name(status.PID) != "mariadbd" {
-		caveats = append(caveats, record.Caveat{Code: record.CodeRisk, Message: why, Actions: record.StopActions})
+		caveats = append(caveats, record.Obstacle{Kind: record.ObstacleRisk, Cause: why, Actions: record.StopActions})
 	}
 	if !s.file.Allows("patch", "reboot") {
 		return caveats
@@ -36,8 +36,8 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 	}
 	slices.Sort(services)
 	if len(services) > 0 {
-		caveats = append(caveats, record.Caveat{Code: record.CodeRisk, Actions: []string{record.ActionPatch, record.ActionReboot},
-			Message: "the machine also runs " + strings.Join(slices.Compact(services), " and ") + ", whose quorum the run does not check; " +
+		caveats = append(caveats, record.Obstacle{Kind: record.ObstacleRisk, Actions: []string{record.ActionPatch, record.ActionReboot},
+			Cause: "the machine also runs " + strings.Join(slices.Compact(services), " and ") + ", whose quorum the run does not check; " +
 				"a reboot or a package update stops that member, so make sure that all other members are healthy"})
 	}
 	return caveats

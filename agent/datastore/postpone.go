@@ -25,20 +25,20 @@ func (w *work) postpone(why string) error {
 
 // refuseWithoutHandOver returns the error for a primary that may neither hand its role over nor stop in place.
 func (w *work) refuseWithoutHandOver(status *serverStatus) error {
-	if status.NoSuccessor == "" {
+	if status.Cause(driver.NoSuccessor) == "" {
 		return errors.New(noHandOver)
 	}
-	w.blockage.set(errors.New(status.NoSuccessor), time.Now())
-	return w.postpone(status.NoSuccessor)
+	w.blockage.set(errors.New(status.Cause(driver.NoSuccessor)), time.Now())
+	return w.postpone(status.Cause(driver.NoSuccessor))
 }
 
 // workInTheWay names the other work that the stop has to wait for, or returns "". An older control plane makes this check alone,
 // because it cannot tell the agent of an override.
 func (w *work) workInTheWay(status *serverStatus) string {
-	if len(status.OtherWork) == 0 || w.args.IgnoreOtherWork || w.args.RunRetries == nil {
+	if len(status.OtherWork()) == 0 || w.args.IgnoreOtherWork || w.args.RunRetries == nil {
 		return ""
 	}
-	return status.OtherWork[0].What
+	return status.OtherWork()[0].Cause
 }
 
 // blockage says why the last hand-over could not begin.
@@ -68,8 +68,8 @@ func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) s
 	b := &d.blockage
 	switch age := time.Since(b.since); {
 	case b.why == "":
-	case age <= forgetAfter && status.NoSuccessor != "" && !d.handsOver(status) && !d.stopsInPlace(status):
-		b.why = status.NoSuccessor
+	case age <= forgetAfter && status.Cause(driver.NoSuccessor) != "" && !d.handsOver(status) && !d.stopsInPlace(status):
+		b.why = status.Cause(driver.NoSuccessor)
 	case age > forgetAfter || status.answers() && !d.handsOver(status):
 		*b = blockage{}
 	case !status.answers():
@@ -87,7 +87,7 @@ func (d *Datastore) checkHandOver(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
 	return d.server.with(func(dr driver.Driver) error {
-		if checker, checks := dr.(driver.HandOverChecker); checks {
+		if checker, checks := dr.(driver.Switcher); checks {
 			return checker.CheckHandOver(ctx)
 		}
 		return nil

@@ -107,7 +107,7 @@ func (w *work) checkBeforeStop(ctx context.Context, status serverStatus) (server
 	if err != nil || !status.answers() || time.Since(began) < wire.MaxFactAge {
 		return status, err
 	}
-	return w.awaitSafe(ctx, status.UnsafeToStop != "")
+	return w.awaitSafe(ctx, status.UnsafeToStop() != "")
 }
 
 // failFor returns an error for the first harm that blocks the run, or nil. It moves that harm to the front of the report, and

@@ -27,42 +27,40 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		status = d.settle(ctx, status, began)
 	}
 	if status.RestartCures {
-		status.PendingRestart = agent.JoinReasons(status.PendingRestart, "the server stays unhealthy until it restarts")
+		status.NeedsRestart = agent.JoinReasons(status.NeedsRestart, "the server stays unhealthy until it restarts")
 	}
-	packages := d.packages.State(ctx)
-	status.Upkeep = &record.Upkeep{Driver: d.kind.Name, NeedsRestart: status.PendingRestart, Caveats: d.caveats(ctx, &status),
-		Marks: d.marks(&status), MemberID: status.MemberID, Members: neighbours(status.MemberID, status.Members), MemberCount: len(status.Members),
-		UnfinishedPackages: packages.Unfinished, NeedsReboot: packages.NeedsReboot, WatchesFiles: len(d.file.WatchFiles) > 0, RestartUnknown: status.files.Unknown,
-		ClusterFault: status.ClusterFault, Writes: status.Writes, OtherWork: status.OtherWork, HandOverBlocked: d.handOverBlocked(ctx, &status),
-		Explained: status.Explained, Side: status.Side, RestartCures: status.RestartCures, VotingShard: status.VotingShard, GoesLate: status.GoesLate,
-		Switchover: d.switchoverLimits(&status), Updates: d.updates.Latest(), StopsInPlace: status.Role == record.RolePrimary && d.stopsInPlace(&status),
-		Individual: slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })}
+	info := status.Info
+	info.Upkeep = d.upkeep(ctx, &status)
+	reportObstacles(&info, d.obstacles(ctx, &status))
+	info.Upkeep.HandOverBlocked = d.handOverBlocked(ctx, &status)
+	if d.handsOver(&status) {
+		info.Upkeep.HandOverBlocked = cmp.Or(info.Upkeep.HandOverBlocked, status.Cause(learning))
+	}
 	d.saveLearned()
 	// Ignore a read error here, because settle() reports it.
 	todo, _ := d.pending.read()
-	status.Upkeep.NeedsRestart = agent.JoinReasons(status.Upkeep.NeedsRestart, todo.Runtime.reason())
-	status.Upkeep.Unpredicted = todo.Unpredicted.export("")
+	info.Upkeep.NeedsRestart = agent.JoinReasons(info.Upkeep.NeedsRestart, todo.Runtime.reason())
+	info.Upkeep.Unpredicted = todo.Unpredicted.export("")
 	if todo.Stop.pending(status.StartID) {
-		status.Upkeep.LeftFor = todo.Stop.RunID
+		info.Upkeep.LeftFor = todo.Stop.RunID
 	}
-	status.Warnings = append(slices.Clip(status.Warnings), unreported(todo.Warnings, time.Now())...)
-	if status.learning != "" {
-		status.MarkUnsafe("%s", status.learning)
-		if d.handsOver(&status) {
-			status.Upkeep.HandOverBlocked = cmp.Or(status.Upkeep.HandOverBlocked, status.learning)
-		}
-	}
-	// Stopping this server before a hand-over could lose data, so report the stop as unsafe.
-	if status.Loss != "" && !d.stopsInPlace(&status) {
-		status.MarkUnsafe("%s", status.Loss)
-	}
-	if len(status.OtherWork) > 0 { // see record.Node.Objection
-		status.UnsafeToStop = cmp.Or(status.UnsafeToStop, status.OtherWork[0].What)
-	}
+	info.Warnings = append(slices.Clip(info.Warnings), unreported(todo.Warnings, time.Now())...)
 	if status.hangs {
-		return status.Info, rewordedError{err, status.Reason}
+		return info, rewordedError{err, status.Reason}
 	}
-	return status.Info, nil
+	return info, nil
+}
+
+// upkeep completes the driver's report with what the agent knows of its file and the machine.
+func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Upkeep {
+	u, packages := status.Reported, d.packages.State(ctx)
+	u.Driver, u.Marks = d.kind.Name, d.marks(status)
+	u.Members, u.MemberCount = neighbours(status.MemberID, status.Members), len(status.Members)
+	u.UnfinishedPackages, u.NeedsReboot, u.Updates = packages.Unfinished, packages.NeedsReboot, d.updates.Latest()
+	u.WatchesFiles, u.RestartUnknown = len(d.file.WatchFiles) > 0, status.files.Unknown
+	u.Switchover, u.StopsInPlace = d.switchoverLimits(status), status.Role == record.RolePrimary && d.stopsInPlace(status)
+	u.Individual = slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })
+	return &u
 }
 
 // rewordedError is an error with another text.
@@ -128,7 +126,7 @@ func (d *Datastore) tend(ctx context.Context, status *serverStatus) {
 			ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 			defer cancel()
 			if err := tender.Tend(ctx); err != nil {
-				status.MarkUnsafe("%s", err)
+				status.Mark(driver.Unsafe, "%s", err)
 			}
 		}
 		return nil
@@ -161,42 +159,4 @@ func (d *Datastore) handsOver(status *serverStatus) bool {
 // primary while it is down or does not answer. A failover manager may have replaced it, and starting it would create a second primary.
 func (d *Datastore) stopsInPlace(status *serverStatus) bool {
 	return !d.handsOver(status) && (status.primaryDuty != driver.CannotHandOver || d.file.Primary != "" || d.file.Replace.HandOver != "")
-}
-
-const noHandOver = "it is a primary with replicas, and cannot hand its role over; if nothing fails over by itself, write primary: in_place " +
-	"in its agent's file, or else name an action in replace.hand_over"
-
-// caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
-func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.Caveat {
-	caveats := slices.Concat(d.machineCheck.caveats(ctx, status), status.Caveats)
-	add := func(code, message string, actions ...string) {
-		if message != "" {
-			caveats = append(caveats, record.Caveat{Code: code, Message: message, Actions: actions})
-		}
-	}
-	add(record.CodeUnsupported, status.Unsupported, append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
-	if d.file.BeforeStop+d.file.AfterStart != "" && !d.allows(record.ActionLeave) {
-		add(record.CodeRisk, "a hold runs neither before_stop nor after_start; add hand_over to datastore.allow", record.ActionLeave)
-	}
-	downtime, offline := status.Downtime, status.Offline
-	switch {
-	case d.handsOver(status) && !d.allows(record.ActionHandOver):
-		add(record.CodeKeepsRole, "it is the primary, and its agent may not hand the role over; add hand_over to datastore.allow", record.ActionLeave)
-	case d.handsOver(status):
-	case !d.stopsInPlace(status):
-		add(record.CodeNoHandOver, agent.JoinReasons(status.NoSuccessor, noHandOver), record.StopActions...)
-		return caveats
-	case status.Duty == driver.Alone:
-		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can take its place")
-	case status.Duty == driver.CannotHandOver:
-		downtime = cmp.Or(downtime, "it is the primary and stops in place, so nothing can be written until it is back")
-	}
-	if d.stopsInPlace(status) {
-		add(record.CodeDataLoss, status.Loss)
-	}
-	if offline != "" {
-		caveats = append(caveats, record.Caveat{Code: record.CodeDowntime, Message: offline, Actions: record.StopActions, Offline: true})
-	}
-	add(record.CodeDowntime, downtime, record.StopActions...)
-	return caveats
 }

@@ -87,9 +87,7 @@ func (d *Datastore) stopWaitsFor(ctx context.Context, old machine.Process) (whom
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
 	_ = d.server.with(func(dr driver.Driver) error {
-		if watcher, watches := dr.(driver.StopWatcher); watches {
-			whom = watcher.Stopping(ctx, old.PID)
-		}
+		whom = dr.Stopping(ctx, old.PID)
 		return nil
 	})
 	return whom

@@ -61,7 +61,7 @@ func (w *work) leaveForReboot(ctx context.Context) error {
 			return err
 		}
 		if time.Since(began) >= time.Second { // the run's own check is outdated
-			if _, err := w.awaitSafe(ctx, before.UnsafeToStop != ""); err != nil {
+			if _, err := w.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil {
 				return err
 			}
 		}

@@ -87,7 +87,7 @@ func (s start) follows(before start, probed bool) bool {
 type serverStatus struct {
 	driver.Facts
 	remote bool
-	closed bool // true if the server does not listen, and the status comes from driver.Joiner
+	closed bool // true if the server does not listen, and the status comes from the driver's Joining
 	// primaryAt is the time at which the server was last seen as a primary with replicas, and primaryDuty is its driver.Duty at that
 	// time. Both are zero if the server has been seen in another role since.
 	primaryAt   time.Time
@@ -100,9 +100,7 @@ type serverStatus struct {
 	files watched.Result
 	// writesDownAt is when a status check last found writes down.
 	writesDownAt time.Time
-	// learning says why a new agent cannot tell yet whether a stop is safe. It is usually empty.
-	learning string
-	learned  learned
+	learned      learned
 }
 
 // answers reports whether the server itself has reported its status.
@@ -184,9 +182,9 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	switch {
 	case err != nil:
 		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error()}}
-	case status.Unsupported != "":
-		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unsupported},
-			Unsupported: status.Unsupported, UnsupportedErr: status.UnsupportedErr}
+	case status.Cause(driver.Unsupported) != "":
+		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Cause(driver.Unsupported)},
+			Obstacles: status.All(driver.Unsupported)}
 	case status.Unknown != "":
 		s.rememberPrimary(status.Duty)
 		err = errors.New(status.Unknown)
@@ -235,7 +233,7 @@ func (s *server) compareFiles(status *serverStatus) {
 	}
 	status.files = s.files.Observe(server)
 	if changed := status.files.Changed; len(changed) > 0 {
-		status.PendingRestart = agent.JoinReasons(status.PendingRestart, "these files have changed since the server started: "+machine.Some(changed))
+		status.NeedsRestart = agent.JoinReasons(status.NeedsRestart, "these files have changed since the server started: "+machine.Some(changed))
 	}
 }
 
@@ -244,10 +242,10 @@ func (s *server) askOthers(ctx context.Context, status *serverStatus) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	_ = s.with(func(d driver.Driver) error {
-		if joiner, is := d.(driver.Joiner); is {
-			if doing := joiner.Joining(ctx); doing != "" {
-				status.closed, status.Status, status.Reason, status.UnsafeToStop = true, wire.StatusJoining, doing, doing
-			}
+		if doing := d.Joining(ctx); doing != "" {
+			status.closed, status.Status, status.Reason = true, wire.StatusJoining, doing
+			status.Remove(driver.Unsafe)
+			status.Mark(driver.Unsafe, "%s", doing)
 		}
 		return nil
 	})
@@ -298,6 +296,7 @@ func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	if f.Info, err = s.probe(ctx); err != nil {
 		return f, err
 	}
+	f.Mark(driver.Unsafe, "%s", f.Info.UnsafeToStop)
 	leads := f.Role == record.RolePrimary || slices.ContainsFunc(f.Shards, func(shard agent.Shard) bool { return shard.Role == record.RolePrimary })
 	if leads && !s.elected {
 		f.Duty = driver.CannotHandOver

@@ -26,22 +26,14 @@ var (
 	finishTimeout = time.Minute
 )
 
-const (
-	// If a primary went down just before the action began (within justNow), the run may not have noticed yet. The action then waits
-	// for failoverTime before it restarts the server, so that the datastore can fail over.
-	justNow      = 5 * time.Second
-	failoverTime = time.Minute
-	// settleTimeout is how long an action waits for a primary to become healthy and safe to stop. Then it tries the hand-over anyway.
-	settleTimeout = 30 * time.Second
-	// pollInterval is the time between status checks while an action waits.
-	pollInterval = 200 * time.Millisecond
-)
+// pollInterval is the time between status checks while an action waits.
+const pollInterval = 200 * time.Millisecond
 
 // recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
 // status once the agent can judge a stop. Work that the driver marks as harmless stays pending, together with its notes.
 func (w *work) recovered(ctx context.Context) (serverStatus, error) {
 	status, err := w.finishEarlier(ctx)
-	if err != nil || status.learning == "" {
+	if err != nil || status.Cause(learning) == "" {
 		return status, err
 	}
 	return w.awaitLearned(ctx)
@@ -71,8 +63,8 @@ func (w *work) finishEarlier(ctx context.Context) (serverStatus, error) {
 // not before every step.
 func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 	switch {
-	case status.Unsupported != "":
-		return errors.New(status.Unsupported)
+	case status.Cause(driver.Unsupported) != "":
+		return errors.New(status.Cause(driver.Unsupported))
 	case !w.handsOver(status) && !w.stopsInPlace(status):
 		return w.refuseWithoutHandOver(status)
 	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryDuty != driver.None && w.file.Primary == "":
@@ -81,116 +73,23 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", status.Reason)
 	}
 	for _, caveat := range w.machineCheck.fresh(ctx, status) {
-		if caveat.Code == record.CodeUnsupported && slices.Contains(caveat.Actions, w.kind) {
-			return errors.New(caveat.Message)
+		if caveat.Kind == record.ObstacleUnsupported && slices.Contains(caveat.Actions, w.kind) {
+			return errors.New(caveat.Cause)
 		}
 	}
 	return nil
-}
-
-// leave prepares the datastore for a stop, and returns its latest status. If leave() fails, later status checks undo the
-// preparation.
-func (w *work) leave(ctx context.Context) (status serverStatus, err error) {
-	const preparing = "the agent is preparing the server for its stop"
-	defer w.progress.say(preparing)()
-	began := time.Now()
-	if status, err = w.recovered(ctx); err != nil {
-		return status, err
-	}
-	w.decideInPlace(ctx, &status)
-	if err := w.refusal(ctx, &status); err != nil {
-		return status, err
-	}
-	if what := w.workInTheWay(&status); what != "" {
-		return status, w.postpone(what)
-	}
-	if err := w.pending.change(func(p *pendingWork) { p.AfterStart = w.file.AfterStart != "" }); err != nil {
-		return status, err
-	}
-	if name := w.file.BeforeStop; name != "" {
-		if err := w.refuseBadStart(ctx, &status); err != nil {
-			return status, err
-		}
-		if status, err = w.beforeStop(ctx, name, status.UnsafeToStop != ""); err != nil {
-			return status, err
-		}
-	}
-	_ = driver.Await(ctx, settleTimeout, func(ctx context.Context) error { // a server whose role has just changed may need time to settle
-		if !w.handsOver(&status) || status.Status == wire.StatusHealthy && status.UnsafeToStop == "" {
-			return nil
-		}
-		w.progress.say(agent.JoinReasons("the primary is not ready for its hand-over", cmp.Or(status.Reason, status.UnsafeToStop)))
-		status, _ = w.server.check(ctx)
-		return errors.New("the node is unhealthy or unsafe to stop")
-	})
-	w.progress.say(preparing)
-	if err := cmp.Or(ctx.Err(), w.refusal(ctx, &status)); err != nil {
-		return status, err
-	}
-	wasPrimary := w.handsOver(&status)
-	if wasPrimary {
-		if err := w.moveRoleWithProgress(ctx, &status); err != nil {
-			return status, err
-		}
-		isLoss := func(c record.Caveat) bool { return c.Code == record.CodeDataLoss }
-		known := slices.ContainsFunc(status.Caveats, isLoss)
-		status, _ = w.server.check(ctx)
-		if at := slices.IndexFunc(status.Caveats, isLoss); at >= 0 && !known { // only the run knows of an override
-			return status, w.postpone(status.Caveats[at].Message)
-		}
-	}
-	if status, err = w.checkBeforeStop(ctx, status); err != nil {
-		return status, err
-	}
-	if status.answers() && status.primaryDuty != driver.None { // a start check does not report that the server has died
-		status, _ = w.server.check(ctx)
-		if err := w.refusal(ctx, &status); err != nil {
-			return status, err
-		}
-	}
-	if status.Status == wire.StatusUnavailable && began.Sub(status.primaryAt) < justNow {
-		w.call.Say("it has just gone down as the primary; waiting %s for its failover", failoverTime)
-		w.progress.say("this primary has just gone down, and the datastore gets a minute to fail over")
-		if !retry.Sleep(ctx, failoverTime) {
-			return status, ctx.Err()
-		}
-		return w.leave(ctx)
-	}
-	if w.handsOver(&status) { // a failover has just made this server the primary
-		if wasPrimary {
-			return status, errStillPrimary
-		}
-		return w.leave(ctx)
-	}
-	if what := w.workInTheWay(&status); what != "" {
-		return status, w.postpone(what)
-	}
-	w.saveLearned() // after a reboot, the next agent has to know in which role the server has stopped
-	if err := w.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !status.answers() {
-		return status, err
-	}
-	return status, w.server.with(func(d driver.Driver) error { return d.Prepare(ctx, w.pending) })
-}
-
-// beforeStop runs the before_stop action, and returns the new status. See awaitSafe for the argument "objected".
-func (w *work) beforeStop(ctx context.Context, name string, objected bool) (status serverStatus, err error) {
-	defer w.progress.say("action " + name + " (before_stop) is running")()
-	if err := w.call.Command(ctx, name); err != nil {
-		return status, fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
-	}
-	return w.awaitSafe(ctx, objected)
 }
 
 // awaitSafe follows work that took a while. If the server has become unsafe to stop meanwhile, awaitSafe waits until it is safe
 // again. The argument "objected" is true if the server was already unsafe to stop. In that case the run has overridden the check, so
 // awaitSafe does not wait.
 func (w *work) awaitSafe(ctx context.Context, objected bool) (serverStatus, error) {
-	defer w.progress.show(func(context.Context) string { return w.server.latest.Load().UnsafeToStop })()
+	defer w.progress.show(func(context.Context) string { return w.server.latest.Load().UnsafeToStop() })()
 	return w.await(ctx, func(status *serverStatus) (string, error) {
 		if objected {
 			return "", w.refusal(ctx, status)
 		}
-		return status.UnsafeToStop, w.refusal(ctx, status)
+		return status.UnsafeToStop(), w.refusal(ctx, status)
 	})
 }
 
@@ -296,8 +195,8 @@ func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, erro
 	began := time.Now()
 	return w.awaitServer(ctx, func(status *serverStatus) (string, error) {
 		switch {
-		case status.Unsupported != "":
-			return "", errors.New(status.Unsupported)
+		case status.Cause(driver.Unsupported) != "":
+			return "", errors.New(status.Cause(driver.Unsupported))
 		case status.answers() && status.last.follows(before, w.server.probe != nil):
 			w.call.Say("it has started")
 			return "", nil

@@ -20,8 +20,8 @@ func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
 		return &record.Switchover{Impossible: "the primary has no replica"}
 	case status.Duty == driver.None:
 		return &record.Switchover{Impossible: "this datastore elects a new primary only when the old one stops"}
-	case !d.handsOver(status) && status.NoSuccessor != "":
-		return &record.Switchover{Impossible: "the primary has no successor: " + status.NoSuccessor}
+	case !d.handsOver(status) && status.Cause(driver.NoSuccessor) != "":
+		return &record.Switchover{Impossible: "the primary has no successor: " + status.Cause(driver.NoSuccessor)}
 	case !d.handsOver(status):
 		return &record.Switchover{Impossible: "the driver cannot promote a replica; name an action in datastore.replace.hand_over"}
 	case d.file.Replace.HandOver != "":

@@ -40,22 +40,25 @@ func (m *writesMemory) complete(status *serverStatus, kind *driver.Kind) {
 type workAges map[record.WorkKind]time.Time
 
 // complete dates the work whose start the driver does not know, and sorts the oldest work first.
-func (a workAges) complete(work []record.OtherWork, now time.Time) {
+func (a workAges) complete(f *driver.Facts, now time.Time) {
 	const maxWhat = 190 // the text must survive unchanged as UnsafeToStop; see record.Node.Objection
+	work := f.OtherWork()
 	for kind := range a {
-		if !slices.ContainsFunc(work, func(w record.OtherWork) bool { return w.Kind == kind }) {
+		if !slices.ContainsFunc(work, func(w record.Obstacle) bool { return w.Work == kind }) {
 			delete(a, kind)
 		}
 	}
 	for i := range work {
 		w := &work[i]
-		if a[w.Kind].IsZero() {
-			a[w.Kind] = now
+		if a[w.Work].IsZero() {
+			a[w.Work] = now
 		}
 		if w.Since.IsZero() {
-			w.Since = a[w.Kind]
+			w.Since = a[w.Work]
 		}
-		w.Since, w.What = w.Since.UTC().Truncate(time.Second), record.FirstLine(w.What, maxWhat)
+		w.Since, w.Cause = w.Since.UTC().Truncate(time.Second), record.FirstLine(w.Cause, maxWhat)
 	}
-	slices.SortStableFunc(work, func(x, y record.OtherWork) int { return x.Since.Compare(y.Since) })
+	slices.SortStableFunc(work, func(x, y record.Obstacle) int { return x.Since.Compare(y.Since) })
+	f.Remove(record.ObstacleWork)
+	f.Add(work...)
 }

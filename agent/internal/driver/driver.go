@@ -22,7 +22,7 @@ import (
 )
 
 // Driver talks to the node's server and to the other members of its datastore. It keeps its connections open, and reconnects when
-// they break.
+// they break. It may also implement the interfaces of optional.go.
 //
 // Calls of Status never overlap with each other, but they may overlap with the other methods. All methods return when their
 // context ends. No error or fact may contain a password.
@@ -30,10 +30,6 @@ type Driver interface {
 	// Status returns the current facts of the server. If the server cannot be queried, Status returns an error without retrying.
 	// If another member does not answer, Status reports that in the facts and returns no error. See PeerContext.
 	Status(ctx context.Context) (Facts, error)
-	// HandOver makes another member the primary without losing an acknowledged write. It is called only after Status has reported
-	// CanHandOver. It never forces a failover, and returns a NotBegunError if no member can take over. Before it pauses
-	// anything, it records the pause in the notes, so that Finish can undo it.
-	HandOver(ctx context.Context, notes Notes) error
 	// Prepare is called just before a stop, provided that the server answers. An error prevents the stop.
 	Prepare(ctx context.Context, notes Notes) error
 	// Finish completes or undoes the work that HandOver or Prepare recorded in notes. The agent calls it after each hand-over and
@@ -43,6 +39,12 @@ type Driver interface {
 	// Until Finish succeeds, the node is not HEALTHY and shows that error as the reason. The error also blocks the next hand-over
 	// or stop, unless it is a HarmlessError.
 	Finish(ctx context.Context, notes Notes) error
+	// Joining describes what the server is doing while nothing listens at its address, such as copying its data. It returns "" if the
+	// server may be down. Calls of Joining never overlap with each other or with Status.
+	Joining(ctx context.Context) string
+	// Stopping returns what the old server process is waiting for, as a noun phrase such as "the consumer at 10.0.0.7". It returns ""
+	// if it cannot tell. The argument pid is 0 if the process is unknown. The server may no longer accept connections.
+	Stopping(ctx context.Context, pid int) string
 	// Peers logs in to every other member that the driver may need to query, and returns the result for each address.
 	Peers(ctx context.Context) (map[string]error, error)
 	Close()
@@ -80,35 +82,14 @@ func (e *RequiredPeerError) Error() string { return e.Err.Error() }
 
 func (e *RequiredPeerError) Unwrap() error { return e.Err }
 
-// Restarter is a Driver whose datastore has its own way to restart. The agent restarts other datastores through systemd.
-type Restarter interface {
-	Restart(ctx context.Context) error
-}
-
-// Switcher is a Driver that can choose the new primary.
-type Switcher interface {
-	// SwitchOver is a HandOver whose result must last. The argument "to" is the successor's MemberID. If it is empty, the driver chooses.
-	SwitchOver(ctx context.Context, notes Notes, to string) error
-}
-
-// Tender is a Driver whose Prepare changes the whole cluster. Any agent can undo that change if the node never returns.
-type Tender interface {
-	// Tend follows each periodic status check of a server that answers. It must cost nothing unless there is something to undo.
-	Tend(ctx context.Context) error
-}
-
-// Joiner is a Driver whose server does not listen while it copies its data.
-type Joiner interface {
-	// Joining describes what the server is doing while nothing listens at its address. It returns "" if the server may be down.
-	// Calls of Joining never overlap with each other or with Status.
-	Joining(ctx context.Context) string
-}
-
-// Plain implements HandOver, Prepare and Finish as no-ops. A driver embeds it if it does not need all three.
+// Plain implements the methods of Driver that many datastores do not need, as no-ops. Drivers embed it.
 type Plain struct{}
 
-// HandOver implements Driver.
-func (Plain) HandOver(context.Context, Notes) error { return nil }
+// Joining implements Driver.
+func (Plain) Joining(context.Context) string { return "" }
+
+// Stopping implements Driver.
+func (Plain) Stopping(context.Context, int) string { return "" }
 
 // Prepare implements Driver.
 func (Plain) Prepare(context.Context, Notes) error { return nil }
@@ -143,25 +124,24 @@ func Warn(notes Notes, format string, args ...any) error {
 
 // Facts are the result of a driver's status check. The texts are clauses for operators, such as "it is the only copy".
 type Facts struct {
-	// Info must have Status and StartID. UnsafeToStop lists only temporary problems, including problems of members that have no
-	// agent. If PID is 0, the agent finds the process that listens at the server's address.
+	// Info must have Status and StartID. If PID is 0, the agent finds the process that listens at the server's address.
 	agent.Info
+	// Reported becomes the node's Upkeep. Its fields travel as the driver has set them, except those that the agent knows itself.
+	//
+	//   - NeedsRestart names settings that take effect only at the next start. The agent adds its own reasons.
+	//   - Marks must have a value in common on all members, so a driver that is unsure returns none. The agent keeps reporting the
+	//     marks of earlier status checks for a while.
+	//   - Members lists all members that the server knows, including itself. The agent counts them, and reports a few that have an ID.
+	//   - ClusterFault is cleared by Degrade, because any further reason is a problem of this node.
+	//   - Explained keeps the agent from searching the server's log for a cause.
+	//   - Side is completed by the agent, which fills in Settled, and uses StartID if the ID is empty.
+	//   - Writes is set by WritesUp and WritesDown.
+	Reported
 	Duty Duty
-	// Downtime says why a stop would interrupt clients, if waiting cannot avoid that. The agent supplies a default text if Downtime
-	// is empty and Duty is Alone or CannotHandOver.
-	Downtime string
-	// Offline names data that cannot even be read during a stop. It becomes a downtime warning of its own, which comes before others.
-	Offline string
-	// Loss says why restarting the server now, without a hand-over, would lose acknowledged writes.
-	Loss string
-	// Unsupported says why the driver cannot work with this topology. If it is set, the agent ignores the other facts.
-	Unsupported string
-	// UnsupportedErr may accompany Unsupported. It lets repliagent join recognize a problem that the operator can fix on the spot.
-	UnsupportedErr error
+	// Obstacles lists the reasons not to stop the server. Copies of the facts share it, so change it only with Add, Mark and Remove.
+	Obstacles []record.Obstacle
 	// StartFailed is true while a Manager reports that its last attempt to start the server has failed.
 	StartFailed bool
-	// PendingRestart names settings that take effect only at the next start.
-	PendingRestart string
 	// LoadBytes and SaveBytes estimate how much data the server loads before it is ready, and saves when it stops. They may be 0.
 	LoadBytes, SaveBytes int64
 	// Rewrites lists the paths of config files that this server writes itself, in addition to Kind.Rewrites.
@@ -173,29 +153,8 @@ type Facts struct {
 	Companions []string
 	// Product is the datastore's display name, such as "Redis 7.0 Cluster". See SetProduct.
 	Product string
-	// Marks are values that identify the datastore, such as a cluster UUID. All members of a datastore must have a mark in common,
-	// so a driver that is unsure returns no marks. The agent keeps reporting the marks of earlier status checks for a while.
-	Marks []string
-	// Members lists all members that the server knows, including itself. A member without an ID only adds to the member count.
-	Members []record.Member
-	// MemberID is the server's own id in Members, or "" if the driver cannot tell.
-	MemberID string
-	// ClusterFault is explained at record.Upkeep. Degrade clears it, because any further reason is a problem of this node.
-	ClusterFault bool
-	// Explained is true if Reason has the cause that the server itself names. The agent then does not search the server's log for one.
-	Explained bool
-	// RestartCures is true if the server stays UNHEALTHY until it is restarted. Runs then take this node first.
-	RestartCures bool
-	// VotingShard and GoesLate are explained at record.Upkeep.
-	VotingShard string
-	GoesLate    bool
 	// Switchover has the limits that the datastore sets on this primary's switchover. The agent adds those that follow from Duty.
 	Switchover record.Switchover
-	// Side is set by a server that takes the writes of a shard. The agent fills in Settled, and uses StartID if the ID is empty.
-	Side *record.Side
-	// NoSuccessor says why a primary has the duty CannotHandOver, if a setting of its replicas is the only reason. A step that has
-	// already begun then waits instead of failing.
-	NoSuccessor string
 	// Memory is kept on the node's disk for Config.Memory, unless it is empty. It should change rarely.
 	Memory string
 	// WatchFor is how long the driver has to watch this server before it can rule out other work. It is at most 15 seconds. A new agent
@@ -203,12 +162,10 @@ type Facts struct {
 	WatchFor time.Duration
 	// Unknown is set by NotKnown. The agent then ignores the other facts, except that it remembers a primary.
 	Unknown string
-	// Writes is nil if the driver cannot tell whether the shard takes writes. See WritesUp and WritesDown.
-	Writes *record.WritesReport
-	// OtherWork must not also appear in UnsafeToStop. See AddWork.
-	OtherWork []record.OtherWork
-	Caveats   []record.Caveat // see AddCaveat
 }
+
+// Reported lets Facts embed record.Upkeep without hiding the field Info.Upkeep.
+type Reported = record.Upkeep
 
 // Duty says what has to happen before a server may stop.
 type Duty int
@@ -242,7 +199,7 @@ type Kind struct {
 	// Individual names the attributes and settings that differ between the nodes of a sound cluster: addresses, IDs, counters, and
 	// values that follow from a role. A comparison of nodes leaves them out.
 	Individual []string
-	// Restarts is true if the driver implements Restarter.
+	// Restarts is true if the driver implements Restarter. The agent validates its file with this before it opens the driver.
 	Restarts bool
 	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is
 	// down, so Status itself has to find out whether the server is down.
@@ -347,9 +304,4 @@ func (f *Facts) Degrade(status, format string, args ...any) {
 	}
 	f.ClusterFault = false
 	f.Reason = agent.JoinReasons(f.Reason, fmt.Sprintf(format, args...))
-}
-
-// MarkUnsafe adds a reason why the server must not be stopped now.
-func (f *Facts) MarkUnsafe(format string, args ...any) {
-	f.UnsafeToStop = agent.JoinReasons(f.UnsafeToStop, fmt.Sprintf(format, args...))
 }

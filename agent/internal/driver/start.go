@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -10,16 +9,6 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 )
-
-// Predictor is a Driver that can tell what a restart would do to its server.
-type Predictor interface {
-	// Predict compares the running server with the configuration that it would start with. It changes nothing, and starts no
-	// server. The agent calls it on demand, only for a server that answers. Calls may overlap.
-	//
-	// Predict reports a harm only if the harm is certain. If a part is in doubt, Predict says so in NotChecked and reports the
-	// rest. An error means that nothing was checked. Neither the report nor the error may quote a file or a free-text value.
-	Predict(ctx context.Context, restart Restart) (Prediction, error)
-}
 
 // Prediction is what a restart would do to a server.
 type Prediction struct {
@@ -43,26 +32,8 @@ type Restart struct {
 	Seen Settings
 }
 
-// InPlaceRestarter is a Restarter whose Restart refuses a primary that could hand its role over.
-type InPlaceRestarter interface {
-	// RestartInPlace restarts such a primary too. The agent calls it only if the user has agreed, to lower a record.ReplicaLimit.
-	RestartInPlace(ctx context.Context) error
-}
-
-// Snapshotter is a Driver that can read its server's settings. The agent takes a snapshot before a stop and after the start.
-type Snapshotter interface {
-	// Snapshot returns the settings in effect. After an error other than ErrLoading, the comparison is reported as not checked.
-	Snapshot(ctx context.Context) (Snapshot, error)
-}
-
 // ErrLoading is the error of a Snapshot while the server loads or recovers its own data. The agent waits, and tries again.
 var ErrLoading = errors.New("the server is still loading its data")
-
-// Reviewer is a Snapshotter that can tell whether a restart has harmed its server.
-type Reviewer interface {
-	// Review returns the harms that two snapshots prove, in the past or present tense. It queries nothing.
-	Review(before, after Snapshot) []record.Harm
-}
 
 // Snapshot is the state of a running server. The agent saves it in a file that only the agent can read.
 type Snapshot struct {

@@ -45,6 +45,8 @@ type etcd struct {
 	snapshots snapshotWatch                         // only Status uses it
 }
 
+var _ driver.Switcher = (*etcd)(nil)
+
 func open(c driver.Config) (driver.Driver, error) {
 	if c.User == "" && c.Password != "" {
 		return nil, errors.New("datastore.password needs datastore.user")

@@ -28,7 +28,7 @@ func TestEtcdIsRestartedWithoutALoss(t *testing.T) {
 }
 
 // open returns a new driver for a server, after applying the changes to the driver's configuration.
-func (l *lab) open(s *drivertest.Server, changes ...func(*driver.Config)) driver.Driver {
+func (l *lab) open(s *drivertest.Server, changes ...func(*driver.Config)) driver.Switcher {
 	c := driver.Config{TLS: l.ClientTLS(), MaxLag: time.Second,
 		Login: driver.Login{Address: l.addresses[slices.Index(l.Servers, s)], User: "replicante", Password: drivertest.Password}}
 	for _, change := range changes {
@@ -37,7 +37,7 @@ func (l *lab) open(s *drivertest.Server, changes ...func(*driver.Config)) driver
 	d, err := Kind.Open(c)
 	l.Must(err)
 	l.Cleanup(d.Close)
-	return d
+	return d.(driver.Switcher)
 }
 
 // await repeats the status check until the predicate accepts the facts.
@@ -54,7 +54,7 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 	return f
 }
 
-func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" }
+func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.UnsafeToStop() == "" }
 
 func unhealthy(reason string) func(driver.Facts) bool {
 	return func(f driver.Facts) bool {
@@ -82,7 +82,7 @@ func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
 		d, sick := l.open(others[0]), others[1]
 		before := l.await(d, "it may stop", free)
 		objects := func(f driver.Facts) bool {
-			return f.Status == wire.StatusHealthy && strings.Contains(f.UnsafeToStop, sick.Name)
+			return f.Status == wire.StatusHealthy && strings.Contains(f.UnsafeToStop(), sick.Name)
 		}
 
 		thaw := sick.Freeze()
@@ -105,7 +105,7 @@ func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
 			t.Errorf("want no hand-over without a fit voter; got %v", err)
 		}
 		for _, d := range []driver.Driver{d, l.open(others[0])} { // the new driver cannot log in
-			if f := l.await(d, "it has no quorum", unhealthy("no leader")); f.StartID != before.StartID || f.UnsafeToStop == "" {
+			if f := l.await(d, "it has no quorum", unhealthy("no leader")); f.StartID != before.StartID || f.UnsafeToStop() == "" {
 				t.Errorf("want the start id %s, and an objection; got %+v", before.StartID, f)
 			}
 		}
@@ -119,7 +119,7 @@ func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
 		learner := l.Servers[1]
 		l.await(l.open(learner), "it asks for the option", unhealthy("options.voters"))
 		d := l.open(learner, func(c *driver.Config) { c.Options = map[string]string{"voters": l.addresses[0]} })
-		if f := l.await(d, "the learner may stop", free); f.Role != roleLearner || f.Downtime != "" || f.Duty != driver.None {
+		if f := l.await(d, "the learner may stop", free); f.Role != roleLearner || f.Cause(driver.Downtime) != "" || f.Duty != driver.None {
 			t.Errorf("want a learner without a duty or downtime; got %+v", f)
 		}
 		lift := l.Lag(learner)
@@ -128,7 +128,7 @@ func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
 			t.Errorf("want a lag of more than max_lag; got %+v", f.Shards[0].Lag)
 		}
 		only := l.open(l.Servers[0])
-		if f := l.await(only, "the voter may stop", free); f.Duty != driver.Alone || f.Downtime == "" {
+		if f := l.await(only, "the voter may stop", free); f.Duty != driver.Alone || f.Cause(driver.Downtime) == "" {
 			t.Errorf("want the only voter to announce downtime; got %+v", f)
 		}
 		lift()
@@ -136,7 +136,7 @@ func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
 		id := l.await(d, "the learner has caught up", free).StoreID
 		l.control("member promote " + id)
 		for _, d := range []driver.Driver{only, d} {
-			l.await(d, "two voters announce downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Downtime, "two voters") })
+			l.await(d, "two voters announce downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Cause(driver.Downtime), "two voters") })
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		l := start(drivertest.NewLab(t), program, 2)
-		leading := func() (d driver.Driver, other *drivertest.Server) {
+		leading := func() (d driver.Switcher, other *drivertest.Server) {
 			leader, others := l.roles()
 			d = l.open(leader)
 			l.await(d, "the leader may hand over", func(f driver.Facts) bool { return free(f) && f.Duty == driver.CanHandOver })

@@ -67,7 +67,7 @@ func (d direct) beginSnapshot(s *drivertest.Server) (finish func() error) {
 	}
 	snapshot, err := d.newClient("root", d.addresses[slices.Index(d.Servers, s)]).Snapshot(d.Context())
 	d.Must(err)
-	d.await(d.open(s), "the snapshot shows", func(f driver.Facts) bool { return len(f.OtherWork) == 1 })
+	d.await(d.open(s), "the snapshot shows", func(f driver.Facts) bool { return len(f.OtherWork()) == 1 })
 	return func() error {
 		defer snapshot.Close()
 		_, err := io.Copy(io.Discard, snapshot)
@@ -108,7 +108,7 @@ func TestASnapshotIsOtherWorkWhileItIsDownloaded(t *testing.T) {
 	eachVersion(t, func(t *testing.T, program string) {
 		d := startDirect(drivertest.NewLab(t), program, 1)
 		d.Must(d.beginSnapshot(d.Servers[0])())
-		d.await(d.open(d.Servers[0]), "the work has ended", func(f driver.Facts) bool { return len(f.OtherWork) == 0 })
+		d.await(d.open(d.Servers[0]), "the work has ended", func(f driver.Facts) bool { return len(f.OtherWork()) == 0 })
 	})
 }
 

@@ -43,7 +43,7 @@ func (e *etcd) SwitchOver(ctx context.Context, _ driver.Notes, to string) error 
 
 var errNoSuccessor = errors.New("no other member has taken over; see the logs of the voters")
 
-// CheckHandOver implements driver.HandOverChecker.
+// CheckHandOver implements driver.Switcher.
 func (e *etcd) CheckHandOver(ctx context.Context) error {
 	_, err := e.findSuccessor(ctx, "")
 	return err

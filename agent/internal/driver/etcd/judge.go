@@ -28,12 +28,12 @@ func judge(a answers) (f driver.Facts) {
 	f.StartID = a.StartID
 	if a.LoginError != "" {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.LoginError)
-		f.MarkUnsafe("the other members cannot be asked without a login")
+		f.Mark(driver.Unsafe, "the other members cannot be asked without a login")
 		judgeWritesWithoutLogin(a.LoginError, &f)
 		return f
 	}
 	if tooOld.MatchString(a.Own.Version) {
-		return driver.Facts{Unsupported: "this is etcd " + a.Own.Version + ", and the driver needs 3.4 or later"}
+		return driver.NotSupported("this is etcd %s, and the driver needs 3.4 or later", a.Own.Version)
 	}
 	describe(a.Own, &f)
 	switch c := newCluster(a.Own, a.Members); {
@@ -126,9 +126,10 @@ func (c *cluster) describe(f *driver.Facts) {
 	switch {
 	case c.own.IsLearner:
 	case c.voters == 1:
-		f.Duty, f.Downtime = driver.Alone, "it is the only member that votes"
+		f.Duty = driver.Alone
+		f.Mark(driver.Downtime, "it is the only member that votes")
 	case c.voters == 2:
-		f.Downtime = "a cluster of two voters has no quorum while one is stopped"
+		f.Mark(driver.Downtime, "a cluster of two voters has no quorum while one is stopped")
 	}
 	if leads(c.own) && c.voters > 1 {
 		f.Duty = driver.CanHandOver
@@ -145,7 +146,7 @@ func (c *cluster) describe(f *driver.Facts) {
 func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
 	if _, err := c.leaderStatus(a.Voters); err != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
-		f.MarkUnsafe("%s", err)
+		f.Mark(driver.Unsafe, "%s", err)
 		return
 	}
 	f.Shards[0].Lag = a.OwnLag.Lag
@@ -162,7 +163,7 @@ func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
 		}
 	}
 	if len(c.others)-len(unfit) < min(c.quorum(), len(c.others)) {
-		f.MarkUnsafe("the quorum needs %d of %d voters, and cannot count on %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
+		f.Mark(driver.Unsafe, "the quorum needs %d of %d voters, and cannot count on %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
 	}
 }
 

@@ -61,7 +61,7 @@ func TestRecordAnswers(t *testing.T) {
 			return current == l.Servers[0]
 		})
 		unsafe := func(text string) func(driver.Facts) bool {
-			return func(f driver.Facts) bool { return strings.Contains(f.UnsafeToStop, text) }
+			return func(f driver.Facts) bool { return strings.Contains(f.UnsafeToStop(), text) }
 		}
 		l.record("learner", learner, free)
 		l.record("learner-without-voters", l.open(l.Servers[3]), unhealthy("options.voters"))

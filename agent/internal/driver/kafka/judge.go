@@ -63,7 +63,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	}
 	if a.Quorum == nil {
 		f.Degrade(wire.StatusUnhealthy, "the active controller cannot be asked: %s", a.ControllerError)
-		f.MarkUnsafe("no active controller answers")
+		f.Mark(driver.Unsafe, "no active controller answers")
 		return f
 	}
 	q := newQuorumHealth(a.Quorum, maxLag)
@@ -172,10 +172,10 @@ func (q *quorumHealth) judge(n *node, f *driver.Facts) {
 	}
 	others := len(q.voters) - 1
 	if others < majority {
-		f.Downtime = agent.JoinReasons(f.Downtime, "without it the controllers have no majority, so no leader of a partition can change")
+		f.Mark(driver.Downtime, "without it the controllers have no majority, so no leader of a partition can change")
 	}
 	if others-len(problems) < min(majority, others) {
-		f.MarkUnsafe("the controllers need %d of %d voters, and %s", majority, len(q.voters), strings.Join(problems, ", and "))
+		f.Mark(driver.Unsafe, "the controllers need %d of %d voters, and %s", majority, len(q.voters), strings.Join(problems, ", and "))
 	}
 }
 
@@ -227,17 +227,17 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		f.Degrade(wire.StatusUnhealthy, "it is not in sync in %s", summarize(behind))
 	}
 	if len(atRisk) > 0 {
-		f.MarkUnsafe("%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", "))
+		f.Mark(driver.Unsafe, "%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", "))
 	}
 	if len(moving) > 0 {
 		f.AddWork(record.WorkResharding, time.Time{}, "a reassignment is moving "+summarize(moving),
 			"kafka-reassign-partitions.sh --list shows what is left. A reassignment cannot end while one of its target brokers is down.")
 	}
 	if len(alone) > 0 {
-		f.Offline = fmt.Sprintf("%s would be offline, because this broker has the only replica of a partition", nameTopics(alone, longList))
+		f.Mark(driver.Offline, "%s would be offline, because this broker has the only replica of a partition", nameTopics(alone, longList))
 	}
 	if len(noSpare) > 0 {
-		f.Downtime = fmt.Sprintf("without it, %s would be offline or below min.insync.replicas", nameTopics(noSpare, longList))
+		f.Mark(driver.Downtime, "without it, %s would be offline or below min.insync.replicas", nameTopics(noSpare, longList))
 	}
 	if len(needs) > maxShards {
 		return []agent.Shard{{ID: "brokers", MinHealthyCopies: max(1, brokers-1)}}

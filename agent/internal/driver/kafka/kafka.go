@@ -43,6 +43,8 @@ type kafka struct {
 	inspecting sync.Map // the paths for which findFault is running
 }
 
+var _ driver.Snapshotter = (*kafka)(nil)
+
 // node holds the properties of the server that cannot change while its process runs.
 type node struct {
 	PID              int
@@ -209,7 +211,7 @@ func (k *kafka) Status(ctx context.Context) (driver.Facts, error) {
 		return unknown.facts(), nil
 	}
 	if errors.As(err, new(unsupported)) {
-		return driver.Facts{Unsupported: err.Error()}, nil
+		return driver.NotSupported("%s", err), nil
 	}
 	if err != nil {
 		return driver.Facts{}, err

@@ -69,16 +69,16 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 }
 
 func free(f driver.Facts) bool {
-	return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" && f.OtherWork == nil
+	return f.Status == wire.StatusHealthy && f.UnsafeToStop() == "" && f.OtherWork() == nil
 }
 
 func movesLonely(f driver.Facts) bool {
-	return len(f.OtherWork) == 1 && f.OtherWork[0].What == "a reassignment is moving lonely-0"
+	return len(f.OtherWork()) == 1 && f.OtherWork()[0].Cause == "a reassignment is moving lonely-0"
 }
 
 func objects(texts ...string) func(driver.Facts) bool {
 	return func(f driver.Facts) bool {
-		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(f.UnsafeToStop, text) })
+		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(f.UnsafeToStop(), text) })
 	}
 }
 
@@ -102,7 +102,7 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	l := start(drivertest.NewLab(t), newest, combined, combined, combined)
 	first, third := l.open(l.brokers[0], "replicante"), l.open(l.brokers[2], "replicante")
 	f := l.await(first, "it may stop", func(f driver.Facts) bool { return free(f) && len(f.Shards) == 2 })
-	if f.Downtime != "" || f.StoreVersion != newest || f.StoreID != "1" || f.Shards[0].ID != "brokers-1-2-3" || f.Shards[0].MinHealthyCopies != 2 {
+	if f.Cause(driver.Downtime) != "" || f.StoreVersion != newest || f.StoreID != "1" || f.Shards[0].ID != "brokers-1-2-3" || f.Shards[0].MinHealthyCopies != 2 {
 		t.Errorf("want node 1 with its version, one shard for all partitions, and no downtime; got %+v", f)
 	}
 
@@ -110,7 +110,9 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	if _, err := l.open(l.brokers[0], "blind").Status(t.Context()); err == nil || !strings.Contains(err.Error(), "all topics") {
 		t.Errorf("want an error about the rights; got %v", err)
 	}
-	l.await(l.open(l.controllers[0], "replicante"), "it is refused", func(f driver.Facts) bool { return strings.Contains(f.Unsupported, "broker's listener") })
+	l.await(l.open(l.controllers[0], "replicante"), "it is refused", func(f driver.Facts) bool {
+		return strings.Contains(f.Cause(driver.Unsupported), "broker's listener")
+	})
 
 	t.Log("a node without an agent is down, and returns")
 	before := l.await(third, "it may stop", free)
@@ -151,13 +153,15 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	t.Log("a topic with one replica, and its reassignment to a broker that cannot fetch")
 	l.addTopic("lonely", 1, 1, 1)
 	l.moveLonely(1)
-	l.await(first, "it announces downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Offline, "lonely") })
+	l.await(first, "it announces downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Cause(driver.Offline), "lonely") })
 	lift := l.Lag(l.Servers[2])
 	l.moveLonely(1, 3)
 	l.await(first, "the source objects", movesLonely)
 	l.await(third, "the target objects", movesLonely)
 	lift()
-	l.await(first, "it may stop", func(f driver.Facts) bool { return free(f) && f.Offline == "" && f.Downtime == "" })
+	l.await(first, "it may stop", func(f driver.Facts) bool {
+		return free(f) && f.Cause(driver.Offline) == "" && f.Cause(driver.Downtime) == ""
+	})
 }
 
 func TestABrokerReportsTheWritesOfTheWholeCluster(t *testing.T) {
@@ -209,7 +213,7 @@ func TestASingleNodeAnnouncesItsDowntime(t *testing.T) {
 	t.Parallel()
 	l := start(drivertest.NewLab(t), oldest, combined)
 	l.await(l.open(l.brokers[0], "replicante"), "it announces downtime", func(f driver.Facts) bool {
-		return free(f) && strings.Contains(f.Offline, "numbers") && strings.Contains(f.Downtime, "no majority")
+		return free(f) && strings.Contains(f.Cause(driver.Offline), "numbers") && strings.Contains(f.Cause(driver.Downtime), "no majority")
 	})
 }
 
@@ -221,5 +225,5 @@ func TestKafkaWithZooKeeperIsRefused(t *testing.T) {
 		l.WriteFile("zoo.cfg", fmt.Sprintf("dataDir=%s/zoo\nclientPortAddress=127.0.0.1\nclientPort=%s\nadmin.enableServer=false\n", l.Dir, port)))})
 	l.Server(&drivertest.Server{Name: "kafka", Command: l.java("kafka.Kafka", l.WriteFile("kafka.properties", fmt.Sprintf(
 		"zookeeper.connect=%s\nzookeeper.connection.timeout.ms=120000\nlisteners=PLAINTEXT://%s\nlog.dirs=%s/data\nlog.cleaner.enable=false\n", keeper, address, l.Dir)))})
-	l.await(l.open(address, ""), "it is refused", func(f driver.Facts) bool { return strings.Contains(f.Unsupported, "ZooKeeper") })
+	l.await(l.open(address, ""), "it is refused", func(f driver.Facts) bool { return strings.Contains(f.Cause(driver.Unsupported), "ZooKeeper") })
 }

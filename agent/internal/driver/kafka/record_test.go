@@ -59,7 +59,7 @@ func TestRecordAnswers(t *testing.T) {
 	l.addTopic("lonely", 1, 1, 1)
 	lift()
 	l.moveLonely(1)
-	l.record("single-replica", first, func(f driver.Facts) bool { return free(f) && f.Offline != "" })
+	l.record("single-replica", first, func(f driver.Facts) bool { return free(f) && f.Cause(driver.Offline) != "" })
 
 	l.Servers[2].Kill()
 	l.moveLonely(1, 3)
@@ -69,7 +69,7 @@ func TestRecordAnswers(t *testing.T) {
 
 	l.Servers[3].Kill()
 	l.record("broker-and-voter-down", first, func(f driver.Facts) bool {
-		return objects("waiting for node 3", "node 4")(f) && f.Status == wire.StatusHealthy && f.Offline == ""
+		return objects("waiting for node 3", "node 4")(f) && f.Status == wire.StatusHealthy && f.Cause(driver.Offline) == ""
 	})
 	l.Servers[1].Kill()
 	l.record("no-quorum", first, objects("no active controller"))

@@ -98,7 +98,7 @@ func readDirectoryIDs(pid int, directories []string) string {
 	return strings.Join(ids, " ")
 }
 
-// Review implements driver.Reviewer. A node that keeps any of its directories is not empty, so a single disk may be replaced.
+// Review implements driver.Snapshotter. A node that keeps any of its directories is not empty, so a single disk may be replaced.
 func (*kafka) Review(before, after driver.Snapshot) []record.Harm {
 	was, is := strings.Fields(before.Facts[factDirectories]), strings.Fields(after.Facts[factDirectories])
 	if len(was) == 0 || len(is) == 0 || slices.ContainsFunc(is, func(id string) bool { return slices.Contains(was, id) }) {

@@ -9,7 +9,6 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -101,14 +100,14 @@ func (s *set) judgeConcern(a answers, f *driver.Facts) {
 	f.Shards[0].MinHealthyCopies = max(f.Shards[0].MinHealthyCopies, min(c.Members-(len(all)-copies), copies-1))
 	switch {
 	case c.Refused:
-		f.AddCaveat(record.CodeRisk, "the agent cannot see whether the default write concern needs this member; grant the action getDefaultRWConcern to its user's role")
+		f.Mark(record.ObstacleRisk, "the agent cannot see whether the default write concern needs this member; grant the action getDefaultRWConcern to its user's role")
 	case c.Error != "":
-		f.MarkUnsafe("the default write concern cannot be read: %s", c.Error)
+		f.Mark(driver.Unsafe, "the default write concern cannot be read: %s", c.Error)
 	case c.Unknown:
 		f.NotKnown("w of the default write concern", c.W)
 	case len(others) == len(all):
 	case !c.metBy(others):
-		f.Downtime = agent.JoinReasons(f.Downtime, fmt.Sprintf("writes with the default write concern (w: %s) wait until it is back", c.W))
+		f.Mark(driver.Downtime, "writes with the default write concern (w: %s) wait until it is back", c.W)
 	case f.Status == wire.StatusHealthy:
 		var problems []string
 		healthy := slices.DeleteFunc(others, func(m member) bool {
@@ -119,7 +118,7 @@ func (s *set) judgeConcern(a answers, f *driver.Facts) {
 			return problem != ""
 		})
 		if !c.metBy(healthy) {
-			f.MarkUnsafe("writes with the default write concern (w: %s) cannot count on %s", c.W, strings.Join(problems, ", "))
+			f.Mark(driver.Unsafe, "writes with the default write concern (w: %s) cannot count on %s", c.W, strings.Join(problems, ", "))
 		}
 	}
 }

@@ -176,10 +176,10 @@ func TestAHandOverRefusesOnlyWorkThatTheAgentHasNotSeen(t *testing.T) {
 	if err := d.HandOver(t.Context(), notes); !errors.As(err, new(*driver.NotBegunError)) || !strings.Contains(err.Error(), "mongodump") {
 		t.Fatalf("want the hand-over to wait for the dump; got %v", err)
 	}
-	l.await(d, "it reports the dump", func(f driver.Facts) bool { return f.OtherWork != nil })
+	l.await(d, "it reports the dump", func(f driver.Facts) bool { return f.OtherWork() != nil })
 	l.do(l.Servers[0], &root, "configureFailPoint", "failCommand", bson.M{"mode": bson.M{"times": 1},
 		"data": bson.M{"failCommands": bson.A{"aggregate"}, "blockConnection": true, "blockTimeMS": 4000, "appName": "repliagent"}})
-	if f, err := l.status(d); err != nil || f.OtherWork == nil {
+	if f, err := l.status(d); err != nil || f.OtherWork() == nil {
 		t.Fatalf("want the dump still reported after a timeout; got %+v, %v", f, err)
 	}
 	l.Must(d.HandOver(t.Context(), notes))

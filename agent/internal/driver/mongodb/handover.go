@@ -84,7 +84,7 @@ func (m *mongodb) handOver(ctx context.Context, notes driver.Notes, resign func(
 	return m.awaitTakeover(ctx, s)
 }
 
-// CheckHandOver implements driver.HandOverChecker.
+// CheckHandOver implements driver.Switcher.
 func (m *mongodb) CheckHandOver(ctx context.Context) error {
 	_, _, err := m.checkHandOver(ctx, m.own())
 	return err
@@ -112,12 +112,12 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 }
 
 // checkNoNewWork refuses work that has begun since the agent's own check. The run has overridden the work that was known then.
-func (m *mongodb) checkNoNewWork(ctx context.Context, own *hello, s *set, known []record.OtherWork) error {
+func (m *mongodb) checkNoNewWork(ctx context.Context, own *hello, s *set, known []record.Obstacle) error {
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var f driver.Facts
 	s.judgeWork(own, m.askActivity(asking, own, s), &f)
-	if what := newWork(f.OtherWork, known); what != "" {
+	if what := newWork(f.OtherWork(), known); what != "" {
 		return errors.New(what)
 	}
 	return ctx.Err()

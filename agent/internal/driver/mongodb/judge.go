@@ -21,7 +21,7 @@ const idleGap = 20 * time.Second
 // judge turns the answers of one status check into facts.
 func judge(a answers, c driver.Config) (f driver.Facts) {
 	if role := a.shardedRole(); role != "" {
-		return driver.Facts{Unsupported: "this is " + role + " of a sharded cluster, and the driver knows only replica sets and standalone servers"}
+		return driver.NotSupported("this is %s of a sharded cluster, and the driver knows only replica sets and standalone servers", role)
 	}
 	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: own.role(), StartID: own.startID(), StoreID: cmp.Or(own.Me, c.Address), StoreVersion: a.Version}
@@ -80,14 +80,14 @@ func judgeWithoutView(a answers, f *driver.Facts) {
 	switch {
 	case a.Own.Arbiter:
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ViewError)
-		f.MarkUnsafe("%s", a.ViewError)
+		f.Mark(driver.Unsafe, "%s", a.ViewError)
 	case a.Removed:
 		f.Degrade(wire.StatusNotInCluster, "it is not in the configuration of its set")
 	case a.Own.WithoutConfig:
 		f.Degrade(wire.StatusJoining, "it has no configuration of a replica set yet")
 	default:
 		f.Degrade(wire.StatusJoining, "it is copying data or recovering, and may have no users yet: %s", a.ViewError)
-		f.MarkUnsafe("it is copying data or recovering")
+		f.Mark(driver.Unsafe, "it is copying data or recovering")
 	}
 }
 
@@ -109,7 +109,7 @@ func (s *set) describe(own *hello, f *driver.Facts) {
 	if s.self.votes() && count(s.all, member.acknowledges) < count(s.all, member.votes) {
 		f.Shards = append(f.Shards, agent.Shard{ID: own.SetName + "-votes", Lag: driver.Seconds(0), MinHealthyCopies: s.majority()})
 	}
-	f.Downtime = s.downtime()
+	f.Mark(driver.Downtime, "%s", s.downtime())
 	switch {
 	case !own.leads():
 	case slices.ContainsFunc(s.others, member.electable):
@@ -129,10 +129,10 @@ func judgeState(own *hello, current status, f *driver.Facts) {
 	case own.serves():
 	case current.State == stateInitialSync:
 		f.Degrade(wire.StatusJoining, "it is starting, or copying the data of the set")
-		f.MarkUnsafe("an initial sync would begin again")
+		f.Mark(driver.Unsafe, "an initial sync would begin again")
 	case current.State == stateRollback:
 		f.Degrade(wire.StatusUnhealthy, "it is rolling back writes that the primary lacks")
-		f.MarkUnsafe("it is rolling back")
+		f.Mark(driver.Unsafe, "it is rolling back")
 	default:
 		f.Degrade(wire.StatusUnhealthy, "it is RECOVERING, and serves no reads")
 	}
@@ -140,9 +140,9 @@ func judgeState(own *hello, current status, f *driver.Facts) {
 		switch {
 		case other.SyncSource != own.Me:
 		case !knownState(other.State):
-			f.MarkUnsafe("%s replicates from this member, and this version of the agent does not know its state %d", other.Name, other.State)
+			f.Mark(driver.Unsafe, "%s replicates from this member, and this version of the agent does not know its state %d", other.Name, other.State)
 		case other.State == stateInitialSync:
-			f.MarkUnsafe("%s is copying its data from this member", other.Name)
+			f.Mark(driver.Unsafe, "%s is copying its data from this member", other.Name)
 		}
 	}
 }
@@ -188,7 +188,7 @@ func (s *set) judgeReplication(a answers, maxLag time.Duration, f *driver.Facts)
 	case err != nil:
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
 		if own.Primary != "" {
-			f.MarkUnsafe("%s", err)
+			f.Mark(driver.Unsafe, "%s", err)
 			return
 		}
 	case own.Writable:
@@ -249,11 +249,11 @@ func (s *set) judgeVoters(own *hello, replies map[string]reply, f *driver.Facts)
 	}
 	switch names := strings.Join(problems, ", "); {
 	case lacks(voting, s.majority(), member.votes):
-		f.MarkUnsafe("a primary needs %d votes, and cannot count on %s", s.majority(), names)
+		f.Mark(driver.Unsafe, "a primary needs %d votes, and cannot count on %s", s.majority(), names)
 	case s.self.acknowledges() && lacks(healthy, s.writeMajority(), member.acknowledges):
-		f.MarkUnsafe("majority writes need %d members, and cannot count on %s", s.writeMajority(), names)
+		f.Mark(driver.Unsafe, "majority writes need %d members, and cannot count on %s", s.writeMajority(), names)
 	case own.leads() && lacks(healthy, 1, member.electable):
-		f.MarkUnsafe("no member can take its role: %s", names)
+		f.Mark(driver.Unsafe, "no member can take its role: %s", names)
 	}
 }
 

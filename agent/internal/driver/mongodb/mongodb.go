@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -39,6 +38,7 @@ const (
 )
 
 type mongodb struct {
+	driver.Plain
 	config driver.Config
 	// Arbiters and new members have no users, so the driver sends hello without a login. It needs no other command from most members.
 	anonymous, loggedIn driver.Pool[*client]
@@ -46,16 +46,22 @@ type mongodb struct {
 	writes              writesHistory                           // only Status uses it
 	concernRefused      time.Time                               // only Status uses it; see askConcern
 
-	reportedWork   atomic.Pointer[[]record.OtherWork] // from the last status check
-	backupsRefused atomic.Pointer[time.Time]          // see readBackups
+	reportedWork   atomic.Pointer[[]record.Obstacle] // from the last status check
+	backupsRefused atomic.Pointer[time.Time]         // see readBackups
 }
+
+var (
+	_ driver.Switcher    = (*mongodb)(nil)
+	_ driver.Predictor   = (*mongodb)(nil)
+	_ driver.Snapshotter = (*mongodb)(nil)
+)
 
 func open(c driver.Config) (driver.Driver, error) {
 	if c.User == "" && c.Password != "" {
 		return nil, errors.New("datastore.password needs datastore.user")
 	}
 	m := &mongodb{config: c}
-	m.reportedWork.Store(new([]record.OtherWork))
+	m.reportedWork.Store(new([]record.Obstacle))
 	m.anonymous.Open = func(address string) *client { return &client{config: c, address: address} }
 	m.loggedIn.Open = func(address string) *client { return &client{config: c, address: address, login: true} }
 	m.anonymous.Close, m.loggedIn.Close = (*client).close, (*client).close
@@ -77,10 +83,10 @@ func (m *mongodb) Status(ctx context.Context) (driver.Facts, error) {
 	}
 	f := judge(a, m.config)
 	judgeWrites(a, &m.writes, m.config.Notes != nil && m.config.Notes.Get(noteSteppedDown) == a.Own.startID(), asked, &f)
-	if a.Activity.TimedOut && f.OtherWork == nil { // a backup can slow its server, so a timeout does not show that the backup is over
-		f.OtherWork = slices.Clone(*m.reportedWork.Load())
+	if a.Activity.TimedOut && f.OtherWork() == nil { // a backup can slow its server, so a timeout does not show that the backup is over
+		f.Add(*m.reportedWork.Load()...)
 	}
-	m.reportedWork.Store(new(slices.Clone(f.OtherWork)))
+	m.reportedWork.Store(new(f.OtherWork()))
 	return f, nil
 }
 

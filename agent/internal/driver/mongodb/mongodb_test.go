@@ -52,12 +52,12 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 	}
 }
 
-func (l *lab) open(s *drivertest.Server) driver.Driver {
+func (l *lab) open(s *drivertest.Server) driver.Switcher {
 	d, err := Kind.Open(driver.Config{TLS: l.ClientTLS(), MaxLag: time.Second,
 		Login: driver.Login{Address: l.address(s), User: "replicante", Password: drivertest.Password}})
 	l.Must(err)
 	l.Cleanup(d.Close)
-	return d
+	return d.(driver.Switcher)
 }
 
 func (l *lab) status(d driver.Driver) (driver.Facts, error) {
@@ -79,12 +79,12 @@ func (l *lab) await(d driver.Driver, what string, holds func(driver.Facts) bool)
 	return f
 }
 
-func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" }
+func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.UnsafeToStop() == "" }
 
 func leading(f driver.Facts) bool { return free(f) && f.Role == record.RolePrimary }
 
 func objects(text string) func(driver.Facts) bool {
-	return func(f driver.Facts) bool { return strings.Contains(f.UnsafeToStop, text) }
+	return func(f driver.Facts) bool { return strings.Contains(f.UnsafeToStop(), text) }
 }
 
 func (l *lab) failPoint(s *drivertest.Server, name, mode string) {
@@ -95,7 +95,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	t.Parallel()
 	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, nil)
 	primary, d, sick := l.open(l.Servers[0]), l.open(l.Servers[1]), l.Servers[2]
-	if f := l.await(d, "it may stop", free); f.Downtime != "" || f.Shards[0].MinHealthyCopies != 2 {
+	if f := l.await(d, "it may stop", free); f.Cause(driver.Downtime) != "" || f.Shards[0].MinHealthyCopies != 2 {
 		t.Errorf("want two copies needed, and no downtime; got %+v", f)
 	}
 
@@ -134,10 +134,10 @@ func TestAHigherPriorityTakesTheRoleBackOnlyAfterTheRestart(t *testing.T) {
 	l := replicated(drivertest.NewLab(t), bson.M{"priority": 2}, nil, arbiter)
 	s, ctx := l.Servers[0], t.Context()
 	d := l.open(s)
-	if f := l.await(d, "it leads", leading); !strings.Contains(f.Downtime, "w: majority") {
+	if f := l.await(d, "it leads", leading); !strings.Contains(f.Cause(driver.Downtime), "w: majority") {
 		t.Errorf("want downtime for majority writes; got %+v", f)
 	}
-	if f := l.await(l.open(l.Servers[2]), "the arbiter may stop", free); f.Role != roleArbiter || f.Downtime != "" || f.Shards[0].Lag != nil {
+	if f := l.await(l.open(l.Servers[2]), "the arbiter may stop", free); f.Role != roleArbiter || f.Cause(driver.Downtime) != "" || f.Shards[0].Lag != nil {
 		t.Errorf("want an arbiter without downtime or lag; got %+v", f)
 	}
 	staysSecondary := func() {
@@ -181,7 +181,7 @@ func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
 	if f := l.await(l.open(l.Servers[0]), "it leads", leading); f.Duty != driver.CannotHandOver {
 		t.Errorf("want no hand-over if all others have the priority 0; got %+v", f)
 	}
-	if f := l.await(l.open(l.Servers[1]), "it may stop", free); !strings.Contains(f.Downtime, "w: majority") {
+	if f := l.await(l.open(l.Servers[1]), "it may stop", free); !strings.Contains(f.Cause(driver.Downtime), "w: majority") {
 		t.Errorf("want downtime for majority writes; got %+v", f)
 	}
 	late := l.Servers[2]
@@ -189,7 +189,7 @@ func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
 	t.Cleanup(drivertest.StartWriter(l, 200*time.Millisecond).Stop)
 	time.Sleep((delay + 2) * time.Second) // let the member fall behind by its full delay
 	d := l.open(late)
-	if f, err := l.status(d); err != nil || !free(f) || f.Shards[0].Lag.Value >= delay || f.Shards[0].Role != roleObserver || f.Downtime != "" {
+	if f, err := l.status(d); err != nil || !free(f) || f.Shards[0].Lag.Value >= delay || f.Shards[0].Role != roleObserver || f.Cause(driver.Downtime) != "" {
 		t.Errorf("want it healthy at the first status check, with a lag without its delay; got %+v, %v", f, err)
 	}
 	l.probe(late, delay-2, `"status":"HEALTHY"`)
@@ -218,7 +218,7 @@ func TestAnInitialSyncHoldsBothSides(t *testing.T) {
 	l := replicated(drivertest.NewLab(t), nil)
 	first := l.Servers[0]
 	source := l.open(first)
-	if f := l.await(source, "it leads", leading); f.Duty != driver.Alone || f.Downtime == "" {
+	if f := l.await(source, "it leads", leading); f.Duty != driver.Alone || f.Cause(driver.Downtime) == "" {
 		t.Errorf("want a set of one to announce downtime; got %+v", f)
 	}
 	l.Must(l.Write(t.Context(), 1))
@@ -231,7 +231,7 @@ func TestAnInitialSyncHoldsBothSides(t *testing.T) {
 		l.do(first, &root, "replSetReconfig", bson.M{"_id": "rs0", "version": version, "members": members}, nil)
 	}
 	reconfigure(100, bson.M{"_id": 0, "host": l.addresses[0]}, bson.M{"_id": 1, "host": l.addresses[1], "votes": 0, "priority": 0})
-	l.await(d, "it is joining", func(f driver.Facts) bool { return f.Status == wire.StatusJoining && f.UnsafeToStop != "" })
+	l.await(d, "it is joining", func(f driver.Facts) bool { return f.Status == wire.StatusJoining && f.UnsafeToStop() != "" })
 	l.await(source, "its source objects", objects("is copying its data from this member"))
 	l.do(joining, nil, "configureFailPoint", "initialSyncHangBeforeCopyingDatabases", bson.M{"mode": "off"})
 	l.await(d, "it has joined", free)
@@ -261,7 +261,7 @@ func TestAMemberThatRollsBackIsUnhealthy(t *testing.T) {
 		if f.Status == wire.StatusHealthy {
 			t.Fatalf("want it not HEALTHY before its rollback; got %+v", f)
 		}
-		return f.Role == roleRecovering && f.UnsafeToStop != "" && strings.Contains(old.Log(), "rollbackHangAfterTransitionToRollback fail point enabled")
+		return f.Role == roleRecovering && f.UnsafeToStop() != "" && strings.Contains(old.Log(), "rollbackHangAfterTransitionToRollback fail point enabled")
 	})
 	l.failPoint(old, "rollbackHangAfterTransitionToRollback", "off")
 	l.await(d, "it is healthy again", free)
@@ -298,7 +298,7 @@ func TestAShardedClusterIsRefused(t *testing.T) {
 	l.addUsers(shard)
 	router := l.run(testenv.Program(t, "mongo", filepath.Join(filepath.Dir(program), "mongos")), "--configdb", "config/"+l.address(config))
 	for what, s := range map[string]*drivertest.Server{"a config server": config, "a shard server": shard, "a mongos": router} {
-		l.await(l.open(s), "it is refused as "+what, func(f driver.Facts) bool { return strings.Contains(f.Unsupported, what) })
+		l.await(l.open(s), "it is refused as "+what, func(f driver.Facts) bool { return strings.Contains(f.Cause(driver.Unsupported), what) })
 	}
 }
 
@@ -327,7 +327,9 @@ func TestTheDefaultWriteConcernCountsForAStop(t *testing.T) {
 		_, err := l.try(primary, &root, 5*time.Second, bson.D{{Key: "insert", Value: "numbers"}, {Key: "documents", Value: bson.A{bson.M{}}}})
 		statustest.Fails(t, err, "waiting for replication timed out")
 		l.Must(l.Servers[2].Start())
-		l.await(west, "it announces downtime", func(f driver.Facts) bool { return free(f) && strings.Contains(f.Downtime, fmt.Sprint("w: ", w)) })
+		l.await(west, "it announces downtime", func(f driver.Facts) bool {
+			return free(f) && strings.Contains(f.Cause(driver.Downtime), fmt.Sprint("w: ", w))
+		})
 	}
 	l.await(east, "it may stop, because its site has another member", statustest.Free)
 
@@ -335,11 +337,11 @@ func TestTheDefaultWriteConcernCountsForAStop(t *testing.T) {
 		"privileges": bson.A{bson.M{"resource": bson.M{"cluster": true}, "actions": bson.A{"getDefaultRWConcern"}}}})
 	var advised []string
 	l.await(west, "it names the missing right", func(f driver.Facts) bool {
-		advised = regexp.MustCompile(grantPattern).FindStringSubmatch(fmt.Sprint(f.Caveats))
+		advised = regexp.MustCompile(grantPattern).FindStringSubmatch(fmt.Sprint(f.Caveats()))
 		return free(f) && advised != nil
 	})
 	l.do(primary, &root, "grantPrivilegesToRole", "replicante", privilege(advised[1]))
-	l.await(l.open(l.Servers[2]), "the advice has ended the warning", func(f driver.Facts) bool { return free(f) && len(f.Caveats) == 0 })
+	l.await(l.open(l.Servers[2]), "the advice has ended the warning", func(f driver.Facts) bool { return free(f) && len(f.Caveats()) == 0 })
 }
 
 func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {

@@ -130,10 +130,10 @@ func (s *set) judgeWork(own *hello, a activity, f *driver.Facts) {
 }
 
 // newWork names the first work whose kind is not among the known work, or returns "".
-func newWork(now, known []record.OtherWork) string {
+func newWork(now, known []record.Obstacle) string {
 	for _, w := range now {
-		if !slices.ContainsFunc(known, func(k record.OtherWork) bool { return k.Kind == w.Kind }) {
-			return w.What
+		if !slices.ContainsFunc(known, func(k record.Obstacle) bool { return k.Work == w.Work }) {
+			return w.Cause
 		}
 	}
 	return ""

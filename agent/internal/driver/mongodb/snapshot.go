@@ -148,7 +148,7 @@ func flatten(into driver.Settings, prefix string, document bson.D) {
 	}
 }
 
-// Review implements driver.Reviewer.
+// Review implements driver.Snapshotter.
 func (*mongodb) Review(before, after driver.Snapshot) []record.Harm {
 	if before.Facts[factHasData] == "" || after.Facts[factStartedEmpty] == "" {
 		return nil

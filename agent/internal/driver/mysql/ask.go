@@ -221,7 +221,7 @@ func (m *mysql) askNodes(ctx context.Context, addresses []string) []reply {
 	return driver.Each(addresses, func(address string) reply { return m.askServer(ctx, address) })
 }
 
-// Joining implements driver.Joiner. A Galera node does not listen during a full state transfer, so Joining asks the other nodes.
+// Joining implements driver.Driver. A Galera node does not listen during a full state transfer, so Joining asks the other nodes.
 func (m *mysql) Joining(ctx context.Context) string {
 	if m.component.own == "" {
 		return ""

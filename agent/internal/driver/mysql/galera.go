@@ -35,30 +35,30 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, "it is in a cluster of its own, apart from the primary component of %s; check its %s", rival.Address, clusterAddress)
 		return
 	}
-	f.Unsupported = own.cannotRejoin(o.size)
-	if f.Unsupported != "" {
+	if why := own.cannotRejoin(o.size); why != "" {
+		f.Mark(driver.Unsupported, "%s", why)
 		return
 	}
 	if listed == 0 {
 		f.Duty = driver.Alone
 	}
-	f.Downtime = own.blockedDonor(size)
+	f.Mark(driver.Downtime, "%s", own.blockedDonor(size))
 
 	switch state := own.Variables["wsrep_local_state_comment"]; {
 	case !own.inPrimaryComponent():
 		f.Degrade(wire.StatusUnhealthy, "it is not in the primary component")
-		f.MarkUnsafe("it is not in the primary component, so there may be none that it could join again")
+		f.Mark(driver.Unsafe, "it is not in the primary component, so there may be none that it could join again")
 		return
 	case strings.HasPrefix(state, "Join"):
 		f.Degrade(wire.StatusJoining, "it is catching up with the cluster (%s)", state)
-		f.MarkUnsafe("it is catching up with the cluster")
+		f.Mark(driver.Unsafe, "it is catching up with the cluster")
 	case own.is("wsrep_desync"):
 		f.Degrade(wire.StatusUnhealthy, "it is desynced (wsrep_desync)")
 		f.AddWork(record.WorkBackup, time.Time{}, "somebody has desynced it, perhaps for a backup",
 			"If no backup is running, run SET GLOBAL wsrep_desync = OFF on the node.")
 	case strings.HasPrefix(state, "Donor"):
 		f.Degrade(wire.StatusUnhealthy, "it is a donor, or is locked for a backup")
-		f.MarkUnsafe("a joining node or a backup is copying its data") // a donor takes the same locks as a backup
+		f.Mark(driver.Unsafe, "a joining node or a backup is copying its data") // a donor takes the same locks as a backup
 	case !own.isSynced():
 		f.Degrade(wire.StatusUnhealthy, "it does not serve: its state is %s, and wsrep_reject_queries is %s", state, own.Variables["wsrep_reject_queries"])
 	}
@@ -67,9 +67,9 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	needed := min(size/2+1, size-1)
 	switch {
 	case own.isLastNode():
-		f.MarkUnsafe(lastNode)
+		f.Mark(driver.Unsafe, lastNode)
 	case listed > 0 && others.healthy < needed:
-		f.MarkUnsafe("the cluster of %d needs %d other synced nodes, and has %d%s", size, needed, others.healthy, strings.Join(others.faults, ""))
+		f.Mark(driver.Unsafe, "the cluster of %d needs %d other synced nodes, and has %d%s", size, needed, others.healthy, strings.Join(others.faults, ""))
 	}
 	if others.cutOff {
 		f.Degrade(wire.StatusUnhealthy, "its lag cannot be measured%s", strings.Join(others.faults, ""))

@@ -30,7 +30,7 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 	second.do("SET GLOBAL wsrep_desync = ON")
 	desynced := other.sees("status=UNHEALTHY", "somebody has desynced it")
 	w.sees(healthy, "needs 2 other synced nodes, and has 1; "+second.address()+" is not synced")
-	second.followAdvice(`SET GLOBAL \w+ = \w+`, desynced.OtherWork)
+	second.followAdvice(`SET GLOBAL \w+ = \w+`, desynced.OtherWork())
 	other.sees(healthy)
 	second.do("SET GLOBAL wsrep_reject_queries = ALL")
 	other.sees("status=UNHEALTHY", "wsrep_reject_queries is ALL")

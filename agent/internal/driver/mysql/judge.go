@@ -38,7 +38,7 @@ type history struct {
 func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 	own := a.Own
 	if why := own.unsupported(); why != "" {
-		return driver.Facts{Unsupported: "it " + why}
+		return driver.NotSupported("it %s", why)
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, StartID: own.startID(), StoreID: own.id(), StoreVersion: own.version(),
 		Shards:     []agent.Shard{{ID: cmp.Or(o.shard, "data")}},
@@ -106,10 +106,10 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 		f.Explained = refusedLogin(own.link().number("last_io_errno")) != ""
 	}
 	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
-		f.MarkUnsafe("somebody has stopped its replication, or has not started it")
+		f.Mark(driver.Unsafe, "somebody has stopped its replication, or has not started it")
 	}
 	if own.number("replica_open_temp_tables") > 0 {
-		f.MarkUnsafe("its replication has temporary tables open, which a restart would drop")
+		f.Mark(driver.Unsafe, "its replication has temporary tables open, which a restart would drop")
 	}
 
 	chain := []*server{own}
@@ -117,11 +117,11 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 		last := chain[i]
 		if err := source.checkSourceOf(last); err != nil {
 			f.Degrade(wire.StatusUnhealthy, "its source %s cannot be asked: %s", last.sourceAddress(), err)
-			f.MarkUnsafe("the primary cannot be queried, so this replica may have writes that no other server has")
+			f.Mark(driver.Unsafe, "the primary cannot be queried, so this replica may have writes that no other server has")
 			return
 		}
-		f.Unsupported = unsupportedSource(chain, source.Server)
-		if f.Unsupported != "" {
+		if why := unsupportedSource(chain, source.Server); why != "" {
+			f.Mark(driver.Unsupported, "%s", why)
 			return
 		}
 		chain = append(chain, source.Server)

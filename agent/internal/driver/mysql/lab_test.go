@@ -369,7 +369,7 @@ func describe(f driver.Facts) string {
 		lag = fmt.Sprint(f.Shards[0].Lag.Value)
 	}
 	return fmt.Sprintf("status=%s reason=(%s) role=%s lag=%s unsafe=(%s) downtime=(%s) unsupported=(%s) writes=%v work=%v",
-		f.Status, f.Reason, f.Role, lag, f.UnsafeToStop, f.Downtime, f.Unsupported, f.Writes, f.OtherWork)
+		f.Status, f.Reason, f.Role, lag, f.UnsafeToStop(), f.Cause(driver.Downtime), f.Cause(driver.Unsupported), f.Writes, f.OtherWork())
 }
 
 // restart prepares the server and restarts it. It runs the callback while the server is down.

@@ -70,6 +70,11 @@ type mysql struct {
 	history       history
 }
 
+var (
+	_ driver.Predictor   = (*mysql)(nil)
+	_ driver.Snapshotter = (*mysql)(nil)
+)
+
 func open(c driver.Config) (driver.Driver, error) {
 	m := &mysql{config: c}
 	if text, set := c.Options["size"]; set {

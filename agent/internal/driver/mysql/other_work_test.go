@@ -91,7 +91,7 @@ func TestStoppedWritesAndBackupsAreSeen(t *testing.T) {
 		primary.do("%s", f.choose("INSTALL SONAME 'metadata_lock_info'", strings.ReplaceAll(mysqlLockRights, "ACCOUNT", "replicante")))
 		w = primary.watch()
 		release = primary.hold("FLUSH TABLES WITH READ LOCK")
-		primary.followAdvice(`KILL \d+`, w.sees(writesDown, "holds a global read lock").OtherWork)
+		primary.followAdvice(`KILL \d+`, w.sees(writesDown, "holds a global read lock").OtherWork())
 		w.sees(writesUp, noWork)
 		release()
 		release = primary.hold(f.choose("BACKUP STAGE START; BACKUP STAGE BLOCK_DDL", "LOCK INSTANCE FOR BACKUP"))

@@ -100,7 +100,7 @@ func marksOf(servers []*server) string {
 	return strings.Join(marks, " ")
 }
 
-// Review implements driver.Reviewer.
+// Review implements driver.Snapshotter.
 func (*mysql) Review(before, after driver.Snapshot) []record.Harm {
 	was, is := fields(before.Facts), fields(after.Facts)
 	harms := reviewGalera(was, is)

@@ -118,9 +118,9 @@ func judgeAllocation(s *state, self string, f *driver.Facts) {
 	switch l := s.Settings.lease(); {
 	case !f.Knows(enableKey, value, "all", limited, "new_primaries", "none"):
 	case l != nil && l.Owner != self:
-		f.MarkUnsafe("%s is out of service, and allocation is limited until it returns or until %s", l.Name, l.Until.Format(time.RFC3339))
+		f.Mark(driver.Unsafe, "%s is out of service, and allocation is limited until it returns or until %s", l.Name, l.Until.Format(time.RFC3339))
 	case value != "all" && (l == nil || value != limited || l.Layer != layerName):
-		f.MarkUnsafe("somebody has set the %s %s to %s; set it to null when that work is done", layerName, enableKey, value)
+		f.Mark(driver.Unsafe, "somebody has set the %s %s to %s; set it to null when that work is done", layerName, enableKey, value)
 	}
 }
 
@@ -137,7 +137,7 @@ func (s settings) archived() string {
 // judgeArchived reports that Prepare would fail. OpenSearch refuses every change of the settings while one is archived.
 func judgeArchived(a *answers, f *driver.Facts) {
 	if why := a.State.Settings.archived(); why != "" && a.Own.storesShards() {
-		f.MarkUnsafe("%s", why)
+		f.Mark(driver.Unsafe, "%s", why)
 	}
 }
 

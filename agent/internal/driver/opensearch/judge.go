@@ -21,7 +21,7 @@ const allNodes = "nodes"
 // judge turns the answers of one status check into facts.
 func judge(a answers) (f driver.Facts) {
 	if !a.Own.supported() {
-		return driver.Facts{Unsupported: fmt.Sprintf("this server has the version %.20q, and the driver knows only OpenSearch 2 and 3", a.Own.Version)}
+		return driver.NotSupported("this server has the version %.20q, and the driver knows only OpenSearch 2 and 3", a.Own.Version)
 	}
 	s := a.State
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: s.name(a.ID), StoreVersion: a.Own.Version, StartID: strconv.FormatInt(a.Own.JVM.Started, 10),
@@ -30,7 +30,7 @@ func judge(a answers) (f driver.Facts) {
 	f.MemberID, f.GoesLate = a.ID, a.Own.mayManage()
 	if s.Manager == "" {
 		f.Degrade(wire.StatusUnhealthy, "it knows no cluster manager")
-		f.MarkUnsafe("without a cluster manager, the state of the other nodes is unknown")
+		f.Mark(driver.Unsafe, "without a cluster manager, the state of the other nodes is unknown")
 		f.WritesDown("The cluster has no manager.", "An election usually takes a few seconds. It needs a majority of the nodes that can be managers.")
 		return f
 	}
@@ -43,7 +43,7 @@ func judge(a answers) (f driver.Facts) {
 	judgeAllocation(s, a.ID, &f)
 	judgeArchived(&a, &f)
 	if a.AboveWatermark {
-		f.MarkUnsafe("its disk is above the low watermark, so it would not get its replicas back; make room, or raise " +
+		f.Mark(driver.Unsafe, "its disk is above the low watermark, so it would not get its replicas back; make room, or raise "+
 			"cluster.routing.allocation.disk.watermark.low")
 	}
 	shards := s.shards()
@@ -79,7 +79,7 @@ func judgeNodes(a *answers, f *driver.Facts) {
 		}
 	}
 	if len(silent) > 0 {
-		f.MarkUnsafe("it gets no answer from %s", machine.Some(silent))
+		f.Mark(driver.Unsafe, "it gets no answer from %s", machine.Some(silent))
 	}
 	voters := a.State.Metadata.Coordination.Voters
 	others := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return id == a.ID || !a.answers(id) })
@@ -88,9 +88,9 @@ func judgeNodes(a *answers, f *driver.Facts) {
 		f.NotKnown("the list of voters", "")
 	case len(others) >= majority || !slices.Contains(voters, a.ID):
 	case len(others) == len(voters)-1:
-		f.Downtime = "without it, the cluster cannot elect a manager, and takes no writes"
+		f.Mark(driver.Downtime, "without it, the cluster cannot elect a manager, and takes no writes")
 	default:
-		f.MarkUnsafe("a cluster manager needs %d of %d votes, and only %d would be left", majority, len(voters), len(others))
+		f.Mark(driver.Unsafe, "a cluster manager needs %d of %d votes, and only %d would be left", majority, len(voters), len(others))
 	}
 }
 
@@ -103,7 +103,7 @@ func judgeWrites(a *answers, shards []shard, f *driver.Facts) {
 	for _, id := range slices.Sorted(maps.Keys(blocks.Global)) {
 		if b := blocks.Global[id]; slices.Contains(b.Levels, "write") {
 			f.WritesDown("The cluster blocks writes: "+b.Description+".", "GET _cluster/state/blocks shows the block.")
-			f.MarkUnsafe("the cluster is blocked: %s", b.Description)
+			f.Mark(driver.Unsafe, "the cluster is blocked: %s", b.Description)
 		}
 	}
 	if full := slices.Sorted(maps.Keys(blocks.Indices)); len(full) > 0 {

@@ -42,6 +42,11 @@ type opensearch struct {
 	disk              diskVerdict             // only Status uses it
 }
 
+var (
+	_ driver.Snapshotter = (*opensearch)(nil)
+	_ driver.Tender      = (*opensearch)(nil)
+)
+
 func open(c driver.Config) (driver.Driver, error) {
 	timeout, err := duration.Parse(cmp.Or(c.Options["allocation_timeout"], "15m"))
 	if err != nil || timeout < 10*time.Second || timeout > 24*time.Hour {

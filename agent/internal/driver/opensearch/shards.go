@@ -137,12 +137,12 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, "it has not recovered its copies of %s", machine.Some(behind))
 	}
 	if len(last) > 0 {
-		f.MarkUnsafe("it has the last started copy of %s", machine.Some(last))
+		f.Mark(driver.Unsafe, "it has the last started copy of %s", machine.Some(last))
 	} else if len(incomplete) > 0 {
-		f.MarkUnsafe("the cluster is waiting for copies of %s; see _cluster/allocation/explain", machine.Some(incomplete))
+		f.Mark(driver.Unsafe, "the cluster is waiting for copies of %s; see _cluster/allocation/explain", machine.Some(incomplete))
 	}
 	if len(offline) > 0 {
-		f.Offline = "these indices would be offline, because they have no replica: " + machine.Some(slices.Compact(offline))
+		f.Mark(driver.Offline, "these indices would be offline, because they have no replica: %s", machine.Some(slices.Compact(offline)))
 	}
 }
 

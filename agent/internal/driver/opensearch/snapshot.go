@@ -33,7 +33,7 @@ func (o *opensearch) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 	return s, err
 }
 
-// Review implements driver.Reviewer.
+// Review implements driver.Snapshotter.
 func (*opensearch) Review(before, after driver.Snapshot) []record.Harm {
 	if was, is := before.Facts[factNodeID], after.Facts[factNodeID]; was == "" || is == "" || was == is {
 		return nil

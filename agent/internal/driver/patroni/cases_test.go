@@ -110,13 +110,13 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		}
 		l.Must(below.Driver.(driver.Restarter).Restart(t.Context()))
 		below.Await("has restarted", func(f driver.Facts) bool {
-			return statustest.Free(f) && f.PendingRestart == "" && f.StartID != before.StartID
+			return statustest.Free(f) && f.NeedsRestart == "" && f.StartID != before.StartID
 		})
 
 		leader.configure(`{"pause": true}`)
 		top.AwaitObjection("paused Patroni")
 		below.Await("is paused", func(f driver.Facts) bool {
-			return f.Attributes["paused"] == true && strings.Contains(f.UnsafeToStop, "paused Patroni")
+			return f.Attributes["paused"] == true && strings.Contains(f.UnsafeToStop(), "paused Patroni")
 		})
 		failsWith(t, "paused Patroni", handOver(top))
 
@@ -143,7 +143,7 @@ func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
 		l := newLab(drivertest.NewLab(t), major, ", synchronous_mode: true, synchronous_mode_strict: true", "", "nofailover: true")
 		top, below := l.members[0].driver(), l.members[1].driver()
 		top.Await("cannot hand over", func(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.Duty == driver.CannotHandOver })
-		below.Await("announces downtime", func(f driver.Facts) bool { return f.Downtime != "" && f.UnsafeToStop == "" })
+		below.Await("announces downtime", func(f driver.Facts) bool { return f.Cause(driver.Downtime) != "" && f.UnsafeToStop() == "" })
 		third := l.add("")
 		third.awaitAPI("/replica")
 		below.Await("may stop", statustest.Free)
@@ -196,7 +196,7 @@ func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
 		l.Must(seen.Driver.(driver.Restarter).Restart(t.Context()))
 		seen.Await("has restarted", func(f driver.Facts) bool { return statustest.Free(f) && f.StartID != before.StartID })
 		l.store.Kill()
-		if f := seen.AwaitStatus(wire.StatusUnhealthy, "its store"); f.UnsafeToStop == "" {
+		if f := seen.AwaitStatus(wire.StatusUnhealthy, "its store"); f.UnsafeToStop() == "" {
 			t.Errorf("want an objection; got %+v", f)
 		}
 	})

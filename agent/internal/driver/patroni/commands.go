@@ -62,7 +62,7 @@ func (p *patroni) CheckHandOver(ctx context.Context) error {
 }
 
 // checkWork returns an error if other work has begun since the last status check, or if a consumer has yet to show progress.
-func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.OtherWork) (err error) {
+func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.Obstacle) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	if c.self.status, err = p.api.ownStatus(ctx); err != nil {

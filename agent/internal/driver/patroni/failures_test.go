@@ -56,7 +56,7 @@ func TestASwitchoverThatFailsIsReported(t *testing.T) {
 		l, ctx := newLab(drivertest.NewLab(t), major, "", "", ""), t.Context()
 		first, second := l.members[0], l.members[1]
 		ready := func() {
-			wait.For(t, "a hand-over can begin", func() error { return first.driver().Driver.(driver.HandOverChecker).CheckHandOver(ctx) })
+			wait.For(t, "a hand-over can begin", func() error { return first.driver().Driver.(driver.Switcher).CheckHandOver(ctx) })
 		}
 
 		t.Log("the password is wrong")

@@ -46,7 +46,7 @@ type answers struct {
 func judge(a *answers) driver.Facts {
 	f := judgeMember(a)
 	switch {
-	case a.Own == nil || f.Unsupported != "":
+	case a.Own == nil || f.Cause(driver.Unsupported) != "":
 	case a.Cluster != nil && a.Own.runs():
 		a.Cluster.checkValues(&f)
 	default:
@@ -62,7 +62,7 @@ func judgeMember(a *answers) (f driver.Facts) {
 		f.Degrade(wire.StatusUnavailable, "%s, and nothing listens at %s", a.Down, a.Listens)
 		return f
 	case !own.supported():
-		return driver.Facts{Unsupported: "this is Patroni " + own.Patroni.Version + ", and the driver knows 3 and 4"}
+		return driver.NotSupported("this is Patroni %s, and the driver knows 3 and 4", own.Patroni.Version)
 	case !own.runs():
 		return judgeNotRunning(own)
 	}
@@ -71,13 +71,13 @@ func judgeMember(a *answers) (f driver.Facts) {
 	own.reportBackups(&f, "")
 	if c == nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ClusterError)
-		f.MarkUnsafe("nobody knows how the other members are")
+		f.Mark(driver.Unsafe, "nobody knows how the other members are")
 		return f
 	}
 	f.StoreID, f.Attributes["failover_priority"] = c.self.Name, c.self.priority()
 	if len(a.Edited) > 0 {
-		f.PendingRestart = cmp.Or(f.PendingRestart, "these settings wait for a restart: "+strings.Join(a.Edited, ", "))
-		f.MarkUnsafe(unprocessed)
+		f.NeedsRestart = cmp.Or(f.NeedsRestart, "these settings wait for a restart: "+strings.Join(a.Edited, ", "))
+		f.Mark(driver.Unsafe, unprocessed)
 	}
 	a.Work.report(c, &f)
 	a.Work.addCaveats(c, &f)
@@ -87,9 +87,9 @@ func judgeMember(a *answers) (f driver.Facts) {
 	}
 	switch {
 	case c.settings.standby():
-		f.Unsupported = "this is a standby cluster, and the driver knows only clusters that have a primary"
+		f.Mark(driver.Unsupported, "this is a standby cluster, and the driver knows only clusters that have a primary")
 	case a.Citus:
-		f.Unsupported = "the server has loaded Citus, and the driver does not know its groups"
+		f.Mark(driver.Unsupported, "the server has loaded Citus, and the driver does not know its groups")
 	case own.isPrimary():
 		judgePrimary(a, &f)
 		c.barSuccessors(&f.Switchover)
@@ -114,10 +114,10 @@ func describe(own *status) (f driver.Facts) {
 	}
 	f.Shards[0].Role = f.Role
 	if own.Pending {
-		f.PendingRestart = "settings wait for a restart"
+		f.NeedsRestart = "settings wait for a restart"
 	}
 	if len(own.PendingFor) > 0 {
-		f.PendingRestart = "these settings wait for a restart: " + strings.Join(slices.Sorted(maps.Keys(own.PendingFor)), ", ")
+		f.NeedsRestart = "these settings wait for a restart: " + strings.Join(slices.Sorted(maps.Keys(own.PendingFor)), ", ")
 	}
 	return f
 }
@@ -141,12 +141,12 @@ func judgeNotRunning(own *status) (f driver.Facts) {
 	f.StartFailed = strings.Contains(own.State, "start failed") // includes "restart failed"
 	if slices.Contains(joiningStates, own.State) {
 		f.Degrade(wire.StatusJoining, "Patroni reports PostgreSQL as %s", own.State)
-		f.MarkUnsafe("it is starting or copying its data")
+		f.Mark(driver.Unsafe, "it is starting or copying its data")
 	} else {
 		f.Degrade(wire.StatusUnavailable, "Patroni reports PostgreSQL as %s", own.State)
 	}
 	if own.Pause {
-		f.MarkUnsafe(paused)
+		f.Mark(driver.Unsafe, paused)
 	}
 	return f
 }
@@ -174,13 +174,13 @@ func judgePrimary(a *answers, f *driver.Facts) {
 	if c.leader != c.self {
 		f.Degrade(wire.StatusUnhealthy, "it is a primary without the leader lock")
 		if !c.Pause || c.leader == nil {
-			f.MarkUnsafe("Patroni is about to demote it")
+			f.Mark(driver.Unsafe, "Patroni is about to demote it")
 			return
 		}
 		// A paused Patroni leaves a second primary alone, so a person has to stop it. It has no lock to hand over.
 		f.Duty = driver.Alone
 		if err := c.leaderless(); err != nil {
-			f.MarkUnsafe("%s", err)
+			f.Mark(driver.Unsafe, "%s", err)
 		}
 		return
 	}
@@ -188,7 +188,7 @@ func judgePrimary(a *answers, f *driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, "commits wait: synchronous_mode_strict is on, and there is no synchronous standby")
 	}
 	if err := c.busy(); err != nil {
-		f.MarkUnsafe("%s", err)
+		f.Mark(driver.Unsafe, "%s", err)
 	}
 	switch successors := c.successors(others); {
 	case len(others) == 0:
@@ -197,7 +197,7 @@ func judgePrimary(a *answers, f *driver.Facts) {
 		f.Duty = driver.CannotHandOver
 	default:
 		if why := whyNoneReady(successors, c.ineligible, a.OthersBehind); why != "" {
-			f.MarkUnsafe("no member can take over now: %s", why)
+			f.Mark(driver.Unsafe, "no member can take over now: %s", why)
 		}
 	}
 }
@@ -248,14 +248,14 @@ func (c *cluster) fallbacks() []*member {
 func judgeReplica(a *answers, f *driver.Facts) {
 	c := a.Cluster
 	if c.Pause {
-		f.MarkUnsafe(paused)
+		f.Mark(driver.Unsafe, paused)
 	}
 	if c.self.status.Log.Paused {
-		f.MarkUnsafe("somebody has paused its replay, and a restart would resume it")
+		f.Mark(driver.Unsafe, "somebody has paused its replay, and a restart would resume it")
 	}
 	if err := c.leaderless(); err != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
-		f.MarkUnsafe("no leader serves, so it may have writes that no other member has")
+		f.Mark(driver.Unsafe, "no leader serves, so it may have writes that no other member has")
 		return
 	}
 	toSelf := c.leader.status.streamTo(c.self.Name)
@@ -268,20 +268,20 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	}
 
 	if standIns, needed := c.standIns(); needed && len(standIns) == 0 {
-		f.Downtime = "commits wait while it is down, because synchronous_mode_strict is on and no other member can be synchronous"
+		f.Mark(driver.Downtime, "commits wait while it is down, because synchronous_mode_strict is on and no other member can be synchronous")
 	} else if why := whyNoneReady(standIns, c.detached, a.StandInsBehind); why != "" {
-		f.MarkUnsafe("commits would wait without it: %s", why)
+		f.Mark(driver.Unsafe, "commits would wait without it: %s", why)
 		return
 	}
 	if f.Status != wire.StatusHealthy {
 		return
 	}
 	if why := whyNoneReady(c.fallbacks(), c.detached, a.OthersBehind); why != "" {
-		f.MarkUnsafe("the leader needs it: %s", why)
+		f.Mark(driver.Unsafe, "the leader needs it: %s", why)
 		if slices.ContainsFunc(c.successors(c.replicas()), func(m *member) bool {
 			return slices.Contains(a.OthersBehind, m.Name) && m.status.Log.Received > m.status.Log.Replayed
 		}) {
-			f.MarkUnsafe("if a member is delayed on purpose, give it the tag nofailover")
+			f.Mark(driver.Unsafe, "if a member is delayed on purpose, give it the tag nofailover")
 		}
 	}
 }

@@ -125,7 +125,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"copying its data", "replica", func(r *recording) { r.Own.State = "creating replica" },
 			want{Status: wire.StatusJoining, Reason: "creating replica", UnsafeToStop: "copying its data"}},
 		{"a setting needs a restart", "replica", func(r *recording) { r.Own.Pending, r.Own.PendingFor = true, map[string]any{"port": nil} },
-			want{PendingRestart: "restart: port"}},
+			want{NeedsRestart: "restart: port"}},
 
 		{"no replicas", "leader", without("pg-2", "pg-3"), want{Duty: driver.Alone}},
 		{"an unknown state", "replica", func(r *recording) { r.Own.State = "upgrading" }, want{Unknown: `state…"upgrading"`}},

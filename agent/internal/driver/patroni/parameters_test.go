@@ -34,7 +34,7 @@ func TestAChangedParameterNeedsARestartUntilPatroniHasProcessedIt(t *testing.T) 
 	} {
 		a := load(t, "replica", nil)
 		a.Edited = seen.note(configWith(t, step.parameters), 150000, time.Unix(step.second, 0))
-		if f := judge(a); strings.Join(a.Edited, " ") != step.want || (f.PendingRestart != "" && f.UnsafeToStop != "") != (step.want != "") {
+		if f := judge(a); strings.Join(a.Edited, " ") != step.want || (f.NeedsRestart != "" && f.UnsafeToStop() != "") != (step.want != "") {
 			t.Errorf("want %+v; got %v and %+v", step, a.Edited, f)
 		}
 	}

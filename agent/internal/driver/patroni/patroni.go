@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -38,12 +37,13 @@ func rights(c driver.Config) string {
 const stateUnknown = "unknown"
 
 type patroni struct {
+	driver.Plain
 	config driver.Config
 	api    *api
 	// justEdited is true if the last status check found a change of /config that Patroni may not have processed.
 	justEdited atomic.Bool
 	pid        atomic.Int64 // see postmaster()
-	reported   atomic.Value // the []record.OtherWork of the last status check
+	reported   atomic.Value // the []record.Obstacle of the last status check
 	watch      workWatch
 
 	// Only Status uses the fields below.
@@ -56,6 +56,13 @@ type patroni struct {
 	accepted time.Time         // when Patroni last accepted the login
 	noCitus  string            // the start time of the PostgreSQL process, cached once a check has found no Citus in it
 }
+
+var (
+	_ driver.Switcher    = (*patroni)(nil)
+	_ driver.Restarter   = (*patroni)(nil)
+	_ driver.Predictor   = (*patroni)(nil)
+	_ driver.Snapshotter = (*patroni)(nil)
+)
 
 func open(c driver.Config) (driver.Driver, error) {
 	if _, _, err := net.SplitHostPort(c.Address); err != nil || strings.Contains(c.Address, "/") {
@@ -81,8 +88,8 @@ func (p *patroni) Close() {
 // postmaster returns the PID that a status check has last found for PostgreSQL, or 0.
 func (p *patroni) postmaster() int { return int(p.pid.Load()) }
 
-func (p *patroni) reportedWork() []record.OtherWork {
-	work, _ := p.reported.Load().([]record.OtherWork)
+func (p *patroni) reportedWork() []record.Obstacle {
+	work, _ := p.reported.Load().([]record.Obstacle)
 	return work
 }
 
@@ -97,7 +104,7 @@ func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
 	if a.ClusterError == "" { // an unreadable DCS is no part of a healthy switchover, and the alarm has to name it
 		p.writes.soften(f.Writes, p.handsOver(), time.Now())
 	}
-	p.reported.Store(slices.Clone(f.OtherWork))
+	p.reported.Store(f.OtherWork())
 	f.Remember(p.memory(began))
 	return f, nil
 }

@@ -150,16 +150,16 @@ func (s *status) reportBackups(f *driver.Facts, name string) {
 }
 
 // refuseNew returns an error if there is work of a kind that is not among the accepted work.
-func (w work) refuseNew(c *cluster, accepted []record.OtherWork) error {
+func (w work) refuseNew(c *cluster, accepted []record.Obstacle) error {
 	if w.Stale {
 		return errors.New("PostgreSQL has not answered the query for backups and consumers")
 	}
 	var f driver.Facts
 	c.self.status.reportBackups(&f, "")
 	w.report(c, &f)
-	for _, found := range f.OtherWork {
-		if !slices.ContainsFunc(accepted, func(old record.OtherWork) bool { return old.Kind == found.Kind }) {
-			return errors.New(found.What)
+	for _, found := range f.OtherWork() {
+		if !slices.ContainsFunc(accepted, func(old record.Obstacle) bool { return old.Work == found.Work }) {
+			return errors.New(found.Cause)
 		}
 	}
 	return nil
@@ -179,7 +179,7 @@ func (w work) addCaveats(c *cluster, f *driver.Facts) {
 			"and the agent can check for that only with a working login in datastore.sql", machine.Some(strangers)))
 	}
 	if len(risks) > 0 {
-		f.AddCaveat(record.CodeRisk, "%s", strings.Join(risks, "; "))
+		f.Mark(record.ObstacleRisk, "%s", strings.Join(risks, "; "))
 	}
 }
 

@@ -79,9 +79,9 @@ func TestWorkAndSlotsAreFactsOfTheirOwn(t *testing.T) {
 		want            string
 	}{
 		{"nothing", "leader", nil, none},
-		{"a backup of the leader", "leader", startBackup, "[{backup…from it…}] []"},
-		{"a backup of the replica", "replica", startBackup, "[{backup…from it…}] []"},
-		{"a backup of a successor", "leader", func(r *recording) { r.Statuses["pg-2"].Streams = []stream{{State: "backup"}} }, "[{backup…from pg-2"},
+		{"a backup of the leader", "leader", startBackup, "[{work…from it… backup []}] []"},
+		{"a backup of the replica", "replica", startBackup, "[{work…from it… backup []}] []"},
+		{"a backup of a successor", "leader", func(r *recording) { r.Statuses["pg-2"].Streams = []stream{{State: "backup"}} }, "[{work…from pg-2… backup []}"},
 		{"a slot", "leader", slot, "[{lost_slot…cdc"},
 		{"a slot without a hand-over", "leader", all(slot, tagged("nofailover", true, "pg-2", "pg-3")), none},
 		{"a permanent slot", "leader", all(slot, permanent), none},
@@ -94,14 +94,14 @@ func TestWorkAndSlotsAreFactsOfTheirOwn(t *testing.T) {
 		{"a refused login", "leader", func(r *recording) { r.Work.Refused = "28P01" }, "[{risk…28P01"},
 	} {
 		f := judge(load(t, row.recording, row.change))
-		recorded.Text(t, row.name, fmt.Sprint(f.OtherWork, f.Caveats), row.want)
-		recorded.Text(t, row.name, f.UnsafeToStop, "")
+		recorded.Text(t, row.name, fmt.Sprint(f.OtherWork(), f.Caveats()), row.want)
+		recorded.Text(t, row.name, f.UnsafeToStop(), "")
 	}
 }
 
 func TestTheLastCheckAcceptsOverriddenWork(t *testing.T) {
 	a := load(t, "leader", startBackup)
 	recorded.Error(t, a.Work.refuseNew(a.Cluster, nil), "base backup")
-	recorded.Error(t, a.Work.refuseNew(a.Cluster, judge(a).OtherWork), "")
-	recorded.Error(t, work{Stale: true}.refuseNew(a.Cluster, judge(a).OtherWork), "has not answered")
+	recorded.Error(t, a.Work.refuseNew(a.Cluster, judge(a).OtherWork()), "")
+	recorded.Error(t, work{Stale: true}.refuseNew(a.Cluster, judge(a).OtherWork()), "has not answered")
 }

@@ -88,7 +88,7 @@ func ExplainPause(f *driver.Facts, own, primary map[string]int64) {
 	for _, name := range LimitNames {
 		if has, known := own[name]; known && has < primary[name] {
 			why = fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d): raise the setting, and restart this standby by hand", name, has, primary[name])
-			f.MarkUnsafe("%s", why)
+			f.Mark(driver.Unsafe, "%s", why)
 			break
 		}
 	}

@@ -45,7 +45,7 @@ type Shutdown struct {
 // WatchShutdown inspects a server that is known to be shutting down.
 func WatchShutdown(postmaster int) Shutdown { return judgeShutdown(titles(postmaster)) }
 
-// Stopping implements driver.StopWatcher.
+// Stopping implements the method of driver.Driver.
 func Stopping(postmaster int) string { return WatchShutdown(postmaster).WaitsFor }
 
 // Cause returns the sentence that says why writes are down.

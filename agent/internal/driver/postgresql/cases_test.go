@@ -73,7 +73,7 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 		top.Await("may stop", statustest.Free)
 
 		primary.set("synchronous_standby_names", `2 ("pg-2", "pg-3")`)
-		first.Await("announces downtime", func(f driver.Facts) bool { return f.Downtime != "" && f.UnsafeToStop == "" })
+		first.Await("announces downtime", func(f driver.Facts) bool { return f.Cause(driver.Downtime) != "" && f.UnsafeToStop() == "" })
 		one.stop()
 		top.AwaitStatus(wire.StatusUnhealthy, "commits wait")
 	})
@@ -153,7 +153,7 @@ func TestAStandbyOnADeadConnectionIsNotHealthy(t *testing.T) {
 		seen.Await("is healthy", statustest.Free)
 
 		proxy.dead.Store(1 << 30)
-		if f := seen.AwaitStatus(wire.StatusUnhealthy, "cannot be asked"); f.Shards[0].Lag != nil || f.UnsafeToStop == "" {
+		if f := seen.AwaitStatus(wire.StatusUnhealthy, "cannot be asked"); f.Shards[0].Lag != nil || f.UnsafeToStop() == "" {
 			t.Errorf("want no lag, and an objection; got %+v", f)
 		}
 
@@ -217,7 +217,7 @@ func TestAStandbyObjectsWhileItsPrimaryIsDown(t *testing.T) {
 		seen.Await("knows the primary", func(f driver.Facts) bool { return statustest.Free(f) && f.Attributes["primary"] == primary.address })
 		primary.stop()
 		primary.startAgain()
-		if f, err := seen.Status(t.Context()); err != nil || f.UnsafeToStop != "" {
+		if f, err := seen.Status(t.Context()); err != nil || f.UnsafeToStop() != "" {
 			t.Errorf("want a stale connection to cause no objection; got %+v, %v", f, err)
 		}
 		primary.Kill()
@@ -239,7 +239,7 @@ func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
 		seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone })
 
 		primary.set("shared_preload_libraries", "pg_stat_statements")
-		seen.Await("needs a restart", func(f driver.Facts) bool { return strings.Contains(f.PendingRestart, "shared_preload_libraries") })
+		seen.Await("needs a restart", func(f driver.Facts) bool { return strings.Contains(f.NeedsRestart, "shared_preload_libraries") })
 		l.Must(seen.Prepare(t.Context(), statustest.Notes{})) // must succeed even without the right to run CHECKPOINT
 	})
 }
@@ -295,7 +295,7 @@ func TestAServerThatStartsOrStopsHasNoWrongPassword(t *testing.T) {
 	primary.stop()
 	standby.Command = l.program("postgres", "-D", l.Dir+"/copy")
 	l.Must(standby.Start())
-	if f := standby.driver().AwaitStatus(wire.StatusJoining, "the database system"); f.UnsafeToStop == "" {
+	if f := standby.driver().AwaitStatus(wire.StatusJoining, "the database system"); f.UnsafeToStop() == "" {
 		t.Errorf("want an objection; got %+v", f)
 	}
 }

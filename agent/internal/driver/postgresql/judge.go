@@ -47,7 +47,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	}
 	own := a.Own
 	if why := own.unsupported(); why != "" {
-		return driver.Facts{Unsupported: why}
+		return driver.NotSupported("%s", why)
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: c.Address, StoreVersion: own.Version,
 		Shards:     []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
@@ -55,7 +55,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	f.SetProduct("PostgreSQL", strconv.Itoa(own.Major))
 	f.Marks = []string{own.System}
 	if own.Pending != "" {
-		f.PendingRestart = "these settings wait for a restart: " + own.Pending
+		f.NeedsRestart = "these settings wait for a restart: " + own.Pending
 	}
 	for _, to := range own.Senders {
 		if to.State == "backup" {
@@ -104,10 +104,10 @@ func judgeRejection(message, detail string) (f driver.Facts) {
 	case strings.Contains(message, "shutting down"):
 		f.Degrade(wire.StatusUnavailable, "%s", message)
 	case strings.Contains(detail, "Hot standby mode is disabled"):
-		f.Unsupported = "it is a standby that takes no connections; set hot_standby = on"
+		f.Mark(driver.Unsupported, "it is a standby that takes no connections; set hot_standby = on")
 	default:
 		f.Degrade(wire.StatusJoining, "%s", message)
-		f.MarkUnsafe("it is starting or recovering, and its role is not known")
+		f.Mark(driver.Unsafe, "it is starting or recovering, and its role is not known")
 	}
 	return f
 }
@@ -128,12 +128,12 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 		if a.Rival != "" { // no standby will come, and the repair needs a stop
 			f.Degrade(wire.StatusUnhealthy, "%s is a primary too", a.Rival)
 		} else {
-			f.MarkUnsafe("it has commits that no standby has confirmed")
+			f.Mark(driver.Unsafe, "it has commits that no standby has confirmed")
 		}
 	}
 	_, behind := a.splitSenders(standbys)
 	for _, to := range behind {
-		f.MarkUnsafe("standby %s is behind or silent, and a shutdown would wait for it", to)
+		f.Mark(driver.Unsafe, "standby %s is behind or silent, and a shutdown would wait for it", to)
 	}
 }
 
@@ -144,18 +144,18 @@ func judgeStandby(a *answers, f *driver.Facts) {
 		f.Attributes["delay_seconds"] = own.delay().Seconds()
 	}
 	if own.Paused {
-		f.MarkUnsafe("somebody has paused its replay, and a restart would resume it")
+		f.Mark(driver.Unsafe, "somebody has paused its replay, and a restart would resume it")
 	}
 	if len(chain) == 0 {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ChainError)
-		f.MarkUnsafe("the primary cannot be queried, so this replica may have writes that no other server has")
+		f.Mark(driver.Unsafe, "the primary cannot be queried, so this replica may have writes that no other server has")
 		return
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
 	f.Attributes["primary"], f.Attributes["upstream"] = primary.Address, upstream.Address
 	f.MemberID, f.Members = own.idAt(upstream), append(upstream.family(), own.family()[1:]...)
 	if own.Receiver != nil && own.Receiver.Slot == "" && !own.Restores && upstream.KeepsNoWAL {
-		f.AddCaveat(record.CodeRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; "+
+		f.Mark(record.ObstacleRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; "+
 			"set wal_keep_size on that server, or create a slot there and name it in primary_slot_name", upstream.Address)
 	}
 	switch {
@@ -205,10 +205,10 @@ func judgeSpare(a *answers, f *driver.Facts) {
 		switch needed := primary.synchronous().needed; {
 		case confirming >= needed:
 		case confirming+len(awaited) >= needed:
-			f.MarkUnsafe("commits would wait without it, because these synchronous standbys are away or behind: %s", strings.Join(awaited, ", "))
+			f.Mark(driver.Unsafe, "commits would wait without it, because these synchronous standbys are away or behind: %s", strings.Join(awaited, ", "))
 			return
 		default:
-			f.Downtime = "commits wait while it is down, because synchronous_standby_names has no standby to spare"
+			f.Mark(driver.Downtime, "commits wait while it is down, because synchronous_standby_names has no standby to spare")
 		}
 	}
 	missing := primary.idleSlots()
@@ -218,7 +218,7 @@ func judgeSpare(a *answers, f *driver.Facts) {
 		}
 	}
 	if f.Status == wire.StatusHealthy && len(missing) > 0 && !slices.ContainsFunc(caughtUp, func(to sender) bool { return to.Replays }) {
-		f.MarkUnsafe("it is the last standby that keeps up; away or behind: %s", strings.Join(missing, ", "))
+		f.Mark(driver.Unsafe, "it is the last standby that keeps up; away or behind: %s", strings.Join(missing, ", "))
 	}
 }
 

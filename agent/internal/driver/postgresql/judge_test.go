@@ -74,7 +74,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"starting", "shutting-down", func(a *answers) { a.Rejection.Message = "the database system is starting up" },
 			want{Status: wire.StatusJoining, Reason: "starting up", UnsafeToStop: "its role is not known"}},
 
-		{"a setting needs a restart", "alone", func(a *answers) { a.Own.Pending = "port" }, want{Duty: driver.Alone, PendingRestart: "port"}},
+		{"a setting needs a restart", "alone", func(a *answers) { a.Own.Pending = "port" }, want{Duty: driver.Alone, NeedsRestart: "port"}},
 		{"only a slot shows a standby", "primary", func(a *answers) { a.Own.Senders = nil }, want{Duty: driver.CannotHandOver}},
 		{"the standbys have no slots", "primary", func(a *answers) { a.Own.Slots = nil }, want{Duty: driver.CannotHandOver}},
 		{"only synchronous_standby_names shows a standby", "primary-commits-wait", func(a *answers) { a.Own.Slots = nil }, states["primary-commits-wait"]},

@@ -48,6 +48,11 @@ type postgresql struct {
 	consumers  pg.Consumers
 }
 
+var (
+	_ driver.Predictor   = (*postgresql)(nil)
+	_ driver.Snapshotter = (*postgresql)(nil)
+)
+
 // memory is what the driver passes on to the next agent.
 type memory struct {
 	Standby driver.LastSeen `json:"standby,omitzero"`

@@ -51,8 +51,8 @@ func TestAFileErrorIsPredictedExactlyIfTheServerDoesNotStart(t *testing.T) {
 				}
 				seen := m.driver()
 				report := predict(t, seen)
-				if f := seen.Await("is healthy", func(driver.Facts) bool { return true }); f.PendingRestart != "" {
-					t.Errorf("%q: want a prediction to leave the status alone; got %s", edit, f.PendingRestart)
+				if f := seen.Await("is healthy", func(driver.Facts) bool { return true }); f.NeedsRestart != "" {
+					t.Errorf("%q: want a prediction to leave the status alone; got %s", edit, f.NeedsRestart)
 				}
 				m.stop()
 				if starts := m.starts(); starts != (len(report.Harms) == 0) {

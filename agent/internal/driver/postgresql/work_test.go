@@ -22,12 +22,12 @@ import (
 
 func awaitWork(w statustest.Watcher, text string) driver.Facts {
 	return w.Await("waits for "+text, func(f driver.Facts) bool {
-		return len(f.OtherWork) == 1 && strings.Contains(f.OtherWork[0].What, text) && f.UnsafeToStop == ""
+		return len(f.OtherWork()) == 1 && strings.Contains(f.OtherWork()[0].Cause, text) && f.UnsafeToStop() == ""
 	})
 }
 
 func awaitNoWork(w statustest.Watcher) {
-	w.Await("has no other work", func(f driver.Facts) bool { return len(f.OtherWork) == 0 && f.Writes.Is(record.WritesUp) })
+	w.Await("has no other work", func(f driver.Facts) bool { return len(f.OtherWork()) == 0 && f.Writes.Is(record.WritesUp) })
 }
 
 func awaitOutage(w statustest.Watcher, cause string) {
@@ -46,7 +46,7 @@ func TestBackupSessionsAreSeenWithoutTheirStatements(t *testing.T) {
 		primary.sql("SELECT 'pg_backup_start()'")
 		awaitNoWork(seen)
 		primary.sql(start)
-		if f := awaitWork(seen, "a client at 127.0.0.1"); strings.Contains(fmt.Sprint(f), "secret") || f.OtherWork[0].Since.IsZero() {
+		if f := awaitWork(seen, "a client at 127.0.0.1"); strings.Contains(fmt.Sprint(f), "secret") || f.OtherWork()[0].Since.IsZero() {
 			t.Errorf("want an age and no statement; got %+v", f)
 		}
 		primary.sql("SET application_name = 'pgBackRest [backup]'")
@@ -105,9 +105,9 @@ func TestAStandbyExplainsItsTrouble(t *testing.T) {
 	primary := l.members[0]
 	standby := l.standby(primary.address, false, "")
 	top, below := primary.driver(), standby.driver()
-	below.Await("has a risk", func(f driver.Facts) bool { return len(f.Caveats) == 1 && f.Caveats[0].Code == record.CodeRisk })
+	below.Await("has a risk", func(f driver.Facts) bool { return len(f.Caveats()) == 1 && f.Caveats()[0].Kind == record.ObstacleRisk })
 	primary.set("wal_keep_size", "64MB")
-	below.Await("has no risk", func(f driver.Facts) bool { return len(f.Caveats) == 0 })
+	below.Await("has no risk", func(f driver.Facts) bool { return len(f.Caveats()) == 0 })
 
 	writer, thaw := drivertest.StartWriter(l, 50*time.Millisecond), standby.Freeze()
 	awaitOutage(top, "synchronous standby: pg-2")

@@ -26,7 +26,7 @@ func TestWritesWorkAndCaveatsNeedEvidence(t *testing.T) {
 		{"synchronous", func(a *answers) { a.Chain[0].CommitWaits = true }, "{up"},
 		{"synchronous", func(a *answers) { a.CaughtUp = nil }, "<nil>"},
 		{"synchronous-other-hung", func(a *answers) { a.Chain[0].CommitWaits = true }, "{down…pg-3"},
-		{"alone", func(a *answers) { a.Own.Senders = []sender{{Name: "pg_basebackup", State: "backup"}} }, "[{backup…taking a base backup"},
+		{"alone", func(a *answers) { a.Own.Senders = []sender{{Name: "pg_basebackup", State: "backup"}} }, "[{work…taking a base backup… backup []}"},
 		{"standby", slotless, "[{risk"},
 		{"standby", func(a *answers) { slotless(a); a.Own.Restores = true }, "[] []"},
 		{"primary", func(a *answers) { a.Activity.Slots = []pg.Slot{{Name: "cdc", Lasting: true}} }, "[{lost_slot…cdc"},
@@ -36,7 +36,7 @@ func TestWritesWorkAndCaveatsNeedEvidence(t *testing.T) {
 			row.change(a)
 		}
 		f := judge(driver.Config{OwnHandOver: true}, a, rememberFor)
-		recorded.Text(t, row.recording, fmt.Sprint(f.Writes, f.OtherWork, f.Caveats), row.want)
+		recorded.Text(t, row.recording, fmt.Sprint(f.Writes, f.OtherWork(), f.Caveats()), row.want)
 	}
 }
 

@@ -16,7 +16,7 @@ type Want struct {
 	Status string // HEALTHY if empty
 	Duty   driver.Duty
 	// These fields are patterns, as described at Text(). If a field is omitted, the fact must be empty.
-	Reason, UnsafeToStop, Downtime, Offline, Loss, PendingRestart string
+	Reason, UnsafeToStop, Downtime, Offline, Loss, NeedsRestart string
 	// Unsupported and Unknown are patterns too. If either is set, Check ignores the other facts, as the agent does.
 	Unsupported, Unknown string
 	RestartCures         bool
@@ -34,8 +34,8 @@ func (w Want) Check(t testing.TB, f driver.Facts) {
 
 // Compare returns an error that lists each fact that differs from w, or nil. A recording test uses it to wait for a state.
 func (w Want) Compare(f driver.Facts) error {
-	if w.Unsupported != "" || f.Unsupported != "" {
-		return compare("Unsupported", f.Unsupported, w.Unsupported)
+	if w.Unsupported != "" || f.Cause(driver.Unsupported) != "" {
+		return compare("Unsupported", f.Cause(driver.Unsupported), w.Unsupported)
 	}
 	if w.Unknown != "" || f.Unknown != "" {
 		return compare("Unknown", f.Unknown, w.Unknown)
@@ -59,11 +59,11 @@ func (w Want) Compare(f driver.Facts) error {
 	}
 	return errors.Join(append(errs,
 		compare("Reason", f.Reason, w.Reason),
-		compare("UnsafeToStop", f.UnsafeToStop, w.UnsafeToStop),
-		compare("Downtime", f.Downtime, w.Downtime),
-		compare("Offline", f.Offline, w.Offline),
-		compare("Loss", f.Loss, w.Loss),
-		compare("PendingRestart", f.PendingRestart, w.PendingRestart))...)
+		compare("UnsafeToStop", f.UnsafeToStop(), w.UnsafeToStop),
+		compare("Downtime", f.Cause(driver.Downtime), w.Downtime),
+		compare("Offline", f.Cause(driver.Offline), w.Offline),
+		compare("Loss", f.Cause(driver.Loss), w.Loss),
+		compare("NeedsRestart", f.NeedsRestart, w.NeedsRestart))...)
 }
 
 var dutyNames = map[driver.Duty]string{

@@ -16,8 +16,8 @@ func WritesAndWork(t testing.TB, f driver.Facts, writes, work string) {
 	if w := f.Writes; w != nil {
 		fmt.Fprintf(&report, "%s: %s %s", w.State, w.Cause, w.Advice)
 	}
-	for _, w := range f.OtherWork {
-		fmt.Fprintf(&listed, "%s: %s; ", w.Kind, w.What)
+	for _, w := range f.OtherWork() {
+		fmt.Fprintf(&listed, "%s: %s; ", w.Work, w.Cause)
 	}
 	Text(t, "Writes", report.String(), writes)
 	Text(t, "OtherWork", listed.String(), work)

@@ -143,13 +143,15 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
 	}
 	// Right after a start, INFO wrongly reports a replica as a master, until the server's periodic task has run once.
 	if f.Role == record.RolePrimary && c.self.has("slave") {
-		f.Role, f.Duty, f.Loss = roleSecondary, driver.None, ""
+		f.Role, f.Duty = roleSecondary, driver.None
+		f.Remove(driver.Loss)
 		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
 		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary yet")
 	}
 	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
 	if len(owners) == 0 {
-		f.Shards, f.Duty, f.Loss = []agent.Shard{}, driver.None, ""
+		f.Shards, f.Duty = []agent.Shard{}, driver.None
+		f.Remove(driver.Loss)
 		return absentees{}
 	}
 	f.Shards[0].ID = "slot-" + strconv.Itoa(owners[0].firstSlot)
@@ -178,11 +180,12 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 		f.Shards = append(f.Shards, agent.Shard{ID: f.VotingShard, Role: f.Role, Lag: driver.Seconds(0), MinHealthyCopies: len(voters)/2 + 1})
 	}
 	if err := c.obstacle(); err != nil {
-		f.MarkUnsafe("%s", err)
+		f.Mark(driver.Unsafe, "%s", err)
 	}
 	f.Duty = driver.Alone
 	if len(c.where(func(m *member) bool { return m.primary == c.self.id })) > 0 {
-		f.Duty, f.NoSuccessor = driver.CannotHandOver, allPriorityZero+" or cluster-replica-no-failover yes"
+		f.Duty = driver.CannotHandOver
+		f.Mark(driver.NoSuccessor, allPriorityZero+" or cluster-replica-no-failover yes")
 	}
 	for _, m := range c.where(func(m *member) bool {
 		return m.primary == c.self.id && (m.has("nofailover") || c.Priorities[m.address] == "0")
@@ -191,7 +194,8 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 	}
 	// An unreachable replica counts as a successor, because it may be able to take over once it is back.
 	if slices.ContainsFunc(c.promotable(), func(m member) bool { return c.Priorities[m.address] != "0" }) {
-		f.Duty, f.NoSuccessor = driver.CanHandOver, ""
+		f.Duty = driver.CanHandOver
+		f.Remove(driver.NoSuccessor)
 	}
 }
 

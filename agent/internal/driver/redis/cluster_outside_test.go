@@ -188,7 +188,7 @@ func TestTheDriverNamesWhyAServerRefusesWrites(t *testing.T) {
 		l.Must(os.Mkdir(filepath.Join(l.Dir, "redis-1", "dump.rdb"), 0o700))
 		l.do(0, "CONFIG SET rdb-key-save-delay 2000000")
 		l.do(0, "BGSAVE")
-		d.Await("sees the BGSAVE", func(f driver.Facts) bool { return strings.Contains(firstWork(f.OtherWork), "BGSAVE") })
+		d.Await("sees the BGSAVE", func(f driver.Facts) bool { return strings.Contains(firstWork(f.OtherWork()), "BGSAVE") })
 		d.Await("names the failed save", func(f driver.Facts) bool { return strings.Contains(f.Reason, "rdb_last_bgsave_status") })
 		expect("MISCONF", "CONFIG SET stop-writes-on-bgsave-error no")
 
@@ -203,7 +203,7 @@ func TestTheDriverNamesWhyAServerRefusesWrites(t *testing.T) {
 func TestASlowStopNamesTheReplicaThatItWaitsFor(t *testing.T) {
 	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "shutdown-timeout 600", "")
-	watcher, thaw := l.driver(0).Driver.(driver.StopWatcher), l.servers[1].Freeze()
+	watcher, thaw := l.driver(0), l.servers[1].Freeze()
 	l.Must(l.Write(t.Context(), 1))
 	stopped := l.startCLI("-p", strconv.Itoa(l.ports[0]), "SHUTDOWN")
 	wait.Until(t, "the replica is named", func() bool { return strings.Contains(watcher.Stopping(t.Context(), 0), l.clients[1].Options().Addr) })

@@ -85,7 +85,7 @@ func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Fact
 		why = r.secondPrimary(ctx, own, false)
 	}
 	if why != "" {
-		f.Caveats = append(f.Caveats, record.Caveat{Code: record.CodeDataLoss, Message: why, Actions: record.StopActions})
+		f.Add(record.Obstacle{Kind: record.ObstacleDataLoss, Cause: why, Actions: record.StopActions})
 	}
 }
 

@@ -95,7 +95,7 @@ func TestAFailoverOfTheClusterThatIsRefusedOrGetsNoVotesIsReported(t *testing.T)
 	d.Await("may hand its role over", mayHandOver)
 	l.driver(3).Await("is healthy", statustest.Free)
 	l.allow(3, "-cluster|failover")
-	l.driver(0).Await("is refused", func(f driver.Facts) bool { return strings.Contains(fmt.Sprint(f.Caveats), "+cluster|failover") })
+	l.driver(0).Await("is refused", func(f driver.Facts) bool { return strings.Contains(fmt.Sprint(f.Caveats()), "+cluster|failover") })
 	statustest.Fails(t, d.HandOver(ctx, statustest.Notes{}), "NOPERM", "cluster|failover")
 	l.allow(3, "")
 
@@ -122,11 +122,11 @@ func TestWhatCannotBeDoneOrCheckedInPlainReplicationIsReported(t *testing.T) {
 
 	t.Log("the driver may not ask whether Sentinel watches the primary")
 	l.allow(0, "-pubsub|numsub")
-	if f, err := primary.Status(ctx); err != nil || !strings.Contains(f.Loss, "PUBSUB NUMSUB") {
+	if f, err := primary.Status(ctx); err != nil || !strings.Contains(f.Cause(driver.Loss), "PUBSUB NUMSUB") {
 		t.Errorf("want no stop in place; got %+v, %v", f, err)
 	}
 	l.allow(0, "")
-	primary.Await("would lose nothing", func(f driver.Facts) bool { return f.Loss == "" })
+	primary.Await("would lose nothing", func(f driver.Facts) bool { return f.Cause(driver.Loss) == "" })
 
 	t.Log("a replica cannot be asked after the start of its primary")
 	notes := statustest.Notes{}

@@ -40,7 +40,7 @@ func (r *redis) SwitchOver(ctx context.Context, notes driver.Notes, to string) e
 	return errors.New("without Sentinel or Cluster, clients would not find the new primary")
 }
 
-// CheckHandOver implements driver.HandOverChecker.
+// CheckHandOver implements driver.Switcher.
 func (r *redis) CheckHandOver(ctx context.Context) error {
 	own, err := readInfo(ctx, r.own())
 	if err == nil && own.Info.is("cluster_enabled") {

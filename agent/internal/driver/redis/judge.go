@@ -49,7 +49,7 @@ func (a *answers) chained() bool { return a.Primary != nil && a.Primary.Address 
 func judge(c driver.Config, a *answers) driver.Facts {
 	own := a.Own
 	if own.isSentinel() {
-		return driver.Facts{Unsupported: "this is a Sentinel; write its server into datastore.address, and it into datastore.sentinel"}
+		return driver.NotSupported("this is a Sentinel; write its server into datastore.address, and it into datastore.sentinel")
 	}
 	var f driver.Facts
 	own.checkRole(&f)
@@ -65,10 +65,9 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	case a.Sentinel != nil:
 		missing = judgeSentinel(a, &f)
 	case own.Watched:
-		f.Unsupported, f.UnsupportedErr = noSentinel, ErrNoSentinel
+		f.Mark(driver.Unsupported, NoSentinel)
 	case own.WatchedError != "" && f.Duty == driver.CannotHandOver:
-		f.Loss = agent.JoinReasons(f.Loss,
-			fmt.Sprintf("the agent cannot tell whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.WatchedError))
+		f.Mark(driver.Loss, "the agent cannot tell whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.WatchedError)
 	}
 	if own.Info.is("cluster_enabled") {
 		judgeClusterWrites(a, &f)
@@ -109,17 +108,18 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 // judgePrimary judges a primary as in plain replication. With Sentinel or Cluster, a later step corrects Facts.Duty, because
 // Sentinel and Cluster also report replicas that are down.
 func (s *server) judgePrimary(file fields, f *driver.Facts) {
-	f.Duty, f.Loss = driver.Alone, s.loss(file)
+	f.Duty = driver.Alone
+	f.Mark(driver.Loss, "%s", s.loss(file))
 	if len(s.replicas()) > 0 || s.Info.is("repl_backlog_active") { // Redis keeps the backlog after the last replica disconnects, by default for an hour
 		f.Duty = driver.CannotHandOver
 	}
 	for _, replica := range s.replicas() {
 		if replica["state"] != "online" {
-			f.MarkUnsafe("replica %s is copying all data from it", replica.address())
+			f.Mark(driver.Unsafe, "replica %s is copying all data from it", replica.address())
 		}
 	}
 	if s.failsOver() {
-		f.MarkUnsafe("somebody's FAILOVER is under way")
+		f.Mark(driver.Unsafe, "somebody's FAILOVER is under way")
 	}
 }
 
@@ -130,7 +130,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	switch {
 	case a.Primary == nil:
 		f.Degrade(wire.StatusUnhealthy, "%s", a.PrimaryError)
-		f.MarkUnsafe("its primary cannot be queried, so it may have writes that no other server has")
+		f.Mark(driver.Unsafe, "its primary cannot be queried, so it may have writes that no other server has")
 	case own.Info.is("master_sync_in_progress"):
 		f.Degrade(wire.StatusJoining, "it is copying all data from %s", own.upstream())
 	case !own.streams():
@@ -174,10 +174,10 @@ func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duratio
 	needed := int(s.Settings.number("min-replicas-to-write"))
 	switch {
 	case missing > 0 && others < max(needed, 1):
-		f.MarkUnsafe("its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
-		f.UnsafeToStop = agent.JoinReasons(f.UnsafeToStop, down.advice)
+		f.Mark(driver.Unsafe, "its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
+		f.Mark(driver.Unsafe, "%s", down.advice)
 	case others < needed:
-		f.Downtime = fmt.Sprintf("its primary has min-replicas-to-write %d, and refuses writes without it", needed)
+		f.Mark(driver.Downtime, "its primary has min-replicas-to-write %d, and refuses writes without it", needed)
 	}
 }
 

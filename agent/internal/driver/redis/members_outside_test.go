@@ -32,7 +32,7 @@ func TestAnAtomicSlotMigrationIsAResharding(t *testing.T) {
 			wait.Until(t, "the source has forked", func() bool { return strings.Contains(l.clients[0].Info(t.Context()).Val(), "_in_progress:1") })
 			for i := range 2 {
 				l.driver(i).Await("sees the migration", func(f driver.Facts) bool {
-					return len(f.OtherWork) == 1 && strings.Contains(f.OtherWork[0].What, "a slot migration is running")
+					return len(f.OtherWork()) == 1 && strings.Contains(f.OtherWork()[0].Cause, "a slot migration is running")
 				})
 			}
 			if name == "Redis" {
@@ -41,7 +41,7 @@ func TestAnAtomicSlotMigrationIsAResharding(t *testing.T) {
 				l.do(0, "CLUSTER CANCELSLOTMIGRATIONS")
 			}
 			for i := range 2 {
-				l.driver(i).Await("sees its end", func(f driver.Facts) bool { return statustest.Free(f) && len(f.OtherWork) == 0 })
+				l.driver(i).Await("sees its end", func(f driver.Facts) bool { return statustest.Free(f) && len(f.OtherWork()) == 0 })
 			}
 		})
 	}
@@ -51,7 +51,7 @@ func TestAHandOverWaitsForAnUnannouncedReplica(t *testing.T) {
 	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "replica-announced no\nreplica-priority 1", "").watch().tellSentinels(patient)
 	ctx, d := t.Context(), l.driver(0)
-	checker := d.Driver.(driver.HandOverChecker)
+	checker := d.Driver.(driver.Switcher)
 	wait.For(t, "a hand-over could begin", func() error { return checker.CheckHandOver(ctx) })
 	resume := l.Lag(l.servers[1])
 	l.Must(l.Write(ctx, 1))
@@ -74,7 +74,7 @@ func TestAHandOverWaitsForAnUnannouncedReplica(t *testing.T) {
 func advisedCommand(t *testing.T, d statustest.Watcher, where string) (command string) {
 	pattern := regexp.MustCompile(`run (.*?) ` + where)
 	d.Await("advises a command", func(f driver.Facts) bool {
-		if parts := pattern.FindStringSubmatch(f.UnsafeToStop); parts != nil {
+		if parts := pattern.FindStringSubmatch(f.UnsafeToStop()); parts != nil {
 			command = parts[1]
 		}
 		return command != ""
@@ -86,7 +86,7 @@ func advisedCommand(t *testing.T, d statustest.Watcher, where string) (command s
 func TestAHandOverWaitsForAReplicaThatOnlySentinelHasLost(t *testing.T) {
 	t.Parallel()
 	l, ctx := underSentinel(patient)(drivertest.NewLab(t)).(*lab), t.Context()
-	checker := l.driver(0).Driver.(driver.HandOverChecker)
+	checker := l.driver(0).Driver.(driver.Switcher)
 	wait.For(t, "a hand-over could begin", func() error { return checker.CheckHandOver(ctx) })
 	l.do(1, "CONFIG SET maxclients 1") // the driver and the test keep their connections
 	l.do(1, "CLIENT KILL TYPE pubsub")

@@ -30,7 +30,7 @@ type workAnswers struct {
 
 // otherWork returns the work that a hand-over or a stop would break. The argument c is nil outside Cluster. Of the other primaries, it
 // asks only those at the given addresses, and the primary that last had an open slot.
-func (r *redis) otherWork(ctx context.Context, own *server, c *cluster, primaries ...string) []record.OtherWork {
+func (r *redis) otherWork(ctx context.Context, own *server, c *cluster, primaries ...string) []record.Obstacle {
 	var a workAnswers
 	if own.isPrimary() {
 		if open := r.work.openAt(); open != "" {
@@ -83,7 +83,7 @@ func (r *redis) refuseNewWork(ctx context.Context, began time.Time) error {
 		primaries = c.otherOwners()
 	}
 	if work := r.otherWork(ctx, own, c, primaries...); len(work) > 0 && r.work.beganAfter(began.Add(-sinceAgentsCheck)) {
-		return errors.New(work[0].What)
+		return errors.New(work[0].Cause)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (w *workWatch) beganAfter(t time.Time) bool {
 	return w.since.After(t)
 }
 
-func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time) []record.OtherWork {
+func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time) []record.Obstacle {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var f driver.Facts
@@ -116,10 +116,10 @@ func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time)
 		own.judgeBackups(a.replicas, &f)
 	}
 	w.since = cmp.Or(w.since, now)
-	if len(f.OtherWork) == 0 {
+	if len(f.OtherWork()) == 0 {
 		w.since = time.Time{}
 	}
-	return f.OtherWork
+	return f.OtherWork()
 }
 
 // reshardingQuiet is how long no slot must have moved before a resharding counts as over.

@@ -54,6 +54,7 @@ func rights(c driver.Config) string {
 const roleSecondary = "SECONDARY"
 
 type redis struct {
+	driver.Plain
 	config     driver.Config
 	servers    driver.Pool[*goredis.Client]
 	sentinel   *sentinel // nil if the config file names no Sentinel
@@ -70,6 +71,12 @@ type redis struct {
 	// quietSince is since when a requested failover has seemed to be over. Only HandOver and Finish use it, and they never overlap.
 	quietSince time.Time
 }
+
+var (
+	_ driver.Switcher    = (*redis)(nil)
+	_ driver.Predictor   = (*redis)(nil)
+	_ driver.Snapshotter = (*redis)(nil)
+)
 
 func open(c driver.Config) (driver.Driver, error) {
 	logging.Disable() // go-redis would log each refused connection
@@ -140,7 +147,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 	if f.Unknown != "" {
 		return f, nil
 	}
-	f.OtherWork = r.otherWork(ctx, a.Own, a.Cluster)
+	f.Add(r.otherWork(ctx, a.Own, a.Cluster)...)
 	if a.Cluster != nil {
 		judgeElectionWrites(notedElection(r.config.Notes), r.stall.Load(), a.Own, asked, &f)
 		judgeStream(a, &r.heartbeat, asked, &f)
@@ -158,7 +165,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 	judgeSide(a, &f)
 	if r.handsOver(&f) && paused == nil {
 		if err := r.lack(ctx, a); err != nil {
-			f.AddCaveat(record.CodeUnsupported, "%s", err)
+			f.Mark(record.ObstacleUnsupported, "%s", err)
 		}
 	}
 	return f, nil
@@ -309,7 +316,7 @@ func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
 	return peers, nil
 }
 
-// Stopping implements driver.StopWatcher.
+// Stopping implements driver.Driver.
 func (r *redis) Stopping(ctx context.Context, _ int) string {
 	ctx, cancel := briefContext(ctx)
 	defer cancel()

@@ -13,12 +13,12 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// noSentinel is the value of Facts.Unsupported if a Sentinel monitors the server, but the config file names no Sentinel.
-const noSentinel = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
+// NoSentinel is the cause of driver.Unsupported if a Sentinel monitors the server, but the config file names no Sentinel.
+const NoSentinel = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
 
 // These errors tell repliagent join to ask the operator for the Sentinel's address, its login or the primary's name.
 var (
-	ErrNoSentinel   = errors.New("a " + noSentinel)
+	ErrNoSentinel   = errors.New("a " + NoSentinel)
 	ErrSentinel     = errors.New("its Sentinel cannot be asked")
 	ErrSentinelName = errors.New("set datastore.sentinel.name to the one of this server")
 )
@@ -135,12 +135,12 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 	if g == nil {
 		f.Shards[0].ID = cmp.Or(s.LastName, f.Shards[0].ID)
 		f.Degrade(wire.StatusUnhealthy, "%s", s.Error)
-		f.MarkUnsafe("nobody knows whether Sentinel could fail over")
+		f.Mark(driver.Unsafe, "nobody knows whether Sentinel could fail over")
 		return absentees{}
 	}
 	f.Shards[0].ID, f.Attributes["sentinel_primary"] = g.Primary.text("name"), g.Primary.address()
 	if err := g.obstacle(); err != nil {
-		f.MarkUnsafe("%s", err)
+		f.Mark(driver.Unsafe, "%s", err)
 	}
 	entries, listed := g.entries(), s.OwnEntry
 	f.Members, f.MemberID = nil, ""
@@ -154,10 +154,11 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 	case own.isPrimary() && listed > 0:
 		// The server has returned after a failover, or is being promoted. In both cases clients do not use it as the primary.
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag = "RECOVERING", "RECOVERING", nil
-		f.Duty, f.Loss = driver.None, ""
+		f.Duty = driver.None
+		f.Remove(driver.Loss)
 		f.Degrade(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.Primary.address())
 		if !a.Stray {
-			f.MarkUnsafe("its role is not settled")
+			f.Mark(driver.Unsafe, "its role is not settled")
 		}
 	case f.Status != wire.StatusHealthy && !own.isPrimary(): // the facts already have a more specific reason
 	case s.OtherPrimary:
@@ -168,7 +169,8 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 	case own.isPrimary() && len(g.Replicas)+g.unlisted()+len(own.replicas()) == 0:
 		f.Duty = driver.Alone
 	case own.isPrimary() && len(g.Replicas) > 0 && len(g.promotable())+g.unlisted() == 0:
-		f.Duty, f.NoSuccessor = driver.CannotHandOver, allPriorityZero
+		f.Duty = driver.CannotHandOver
+		f.Mark(driver.NoSuccessor, allPriorityZero)
 	}
 	return g.absentees()
 }

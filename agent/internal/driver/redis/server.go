@@ -127,10 +127,10 @@ func (s *server) judgePersistence(f *driver.Facts) {
 	}
 	if failure != "" {
 		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log; %s", failure)
-		f.MarkUnsafe("its data is not on the disk")
+		f.Mark(driver.Unsafe, "its data is not on the disk")
 	}
 	if err := s.refusesToExit(); err != nil {
-		f.MarkUnsafe("%s", err)
+		f.Mark(driver.Unsafe, "%s", err)
 	}
 }
 

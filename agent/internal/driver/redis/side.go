@@ -97,7 +97,7 @@ func judgeSide(a *answers, f *driver.Facts) {
 		f.Side.Repair = "If only the network is at fault, mend it. Otherwise empty the node with FLUSHALL and CLUSTER RESET, " +
 			"and add it as a replica with CLUSTER MEET and CLUSTER REPLICATE."
 	}
-	if f.Loss != "" {
+	if f.Cause(driver.Loss) != "" {
 		f.Side.Repair = "Save the node's writes before the hold, because a restart would discard them. " + f.Side.Repair
 	}
 }

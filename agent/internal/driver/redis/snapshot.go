@@ -118,7 +118,7 @@ func (r *redis) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 	return driver.Snapshot{Settings: settingsOf(values), Facts: map[string]string{factState: string(encoded)}}, err
 }
 
-// Review implements driver.Reviewer.
+// Review implements driver.Snapshotter.
 func (r *redis) Review(before, after driver.Snapshot) (harms []record.Harm) {
 	var was, is state
 	if json.Unmarshal([]byte(before.Facts[factState]), &was) != nil || json.Unmarshal([]byte(after.Facts[factState]), &is) != nil {

@@ -385,7 +385,7 @@ func TestALossIsReportedOnlyIfKeysAreLost(t *testing.T) {
 			s.Must(s.server.Start())
 			s.await()
 			s.Must(s.client.Set(t.Context(), "new", 1, 0).Err())
-			lost, observed := s.client.DBSize(t.Context()).Val() < 21, s.driver.(driver.Reviewer).Review(before, s.snapshot())
+			lost, observed := s.client.DBSize(t.Context()).Val() < 21, s.driver.(driver.Snapshotter).Review(before, s.snapshot())
 			if (len(observed) > 0) != lost || (len(predicted) > 0) != (lost && !c.wiped) {
 				t.Errorf("%#v: keys are lost: %t; got %v before and %v after", c, lost, predicted, observed)
 			}

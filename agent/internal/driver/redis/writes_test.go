@@ -72,7 +72,7 @@ func recordedCluster(t *testing.T, name string, changes ...func(*answers)) (c *c
 	return c
 }
 
-func firstWork(work []record.OtherWork) string { return append(work, record.OtherWork{})[0].What }
+func firstWork(work []record.Obstacle) string { return append(work, record.Obstacle{})[0].Cause }
 
 func TestAReshardingIsSeenBetweenTwoSlotsButAFailoverIsNone(t *testing.T) {
 	before, open := recordedCluster(t, "cluster-primary"), recordedCluster(t, "cluster-moving-slot")

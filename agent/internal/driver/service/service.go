@@ -40,13 +40,13 @@ func (s *service) Status(ctx context.Context) (driver.Facts, error) {
 func judge(name string, unit units.Unit) (f driver.Facts) {
 	switch {
 	case !unit.Loaded:
-		f.Unsupported = "there is no unit " + name
+		f.Mark(driver.Unsupported, "there is no unit %s", name)
 	case !f.Knows("the state of unit "+name, unit.Active, "active", "reloading", "refreshing", "activating", "deactivating", "inactive", "failed", "maintenance"):
 	case unit.Active == "active" && !f.Knows("the substate of unit "+name, unit.Sub, "running", "exited"):
 	case unit.Died:
 		f.Status, f.Reason = wire.StatusUnavailable, "the processes of unit "+name+" have exited"
 	case unit.Sub == "exited":
-		f.Unsupported = "unit " + name + " has no process; name the unit that contains the server"
+		f.Mark(driver.Unsupported, "unit %s has no process; name the unit that contains the server", name)
 	case unit.IsActive():
 		f.Status, f.StartID, f.PID = wire.StatusHealthy, unit.InvocationID, unit.PID
 	case unit.Active == "activating" && !unit.AwaitsRestart():

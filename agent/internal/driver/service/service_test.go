@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 )
 
@@ -26,7 +27,7 @@ func TestOnlyKnownStatesOfAUnitCountAsHealthyOrDown(t *testing.T) {
 		{"active", "dozing", false, `UNKNOWN the substate of unit db is "dozing"`},
 	} {
 		f := judge("db", units.Unit{Loaded: true, Active: c.active, Sub: c.sub, Died: c.died})
-		if got := f.Status + " " + f.Reason + f.Unsupported; !strings.HasPrefix(got, c.want) {
+		if got := f.Status + " " + f.Reason + f.Cause(driver.Unsupported); !strings.HasPrefix(got, c.want) {
 			t.Errorf("want %+v; got %q", c, got)
 		}
 	}

@@ -56,13 +56,13 @@ func (w Watcher) AwaitStatus(status string, texts ...string) driver.Facts {
 // AwaitObjection waits until UnsafeToStop contains all of these texts.
 func (w Watcher) AwaitObjection(texts ...string) driver.Facts {
 	w.t.Helper()
-	return w.Await(fmt.Sprintf("objects with %q", texts), func(f driver.Facts) bool { return hasAll(f.UnsafeToStop, texts) })
+	return w.Await(fmt.Sprintf("objects with %q", texts), func(f driver.Facts) bool { return hasAll(f.UnsafeToStop(), texts) })
 }
 
 // AwaitRefusal waits until the server is unsupported, for a reason that contains all of these texts.
 func (w Watcher) AwaitRefusal(texts ...string) {
 	w.t.Helper()
-	w.Await(fmt.Sprintf("is refused with %q", texts), func(f driver.Facts) bool { return hasAll(f.Unsupported, texts) })
+	w.Await(fmt.Sprintf("is refused with %q", texts), func(f driver.Facts) bool { return hasAll(f.Cause(driver.Unsupported), texts) })
 }
 
 func hasAll(text string, parts []string) bool {
@@ -79,7 +79,7 @@ func Fails(t *testing.T, err error, texts ...string) {
 
 // Free reports whether a server is HEALTHY, and can stop safely and without downtime.
 func Free(f driver.Facts) bool {
-	return f.Status == wire.StatusHealthy && f.UnsafeToStop == "" && f.Downtime == ""
+	return f.Status == wire.StatusHealthy && f.UnsafeToStop() == "" && f.Cause(driver.Downtime) == ""
 }
 
 // Notes keeps a driver's notes in memory.
@@ -100,4 +100,9 @@ func (n Notes) Warned(t *testing.T, texts ...string) {
 	if noted := n[driver.NoteWarning]; (noted == "") != (len(texts) == 0) || !hasAll(noted, texts) {
 		t.Fatalf("want a warning with %q; got %q", texts, noted)
 	}
+}
+
+// HandOver calls the HandOver of the driver, which must be a driver.Switcher.
+func (w Watcher) HandOver(ctx context.Context, notes driver.Notes) error {
+	return w.Driver.(driver.Switcher).HandOver(ctx, notes)
 }

@@ -1,0 +1,177 @@
+package datastore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// If a primary went down just before the action began (within justNow), the run may not have noticed yet. The action then waits
+	// for failoverTime before it restarts the server, so that the datastore can fail over.
+	justNow      = 5 * time.Second
+	failoverTime = time.Minute
+	// settleTimeout is how long an action waits for a primary to become healthy and safe to stop. Then it tries the hand-over anyway.
+	settleTimeout = 30 * time.Second
+)
+
+const preparing = "the agent is preparing the server for its stop"
+
+// errStartOver is the result of a phase after which the server may have another role, so that all phases must run again.
+var errStartOver = errors.New("the server's role may have changed")
+
+// leave prepares the datastore for a stop, and returns its latest status. If leave() fails, later status checks undo the
+// preparation.
+func (w *work) leave(ctx context.Context) (serverStatus, error) {
+	for {
+		d := departure{work: w, began: time.Now()}
+		if err := d.runPhases(ctx); !errors.Is(err, errStartOver) {
+			return d.status, err
+		}
+	}
+}
+
+// departure is one try to prepare the server for a stop.
+type departure struct {
+	*work
+	began      time.Time
+	status     serverStatus // the latest status; it is UNKNOWN if its check has failed
+	handedOver bool
+}
+
+func (d *departure) runPhases(ctx context.Context) error {
+	defer d.progress.say(preparing)()
+	for _, phase := range []func(context.Context) error{
+		d.checkAllowed,
+		d.yieldToOtherWork,
+		d.runBeforeStop,
+		d.awaitSettledPrimary,
+		d.giveUpRole,
+		d.checkNextStart,
+		d.awaitFailover,
+		d.checkNotPromoted,
+		d.yieldToOtherWork,
+		d.prepareDriver,
+	} {
+		if err := phase(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkAllowed completes the work of earlier attempts, and then fails if the server must not be stopped.
+func (d *departure) checkAllowed(ctx context.Context) (err error) {
+	if d.status, err = d.recovered(ctx); err != nil {
+		return err
+	}
+	d.decideInPlace(ctx, &d.status)
+	return d.refusal(ctx, &d.status)
+}
+
+func (d *departure) yieldToOtherWork(context.Context) error {
+	if what := d.workInTheWay(&d.status); what != "" {
+		return d.postpone(what)
+	}
+	return nil
+}
+
+// runBeforeStop runs the before_stop action. It first notes that after_start is owed, because after_start undoes that action.
+func (d *departure) runBeforeStop(ctx context.Context) (err error) {
+	name := d.file.BeforeStop
+	if err := d.pending.change(func(p *pendingWork) { p.AfterStart = d.file.AfterStart != "" }); err != nil || name == "" {
+		return err
+	}
+	if err := d.refuseBadStart(ctx, &d.status); err != nil {
+		return err
+	}
+	defer d.progress.say("action " + name + " (before_stop) is running")()
+	if err := d.call.Command(ctx, name); err != nil {
+		return fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
+	}
+	d.status, err = d.awaitSafe(ctx, d.status.UnsafeToStop() != "")
+	return err
+}
+
+// awaitSettledPrimary gives a server whose role has just changed some time to become ready for its hand-over.
+func (d *departure) awaitSettledPrimary(ctx context.Context) error {
+	_ = driver.Await(ctx, settleTimeout, func(ctx context.Context) error {
+		if !d.handsOver(&d.status) || d.status.Status == wire.StatusHealthy && d.status.UnsafeToStop() == "" {
+			return nil
+		}
+		d.progress.say(agent.JoinReasons("the primary is not ready for its hand-over", cmp.Or(d.status.Reason, d.status.UnsafeToStop())))
+		d.status, _ = d.server.check(ctx)
+		return errors.New("the node is unhealthy or unsafe to stop")
+	})
+	d.progress.say(preparing)
+	return cmp.Or(ctx.Err(), d.refusal(ctx, &d.status))
+}
+
+// giveUpRole hands a primary's role over. It postpones the stop if that brings a new risk of data loss.
+func (d *departure) giveUpRole(ctx context.Context) error {
+	if !d.handsOver(&d.status) {
+		return nil
+	}
+	if err := d.moveRoleWithProgress(ctx, &d.status); err != nil {
+		return err
+	}
+	d.handedOver = true
+	known := d.status.Cause(record.ObstacleDataLoss) != ""
+	d.status, _ = d.server.check(ctx)
+	if loss := d.status.Cause(record.ObstacleDataLoss); loss != "" && !known { // only the run knows of an override
+		return d.postpone(loss)
+	}
+	return nil
+}
+
+// checkNextStart fails if the server would not come back well.
+func (d *departure) checkNextStart(ctx context.Context) (err error) {
+	if d.status, err = d.checkBeforeStop(ctx, d.status); err != nil {
+		return err
+	}
+	if d.status.answers() && d.status.primaryDuty != driver.None { // a start check does not report that the server has died
+		d.status, _ = d.server.check(ctx)
+		return d.refusal(ctx, &d.status)
+	}
+	return nil
+}
+
+// awaitFailover gives the datastore time to replace a primary that has just gone down.
+func (d *departure) awaitFailover(ctx context.Context) error {
+	if d.status.Status != wire.StatusUnavailable || d.began.Sub(d.status.primaryAt) >= justNow {
+		return nil
+	}
+	d.call.Say("it has just gone down as the primary; waiting %s for its failover", failoverTime)
+	d.progress.say("this primary has just gone down, and the datastore gets a minute to fail over")
+	if !retry.Sleep(ctx, failoverTime) {
+		return ctx.Err()
+	}
+	return errStartOver
+}
+
+// checkNotPromoted starts over if a failover has just made this server the primary. It allows no second hand-over in a row.
+func (d *departure) checkNotPromoted(context.Context) error {
+	switch {
+	case !d.handsOver(&d.status):
+		return nil
+	case d.handedOver:
+		return errStillPrimary
+	}
+	return errStartOver
+}
+
+func (d *departure) prepareDriver(ctx context.Context) error {
+	d.saveLearned() // after a reboot, the next agent has to know in which role the server has stopped
+	if err := d.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !d.status.answers() {
+		return err
+	}
+	return d.server.with(func(dr driver.Driver) error { return dr.Prepare(ctx, d.pending) })
+}

@@ -1,0 +1,71 @@
+package datastore_test
+
+import (
+	"context"
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
+)
+
+func TestTheControlPlaneReadsADriversObstaclesBack(t *testing.T) {
+	type list = []record.Obstacle
+	obstacle := func(kind record.ObstacleKind, cause string, actions ...string) record.Obstacle {
+		return record.Obstacle{Kind: kind, Cause: cause, Actions: actions}
+	}
+	stops := record.StopActions
+	backup := record.Obstacle{Kind: record.ObstacleWork, Work: record.WorkBackup, Cause: "a backup runs", Advice: "Wait.", Since: time.Unix(1e9, 0).UTC()}
+	unsafe, loss := obstacle(driver.Unsafe, "a replica lags"), obstacle(driver.Loss, "it saves nothing")
+	unchanged := list{unsafe, backup, obstacle(record.ObstacleUnsupported, "a", stops...), obstacle(record.ObstacleDataLoss, "b", stops...),
+		obstacle(record.ObstacleLostSlot, "c", stops...), obstacle(driver.Offline, "d", stops...), obstacle(driver.Downtime, "e", stops...)}
+	for name, row := range map[string]struct {
+		duty        driver.Duty
+		added, want list
+	}{
+		"none":                    {},
+		"several kinds":           {driver.None, unchanged, unchanged},
+		"only work":               {driver.None, list{backup}, list{backup}},
+		"loss before a hand-over": {driver.CanHandOver, list{loss, unsafe}, list{obstacle(record.ObstacleUnsafe, "a replica lags; it saves nothing")}},
+		"the only copy": {driver.Alone, list{obstacle(driver.Downtime, "a"), obstacle(driver.Offline, "b"), loss},
+			list{obstacle(record.ObstacleDataLoss, loss.Cause), obstacle(record.ObstacleOffline, "b; a", stops...)}},
+		"a risk": {driver.None, list{obstacle(record.ObstacleRisk, "a")},
+			list{obstacle(record.ObstacleRisk, "a", append([]string{record.ActionHandOver}, stops...)...)}},
+		"an unsupported topology": {driver.None, list{unsafe, backup, obstacle(driver.Unsupported, "a")},
+			list{obstacle(record.ObstacleUnsupported, "a", append([]string{record.ActionHandOver, record.ActionPatch}, stops...)...)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			facts := (&primary{adjust: func(f *driver.Facts) {
+				f.Duty = row.duty
+				f.Add(row.added...)
+			}}).start(t).facts()
+			node := record.Node{UnsafeToStop: facts.UnsafeToStop, Upkeep: facts.Upkeep.Storable()}
+			if got := node.Obstacles(); !reflect.DeepEqual(got, row.want) {
+				t.Errorf("want %+v; got %+v", row.want, got)
+			}
+		})
+	}
+}
+
+func TestAProbesObjectionIsReportedUnchanged(t *testing.T) {
+	const why = "the disk is 99% full"
+	store, err := datastore.New(datastore.Config{DataDir: t.TempDir(), Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),
+		Probe: func(context.Context) (agent.Info, error) {
+			return agent.Info{Status: wire.StatusHealthy, UnsafeToStop: why}, nil
+		},
+		File: config.Datastore{Driver: "service", Timeout: time.Minute}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Close()
+	if facts, err := store.Probe(t.Context()); err != nil || facts.UnsafeToStop != why {
+		t.Errorf("want %q; got %q, %v", why, facts.UnsafeToStop, err)
+	}
+}
