@@ -22,14 +22,17 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/output"
+	"github.com/replicante-io/playbooks/agent/internal/process"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // ErrJournalInUse means that another agent runs on the same data directory.
-var ErrJournalInUse = errors.New("another agent uses this journal")
+var ErrJournalInUse = journal.ErrInUse
 
 // Config configures an agent. The fields that also appear in Setup are initial values, which Reload replaces.
 type Config struct {
@@ -116,6 +119,19 @@ type Command struct {
 // Arguments declares, for each argument name, which values are allowed in a command line.
 type Arguments = cmdline.Arguments
 
+// OutputConfig says how much action output an agent keeps. A simulated node (no DataDir) keeps none.
+type OutputConfig = output.Config
+
+// Reaper adopts the orphaned descendants of this process and reaps them when they exit. Use it only in a process that runs a single
+// agent and nothing else.
+type Reaper = process.Reaper
+
+// Orphan is a process that a command has left behind, such as a server that was started in the background.
+type Orphan = process.Orphan
+
+// NewReaper makes this process the subreaper of its descendants.
+func NewReaper() (*Reaper, error) { return process.NewReaper() }
+
 const (
 	defaultKillGrace = 5 * time.Second
 	// keepFinished is how long the details of a finished action are kept. Its ID is kept forever.
@@ -132,7 +148,7 @@ type Agent struct {
 	log   hclog.Logger
 	facts *facts
 
-	outputs       *outputStore // nil if the agent keeps no output
+	outputs       *output.Store // nil if the agent keeps no output
 	outputReaders atomic.Int32
 	execs         atomic.Int32 // the number of read-only commands that still have a process
 
@@ -142,7 +158,7 @@ type Agent struct {
 	// change is the lock that serializes updates to actions and terms, so that each update is in the journal before it becomes
 	// visible. Lock a.change before a.mu.
 	change    sync.Mutex
-	journal   journal
+	journal   journal.Journal
 	terms     map[string]int64
 	nextSeq   uint64
 	lastPurge time.Time
@@ -218,27 +234,27 @@ func (a *Agent) Open(ctx context.Context) error {
 	}
 	var err error
 	if a.cfg.DataDir == "" {
-		a.journal = newMemoryJournal()
-	} else if a.journal, err = openBoltJournal(a.cfg.DataDir); err != nil {
+		a.journal = journal.InMemory()
+	} else if a.journal, err = journal.Open(a.cfg.DataDir); err != nil {
 		return err
 	}
 	if a.cfg.hasMachine() && a.cfg.MachineID == "" {
-		if a.cfg.MachineID, err = machineID("/", filepath.Join(a.cfg.DataDir, journalFile)); err != nil {
+		if a.cfg.MachineID, err = machineID("/", filepath.Join(a.cfg.DataDir, journal.FileName)); err != nil {
 			a.log.Warn("this machine cannot be distinguished from its clones", "error", err)
 		}
 	}
 	if err := a.recover(ctx); err != nil {
-		return errors.Join(err, a.journal.close())
+		return errors.Join(err, a.journal.Close())
 	}
 	a.readServed()
-	a.outputs = openOutputStore(a.cfg.DataDir, a.cfg.Output, a.log)
+	a.outputs = output.OpenStore(a.cfg.DataDir, a.cfg.Output, actionID.MatchString, a.log)
 	a.mu.Lock()
 	a.state = stateOpen
 	a.mu.Unlock()
 	a.warnOfCommands()
 	a.warnOfSecrets()
 	close(a.ready)
-	a.log.Info("agent is ready", "node", a.cfg.NodeID, "journal", a.journal.id())
+	a.log.Info("agent is ready", "node", a.cfg.NodeID, "journal", a.journal.ID())
 	return nil
 }
 
@@ -252,7 +268,7 @@ func (a *Agent) MachineID() string { return a.cfg.MachineID }
 func (a *Agent) Ready() <-chan struct{} { return a.ready }
 
 // JournalID returns the ID of the journal. Call it only after the agent is ready.
-func (a *Agent) JournalID() string { return a.journal.id() }
+func (a *Agent) JournalID() string { return a.journal.ID() }
 
 // Close stops the running action, waits for it to end, and closes the journal. That action is recorded as lost. Queued actions are
 // recorded as never_started when the journal is next opened.
@@ -275,23 +291,23 @@ func (a *Agent) Close() error {
 	a.workers.Wait()
 	a.facts.close()
 	if a.outputs != nil {
-		a.outputs.close()
+		a.outputs.Close()
 	}
 	a.change.Lock()
 	defer a.change.Unlock()
-	return a.journal.close()
+	return a.journal.Close()
 }
 
 // recover stops the processes left over from before a restart. Only then does it record the unfinished actions as failed.
 func (a *Agent) recover(ctx context.Context) error {
-	open, err := a.journal.unfinished()
+	open, err := a.journal.Unfinished()
 	if err != nil {
 		return fmt.Errorf("read the unfinished actions from the journal: %w", err)
 	}
-	if a.terms, err = a.journal.terms(); err != nil {
+	if a.terms, err = a.journal.Terms(); err != nil {
 		return fmt.Errorf("read the terms from the journal: %w", err)
 	}
-	running := slices.DeleteFunc(slices.Clone(open), func(e *entry) bool {
+	running := slices.DeleteFunc(slices.Clone(open), func(e *journal.Entry) bool {
 		return e.Action.State.Phase != wire.PhaseRunning
 	})
 	for _, e := range running {
@@ -299,19 +315,19 @@ func (a *Agent) recover(ctx context.Context) error {
 			return fmt.Errorf("stop the remaining processes of action %s: %w", e.Action.ID, err)
 		}
 	}
-	changes := make([]change, 0, len(open))
+	changes := make([]journal.Change, 0, len(open))
 	for _, e := range open {
 		if e.Action.State.Phase == wire.PhaseRunning {
-			e.fail(wire.CodeLost, "the agent stopped while the action ran; what was left of it was stopped")
+			e.Fail(wire.CodeLost, "the agent stopped while the action ran; what was left of it was stopped")
 		} else {
-			e.fail(wire.CodeNeverStarted, "the agent stopped before the action was started")
+			e.Fail(wire.CodeNeverStarted, "the agent stopped before the action was started")
 		}
 		a.log.Warn("action was lost when the agent stopped", "action", e.Action.ID, "phase", e.Action.State.Phase,
 			"error", string(e.Action.State.Error))
-		changes = append(changes, change{put: e})
+		changes = append(changes, journal.Change{Put: e})
 	}
 	if len(changes) > 0 {
-		if err := a.journal.write(changes...); err != nil {
+		if err := a.journal.Write(changes...); err != nil {
 			return fmt.Errorf("record the lost actions in the journal: %w", err)
 		}
 	}
@@ -321,24 +337,21 @@ func (a *Agent) recover(ctx context.Context) error {
 
 // stopRemaining stops the processes of an action that was running when the agent last stopped. It returns when they are gone or ctx
 // ends. It cannot tell whether the action meant to leave some of them running.
-func (a *Agent) stopRemaining(ctx context.Context, e *entry) error {
+func (a *Agent) stopRemaining(ctx context.Context, e *journal.Entry) error {
 	if !startsProcesses(e.Action.Kind) {
 		return nil
 	}
 	// The command that starts the daemon has exited. The remaining processes belong to the daemon, so they must keep running.
-	if e.Process != nil && e.Process.Daemon && !e.Process.runs() {
-		removeFiles(a.cfg.DataDir, e.Action.ID)
+	if e.Process != nil && e.Process.Daemon && !e.Process.Runs() {
+		output.RemoveFiles(a.cfg.DataDir, e.Action.ID)
 		return nil
 	}
-	group := cgroupOf(e.Action.ID)
-	if e.Process != nil && e.Process.Cgroup != "" {
-		group = &cgroup{dir: e.Process.Cgroup}
-	}
-	if err := a.stop(ctx, e.Action.ID, nil, newActionProcesses(e.Action.ID, e.Process, group, nil)); err != nil {
+	left := process.Recovered(e.Action.ID, e.Process)
+	if err := a.stop(ctx, e.Action.ID, nil, left); err != nil {
 		return err
 	}
-	group.remove()
-	removeFiles(a.cfg.DataDir, e.Action.ID)
+	left.Cgroup.Remove()
+	output.RemoveFiles(a.cfg.DataDir, e.Action.ID)
 	return nil
 }
 
@@ -347,7 +360,7 @@ func (a *Agent) purge(now time.Time) {
 	if now.Sub(a.lastPurge) < purgeInterval {
 		return
 	}
-	dropped, err := a.journal.purge(now.Add(-keepFinished), purgeLimit)
+	dropped, err := a.journal.Purge(now.Add(-keepFinished), purgeLimit)
 	if err != nil {
 		a.log.Warn("old actions cannot be purged from the journal", "error", err)
 	}

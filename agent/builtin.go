@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/journal"
+	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -31,7 +33,7 @@ type Call struct {
 	agent  *Agent
 	task   *task
 	action wire.Action
-	files  *files
+	files  *output.Files
 
 	warning     string
 	startReport json.RawMessage
@@ -51,7 +53,7 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 		return nil, err
 	}
 	run := func(ctx context.Context, t *task) wire.State {
-		return a.withFiles(ctx, t, nil, func(action wire.Action, f *files) wire.State {
+		return a.withFiles(ctx, t, nil, func(action wire.Action, f *output.Files) wire.State {
 			call := &Call{agent: a, task: t, action: action, files: f}
 			err := builtin.Run(ctx, call)
 			state := wire.State{Phase: wire.PhaseFailed, StartReport: call.startReport}
@@ -127,7 +129,7 @@ func (c *Call) Outlast(ctx context.Context) (context.Context, context.CancelFunc
 }
 
 // Write implements io.Writer.
-func (c *Call) Write(p []byte) (int, error) { return c.files.stdout.file.Write(p) }
+func (c *Call) Write(p []byte) (int, error) { return c.files.Stdout.File.Write(p) }
 
 // Say prints a line.
 func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", args...) }
@@ -143,7 +145,7 @@ func (c *Call) Wait(why string) {
 	if why != "" {
 		c.Say("waiting: %s", why)
 	}
-	_ = c.agent.update(c.task, false, func(e *entry) { // only a durable update can fail
+	_ = c.agent.update(c.task, false, func(e *journal.Entry) { // only a durable update can fail
 		if e.Action.State.Waiting == c.waiting {
 			e.Action.State.Waiting = why
 		}
@@ -153,11 +155,11 @@ func (c *Call) Wait(why string) {
 
 // Hide masks the agent's secrets and the datastore's passwords in a text.
 func (c *Call) Hide(text string) string {
-	return newMask(c.agent.secretsToHide(c.task), readSecrets(c.agent.cfg.Passwords)).text(text)
+	return newMask(c.agent.secretsToHide(c.task), readSecrets(c.agent.cfg.Passwords)).Text(text)
 }
 
 // Stderr returns the action's standard error.
-func (c *Call) Stderr() io.Writer { return c.files.stderr.file }
+func (c *Call) Stderr() io.Writer { return c.files.Stderr.File }
 
 // Warn prints a warning about something that the action skipped or could not check. If the action succeeds, its run shows the
 // warning.
@@ -173,7 +175,7 @@ func (c *Call) SetStartReport(report *record.StartReport) {
 
 // LastError returns the last line that a command of this action has printed to standard error, with secrets masked.
 func (c *Call) LastError() string {
-	return lastLine(c.files.stderr.tail(newMask(c.agent.secretsToHide(c.task))))
+	return output.LastLine(c.files.Stderr.Tail(newMask(c.agent.secretsToHide(c.task))))
 }
 
 // SetPayload sets the payload of the action.
@@ -182,7 +184,7 @@ func (c *Call) SetPayload(payload map[string]any) error {
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(c.files.output, encoded, 0o600)
+	return os.WriteFile(c.files.PayloadPath, encoded, 0o600)
 }
 
 // Command runs a configured command as part of this action, with the same arguments. It uses the configuration that the agent had
@@ -192,7 +194,7 @@ func (c *Call) Command(ctx context.Context, name string) error {
 	if !known {
 		return fmt.Errorf("this agent has no action %q", name)
 	}
-	if _, err := c.files.stdin.Seek(0, io.SeekStart); err != nil {
+	if _, err := c.files.Stdin.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
 	c.Say("running action %s", name)

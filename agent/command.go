@@ -11,17 +11,18 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/replicante-io/playbooks/agent/internal/journal"
+	"github.com/replicante-io/playbooks/agent/internal/mask"
+	"github.com/replicante-io/playbooks/agent/internal/output"
+	"github.com/replicante-io/playbooks/agent/internal/process"
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/internal/retry"
 )
 
 // runningCommand is a command that has been started.
 type runningCommand struct {
 	command   *exec.Cmd
 	exited    <-chan struct{}
-	processes *actionProcesses
+	processes *process.Action
 	daemon    bool
 	// left describes the processes that were still running after the command exited.
 	left string
@@ -29,12 +30,12 @@ type runningCommand struct {
 
 // runCommand runs a configured command as an action.
 func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, refs []wire.SecretRef) wire.State {
-	return a.withFiles(ctx, t, refs, func(action wire.Action, f *files) wire.State { return a.execute(ctx, t, action, f, configured) })
+	return a.withFiles(ctx, t, refs, func(action wire.Action, f *output.Files) wire.State { return a.execute(ctx, t, action, f, configured) })
 }
 
 // withFiles creates the files of an action, and calls run() with the secrets that refs names. It then adds the output tails and the
 // payload to the resulting state, with secrets masked.
-func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, run func(wire.Action, *files) wire.State) wire.State {
+func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, run func(wire.Action, *output.Files) wire.State) wire.State {
 	a.mu.Lock()
 	action := t.entry.Action
 	a.mu.Unlock()
@@ -46,34 +47,34 @@ func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, r
 	if action.Args, err = fill(action.Args, refs, before.value); err != nil {
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeSecret, err.Error())}
 	}
-	f, err := createFiles(a.cfg.DataDir, action)
+	f, err := output.CreateFiles(a.cfg.DataDir, action)
 	if err != nil {
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, "the files of the command cannot be created: "+err.Error())}
 	}
-	defer f.close()
-	stopCapture := a.captureLogs(t, f, before)
+	defer f.Close()
+	stopCapture := f.Capture(a.outputs, t.id, newMask(before), func() mask.Mask { return newMask(a.secretsToHide(t)) })
 	state := run(action, f)
 	stopCapture()
 	hide := newMask(before, a.secretsToHide(t)) // the command may have changed a secret
-	state.StdoutTail, state.StderrTail = f.stdout.tail(hide), f.stderr.tail(hide)
+	state.StdoutTail, state.StderrTail = f.Stdout.Tail(hide), f.Stderr.Tail(hide)
 	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != "" && state.Phase == wire.PhaseFailed {
 		state.Error = failure(errorOf(state).Code, errorOf(state).Message+"; "+hint)
 	}
-	if state.Payload, err = readOutput(f.output, hide); err != nil {
+	if state.Payload, err = f.ReadPayload(hide); err != nil {
 		state = withoutPayload(state, err)
 	}
 	return state
 }
 
 // execute runs a command until it and every process that it started has ended. When ctx ends, they are all stopped.
-func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *files, configured Command) wire.State {
+func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *output.Files, configured Command) wire.State {
 	e, err := a.startCommand(t, action, f, configured)
 	if err != nil {
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, err.Error())}
 	}
 	interrupted := a.waitForProcesses(ctx, t, e)
-	ended := a.cfg.Reaper.wait(e.command)
-	e.processes.cgroup.remove()
+	ended := process.Wait(a.cfg.Reaper, e.command)
+	e.processes.Cgroup.Remove()
 	state := conclusion(e.command.ProcessState, ended)
 	if interrupted {
 		state = stopped(ctx)
@@ -82,7 +83,7 @@ func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *fil
 				"a daemon must be started by a service manager such as systemd, or by an action with daemon: true", context.Cause(ctx), e.command.ProcessState, e.left))
 		}
 	}
-	state.ExitCode = new(exitCode(e.command.ProcessState))
+	state.ExitCode = new(process.ExitCode(e.command.ProcessState))
 	return state
 }
 
@@ -99,7 +100,7 @@ func withoutPayload(state wire.State, reason error) wire.State {
 
 // startCommand starts the command in its own session and, if possible, its own cgroup. t is nil for a read-only command, which runs
 // outside the queue.
-func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured Command) (*runningCommand, error) {
+func (a *Agent) startCommand(t *task, action wire.Action, f *output.Files, configured Command) (*runningCommand, error) {
 	environment, err := argEnvironment(action.Args)
 	if err != nil {
 		return nil, err
@@ -108,7 +109,7 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 	if err != nil {
 		return nil, err
 	}
-	credential, account, err := become(configured.User)
+	credential, account, err := process.Become(configured.User)
 	if err == nil && configured.Check != nil {
 		err = configured.Check()
 	}
@@ -119,26 +120,26 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 	start := func(attributes *syscall.SysProcAttr) error {
 		attributes.Setsid, attributes.Credential = true, credential
 		e.command = exec.Command(line[0], line[1:]...)
-		e.command.Stdin, e.command.Stdout, e.command.Stderr = f.stdin, f.stdout.file, f.stderr.file
+		e.command.Stdin, e.command.Stdout, e.command.Stderr = f.Stdin, f.Stdout.File, f.Stderr.File
 		e.command.Env = slices.Concat(inheritedEnvironment(), account, a.actionEnvironment(action), environment,
-			[]string{envPrefix + "OUTPUT=" + f.output})
+			[]string{envPrefix + "OUTPUT=" + f.PayloadPath})
 		if t == nil {
-			e.command.Env = append(e.command.Env, envExec+"=1")
+			e.command.Env = append(e.command.Env, process.EnvExec+"=1")
 		}
 		// Remove the action's ID from the environment. Otherwise the daemon would count as a process of the action.
 		if configured.Daemon {
-			e.command.Env = slices.DeleteFunc(e.command.Env, func(variable string) bool { return strings.HasPrefix(variable, envActionID+"=") })
+			e.command.Env = slices.DeleteFunc(e.command.Env, func(variable string) bool { return strings.HasPrefix(variable, process.EnvActionID+"=") })
 		}
 		e.command.SysProcAttr = attributes
-		return a.cfg.Reaper.start(e.command)
+		return process.Start(a.cfg.Reaper, e.command)
 	}
-	var group *cgroup
+	var group *process.Cgroup
 	var orphans *Reaper
 	if !configured.Daemon && t != nil {
 		orphans = a.cfg.Reaper
 	}
 	if !configured.Daemon {
-		group, err = startInCgroup(action.ID, start)
+		group, err = process.StartInCgroup(action.ID, start)
 	}
 	if group == nil {
 		err = start(&syscall.SysProcAttr{})
@@ -149,23 +150,19 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *files, configured C
 		}
 		return nil, fmt.Errorf("the command cannot be started: %w", err)
 	}
-	e.exited = exited(e.command.Process.Pid)
-	e.processes = newActionProcesses(action.ID, a.recordLeader(t, e.command.Process.Pid, group, configured.Daemon), group, orphans)
+	e.exited = process.Exited(e.command.Process.Pid)
+	e.processes = process.NewAction(action.ID, a.recordLeader(t, e.command.Process.Pid, group, configured.Daemon), group, orphans)
 	return e, nil
 }
 
 // recordLeader records the process of the command, for recovery after a crash.
-func (a *Agent) recordLeader(t *task, pid int, group *cgroup, daemon bool) *process {
-	leader, err := identify(pid)
-	leader.Daemon = daemon
-	if group != nil {
-		leader.Cgroup = group.dir
-	}
+func (a *Agent) recordLeader(t *task, pid int, group *process.Cgroup, daemon bool) *process.Leader {
+	leader, err := process.Identify(pid, group, daemon)
 	if t == nil {
 		return &leader
 	}
 	if err == nil && a.cfg.DataDir != "" {
-		err = a.update(t, true, func(e *entry) { e.Process = &leader })
+		err = a.update(t, true, func(e *journal.Entry) { e.Process = &leader })
 	}
 	if err != nil {
 		a.log.Warn("process of an action cannot be recorded: after a crash it can be found by its environment only",
@@ -190,56 +187,35 @@ func (a *Agent) waitForProcesses(ctx context.Context, t *task, e *runningCommand
 
 // waitForRest waits for the processes that the command left running when it exited. It returns false if ctx ends first.
 func (a *Agent) waitForRest(ctx context.Context, t *task, e *runningCommand) bool {
-	for wait := minPollInterval; ; wait = min(2*wait, maxPollInterval) {
-		left, err := e.processes.find()
-		if err == nil && len(left) == 0 {
-			return true
-		}
-		text := describe(left)
-		if err != nil {
-			text = err.Error()
-		}
+	return e.processes.Wait(ctx, func(text string) {
 		if e.left == "" {
 			a.log.Info("command of an action has exited, but processes that it started are still running", "action", t.id, "processes", text)
 			a.showWait(t, "the command has exited, but processes that it started are still running: "+text)
 		}
 		e.left = text
-		if !retry.Sleep(ctx, wait) {
-			return false
-		}
-	}
+	})
 }
 
-// exited returns a channel that is closed when a child process exits. It does not reap the child, so the PID is not reused yet.
-func exited(pid int) <-chan struct{} {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for {
-			if err := unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOWAIT, nil); !errors.Is(err, unix.EINTR) {
-				return
-			}
+// stop stops the processes of an action. If some survive SIGKILL, it logs a warning and marks the task as waiting. The task t is nil for
+// a read-only command, and for an action that was started before the agent restarted.
+func (a *Agent) stop(ctx context.Context, id string, t *task, p *process.Action) error {
+	return p.Stop(ctx, a.cfg.KillGrace, func(left string, err error) {
+		a.log.Warn("an action's processes have not exited; the action cannot finish until they exit", "action", id,
+			"processes", left, "error", err)
+		if t != nil {
+			a.showWait(t, "its processes were killed, but are still running: "+left)
 		}
-	}()
-	return done
+	})
 }
 
-func conclusion(process *os.ProcessState, err error) wire.State {
+func conclusion(state *os.ProcessState, err error) wire.State {
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
 		return wire.State{Phase: wire.PhaseDone}
-	case errors.As(err, &exit) || process != nil && !process.Success():
-		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeExit, "the command ended with "+process.String())}
+	case errors.As(err, &exit) || state != nil && !state.Success():
+		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeExit, "the command ended with "+state.String())}
 	default:
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, "the command's end cannot be read: "+err.Error())}
 	}
-}
-
-// exitCode returns the exit status as a shell reports it. If a signal killed the process, that is 128 plus the signal number.
-func exitCode(process *os.ProcessState) int {
-	if status, ok := process.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return 128 + int(status.Signal())
-	}
-	return process.ExitCode()
 }

@@ -17,6 +17,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/journal"
+	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -75,7 +77,7 @@ func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
 	return digest
 }
 
-func (c Command) digest(hide mask) wire.Digest {
+func (c Command) digest(hide mask.Mask) wire.Digest {
 	definition := []string{c.User, c.Effect, c.Timeout.String()}
 	if c.Daemon {
 		definition = append(definition, "\x00daemon")
@@ -84,20 +86,20 @@ func (c Command) digest(hide mask) wire.Digest {
 		definition = append(definition, "\x00read only")
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Args)) {
-		definition = append(definition, "\x00"+name, hide.text(c.Args[name].Pattern), hide.text(strings.Join(c.Args[name].Choices, "\x00")))
+		definition = append(definition, "\x00"+name, hide.Text(c.Args[name].Pattern), hide.Text(strings.Join(c.Args[name].Choices, "\x00")))
 	}
 	shape := slices.Clone(definition)
 	for _, word := range c.Command {
-		shape = append(shape, pathInWord.ReplaceAllString(hide.text(word), "/"))
+		shape = append(shape, pathInWord.ReplaceAllString(hide.Text(word), "/"))
 		if dir := filepath.Dir(word); c.Check != nil && filepath.Base(dir) == "actions.d" { // ignore the folder's path, which may differ between agents
 			word = filepath.Base(word)
 		}
-		definition = append(definition, hide.text(word))
+		definition = append(definition, hide.Text(word))
 	}
 	var sums, names []string
 	for _, path := range programFiles(c.Command) {
 		sums = append(sums, fileSum(path, hide))
-		names = append(names, hide.text(filepath.Base(path)))
+		names = append(names, hide.Text(filepath.Base(path)))
 	}
 	digest := wire.Digest{Action: sumOf(definition), Shape: sumOf(shape), Files: sumOf(names)}
 	if len(sums) == 1 { // use a single file's hash directly, so that it matches the output of sha256sum
@@ -187,7 +189,7 @@ var binaries = struct {
 }{sums: map[fileVersion]string{}}
 
 // fileSum returns the digest of a file's content, or "" if the file cannot be read.
-func fileSum(path string, hide mask) string {
+func fileSum(path string, hide mask.Mask) string {
 	file, info := openRegular(path)
 	if file == nil {
 		return ""
@@ -200,7 +202,7 @@ func fileSum(path string, hide mask) string {
 	if err != nil {
 		return ""
 	}
-	return sum([]byte(hide.text(string(text))))
+	return sum([]byte(hide.Text(string(text))))
 }
 
 func binarySum(file *os.File, info os.FileInfo) string {
@@ -247,7 +249,7 @@ func (a *Agent) recordDigest(t *task) {
 		return
 	}
 	_, builtin := a.cfg.Builtins[t.kind]
-	if err := a.update(t, builtin, func(e *entry) { e.Action.State.Digest = digest }); err != nil {
+	if err := a.update(t, builtin, func(e *journal.Entry) { e.Action.State.Digest = digest }); err != nil {
 		a.log.Warn("digest of an action cannot be recorded", "action", t.id, "error", err)
 	}
 }

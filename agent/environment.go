@@ -8,15 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/process"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
 const (
 	envPrefix = "REPLICANTE_"
-	// These variables mark the processes of an action, of the probe and of a read-only command.
-	envActionID = envPrefix + "ACTION_ID"
-	envProbe    = envPrefix + "PROBE"
-	envExec     = envPrefix + "EXEC"
 	// envTraceParent passes the control plane's trace context to a command. OpenTelemetry specifies the variable's name.
 	envTraceParent = "TRACEPARENT"
 	// maxArgVariable limits the size of an argument's environment variable. Linux refuses to start a program if a variable has 128
@@ -47,7 +44,7 @@ func inheritedEnvironment() []string {
 
 func (a *Agent) actionEnvironment(action wire.Action) []string {
 	environment := []string{
-		envActionID + "=" + action.ID,
+		process.EnvActionID + "=" + action.ID,
 		envPrefix + "ACTION_KIND=" + action.Kind,
 		envPrefix + "NODE_ID=" + a.cfg.NodeID,
 		envPrefix + "CLUSTER_ID=" + a.cfg.ClusterID,

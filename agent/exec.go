@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/replicante-io/playbooks/agent/internal/output"
+	"github.com/replicante-io/playbooks/agent/internal/process"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -84,27 +86,27 @@ func (a *Agent) beginExec() error {
 func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Command) (result wire.ExecAnswer) {
 	action := wire.Action{ID: uuid.NewString(), Kind: kind, CreatedTime: time.Now().UTC()}
 	before := readSecrets(setup.Secrets)
-	f, err := createFiles(a.cfg.DataDir, action)
+	f, err := output.CreateFiles(a.cfg.DataDir, action)
 	var e *runningCommand
 	if err == nil {
-		defer f.close()
+		defer f.Close()
 		e, err = a.startCommand(nil, action, f, command)
 	}
 	if err != nil {
 		a.execs.Add(-1)
-		return wire.ExecAnswer{Error: &wire.Error{Code: wire.CodeFailed, Message: newMask(before).text(err.Error())}}
+		return wire.ExecAnswer{Error: &wire.Error{Code: wire.CodeFailed, Message: newMask(before).Text(err.Error())}}
 	}
 	result.Error = a.awaitExec(ctx, e, f)
-	e.processes.cgroup.kill()
-	_ = killSession(e.command.Process.Pid) // endExec stops any process that survives this call
+	e.processes.Cgroup.Kill()
+	_ = process.KillSession(e.command.Process.Pid) // endExec stops any process that survives this call
 	if result.Error == nil {
-		_ = a.cfg.Reaper.wait(e.command) // the exit code below reports a failure
-		result.ExitCode = new(exitCode(e.command.ProcessState))
+		_ = process.Wait(a.cfg.Reaper, e.command) // the exit code below reports a failure
+		result.ExitCode = new(process.ExitCode(e.command.ProcessState))
 	}
 	a.endExec(action.ID, e)
 	hide := newMask(before, readSecrets(a.Setup().Secrets), readSecrets(a.cfg.Passwords))
-	stdout, moreOut := f.stdout.head(hide)
-	stderr, moreErr := f.stderr.head(hide)
+	stdout, moreOut := f.Stdout.Head(hide)
+	stderr, moreErr := f.Stderr.Head(hide)
 	result.Stdout, result.Stderr, result.Truncated = stdout, stderr, moreOut || moreErr
 	return result
 }
@@ -118,9 +120,9 @@ func (a *Agent) endExec(id string, e *runningCommand) {
 		defer a.execs.Add(-1)
 		_ = a.stop(context.Background(), id, nil, e.processes)
 		if e.command.ProcessState == nil {
-			_ = a.cfg.Reaper.wait(e.command)
+			_ = process.Wait(a.cfg.Reaper, e.command)
 		}
-		e.processes.cgroup.remove()
+		e.processes.Cgroup.Remove()
 	}()
 	select {
 	case <-gone:
@@ -129,8 +131,9 @@ func (a *Agent) endExec(id string, e *runningCommand) {
 }
 
 // awaitExec returns nil when the command exits. If the command has to be stopped first, it returns the reason.
-func (a *Agent) awaitExec(ctx context.Context, e *runningCommand, f *files) *wire.Error {
-	ticker := time.NewTicker(minPollInterval)
+func (a *Agent) awaitExec(ctx context.Context, e *runningCommand, f *output.Files) *wire.Error {
+	const sizeCheckInterval = 10 * time.Millisecond
+	ticker := time.NewTicker(sizeCheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -141,22 +144,9 @@ func (a *Agent) awaitExec(ctx context.Context, e *runningCommand, f *files) *wir
 		case <-a.closing:
 			return &wire.Error{Code: wire.CodeLost, Message: errAgentStops.Error()}
 		case <-ticker.C:
-			if f.stdout.unread()+f.stderr.unread() > maxExecLog {
+			if f.Stdout.Unread()+f.Stderr.Unread() > maxExecLog {
 				return &wire.Error{Code: wire.CodeFailed, Message: errExecPrints.Error()}
 			}
 		}
 	}
-}
-
-// head returns the beginning of the log with secrets masked, and reports whether the log is longer. The log must not have been trimmed.
-func (l *commandLog) head(hide mask) (text string, more bool) {
-	first := make([]byte, wire.MaxExecOutput+hide.reach()+1)
-	n, _ := l.file.ReadAt(first, 0)
-	hidden := hide.find(first[:n], true)
-	kept, _ := splitHalfCharacter(render(first[:min(n, wire.MaxExecOutput)], hidden, 0))
-	text = string(validText(kept))
-	if len(text) > wire.MaxExecOutput { // masking and replacing invalid bytes can make the text longer
-		return strings.ToValidUTF8(text[:wire.MaxExecOutput], ""), true
-	}
-	return text, n > wire.MaxExecOutput
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -66,16 +67,16 @@ func (a *Agent) admit(f fence) error {
 				"this agent has received requests of %d installations and accepts no others: move its journal away if the old ones no longer exist",
 				maxInstallations)}
 		case f.term > highest:
-			if err := a.journal.write(change{installation: f.installation, term: f.term}); err != nil {
+			if err := a.journal.Write(journal.Change{Installation: f.installation, Term: f.term}); err != nil {
 				return fmt.Errorf("write term %d to the journal: %w", f.term, err)
 			}
 			a.terms[f.installation] = f.term
 			highest = f.term
 		}
 	}
-	if f.journal != "" && f.journal != a.journal.id() {
+	if f.journal != "" && f.journal != a.journal.ID() {
 		return &wire.Fenced{Reason: wire.FencedJournal, Term: highest, Message: fmt.Sprintf(
-			"the request is for journal %s, and this agent has journal %s", f.journal, a.journal.id())}
+			"the request is for journal %s, and this agent has journal %s", f.journal, a.journal.ID())}
 	}
 	return nil
 }

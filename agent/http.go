@@ -189,7 +189,7 @@ func (a *Agent) getFinished(w http.ResponseWriter, r *http.Request) error {
 			return invalid("limit: %q is not a number from 1 to %d", given, maxFinished)
 		}
 	}
-	list, err := a.journal.finished(limit)
+	list, err := a.journal.Finished(limit)
 	if err != nil {
 		return err
 	}

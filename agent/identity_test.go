@@ -33,7 +33,7 @@ func TestACloneOfAMachineHasAnotherID(t *testing.T) {
 		write(root, "sys/class/net/veth1/address", filepath.Base(root)) // a virtual interface gets a new address at each boot
 		return root
 	}
-	journal, copied := filepath.Join(t.TempDir(), journalFile), filepath.Join(t.TempDir(), journalFile)
+	journal, copied := filepath.Join(t.TempDir(), "journal.db"), filepath.Join(t.TempDir(), "journal.db")
 	for _, file := range []string{journal, copied} {
 		write("/", file, "the same")
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/journal"
+	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -231,10 +233,10 @@ func (a *Agent) loop(ctx context.Context, t *task, count int64, delay time.Durat
 	payload := func(n int64) json.RawMessage {
 		return json.RawMessage(fmt.Sprintf(`{"count":%d,"target":%d}`, n, count))
 	}
-	var output *outputWriter
+	var writer *output.Writer
 	if a.outputs != nil {
-		output = a.outputs.create(t.id)
-		defer output.close()
+		writer = a.outputs.Create(t.id)
+		defer writer.Close()
 	}
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
@@ -247,10 +249,10 @@ func (a *Agent) loop(ctx context.Context, t *task, count int64, delay time.Durat
 		case <-timer.C:
 		}
 		timer.Reset(delay)
-		if output != nil {
-			output.write(wire.Stdout, fmt.Appendf(nil, "count %d of %d\n", n+1, count))
+		if writer != nil {
+			writer.Write(wire.Stdout, fmt.Appendf(nil, "count %d of %d\n", n+1, count))
 		}
-		_ = a.update(t, false, func(e *entry) { e.Action.State.Payload = payload(n + 1) })
+		_ = a.update(t, false, func(e *journal.Entry) { e.Action.State.Payload = payload(n + 1) })
 	}
 	return wire.State{Phase: wire.PhaseDone, Payload: payload(count)}
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -67,7 +68,7 @@ func (a *Agent) hasLostOutput(action wire.Action) bool {
 	if a.outputs == nil {
 		return true
 	}
-	kept, _ := a.outputs.find(action.ID)
+	kept, _ := a.outputs.Find(action.ID)
 	return kept == nil && (action.State.ExitCode != nil || errorOf(action.State).Code == wire.CodeLost)
 }
 
@@ -78,22 +79,24 @@ func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string
 	encoder.SetEscapeHTML(false)
 	beat := time.NewTicker(wire.OutputBeat)
 	defer beat.Stop()
-	var reader *outputReader
+	var reader *output.Reader
 	for {
 		place := wire.OutputLine{Offset: request.Offset, Ended: ended == nil, Last: ended == nil || !request.Follow}
 		var changed <-chan struct{}
 		if a.outputs != nil {
-			var kept *keptOutput
-			kept, changed = a.outputs.find(id)
+			var kept *output.Kept
+			kept, changed = a.outputs.Find(id)
 			if kept != nil && reader == nil {
-				reader = a.outputs.newReader(kept, request)
+				reader = a.outputs.NewReader(kept, request)
 			}
 		}
 		if reader != nil {
-			if !sendKept(encoder, reader) {
-				return
+			for line := range reader.Lines() {
+				if encoder.Encode(line) != nil {
+					return
+				}
 			}
-			place.Offset = reader.offset
+			place.Offset = reader.Offset()
 		}
 		if encoder.Encode(place) != nil || control.Flush() != nil || place.Last {
 			return
@@ -109,16 +112,4 @@ func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string
 			return
 		}
 	}
-}
-
-// sendKept sends the output that has been stored so far. It returns false if the client has disconnected.
-func sendKept(encoder *json.Encoder, reader *outputReader) bool {
-	for end := reader.store.endOf(reader.output); reader.offset < end; {
-		for _, line := range reader.read() {
-			if encoder.Encode(line) != nil {
-				return false
-			}
-		}
-	}
-	return true
 }

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/mask"
+	"github.com/replicante-io/playbooks/agent/internal/output"
+	"github.com/replicante-io/playbooks/agent/internal/process"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -39,8 +41,8 @@ type ProbeCommand struct {
 }
 
 // environment returns the command's environment, and a mask for the secrets in it.
-func (p ProbeCommand) environment() ([]string, mask, error) {
-	environment := append(inheritedEnvironment(), envProbe+"=1")
+func (p ProbeCommand) environment() ([]string, mask.Mask, error) {
+	environment := append(inheritedEnvironment(), process.EnvProbe+"=1")
 	for name, value := range p.Env {
 		environment = append(environment, name+"="+value)
 	}
@@ -71,14 +73,14 @@ func (p ProbeCommand) Probe(ctx context.Context) (Info, error) {
 		return Info{}, fmt.Errorf("run the probe: %w", err)
 	case printed.Exit != nil:
 		reason := "the probe ended with " + printed.Exit.String()
-		if line := firstLine(hide.text(printed.Stderr)); line != "" {
+		if line := firstLine(hide.Text(printed.Stderr)); line != "" {
 			reason += ": " + line
 		}
 		return Info{Status: wire.StatusUnavailable, Reason: reason}, nil
 	case printed.TooMuch:
 		return Info{}, fmt.Errorf("the probe printed more than %d bytes", MaxProbeOutput)
 	}
-	return parseInfo([]byte(hide.text(printed.Stdout)))
+	return parseInfo([]byte(hide.Text(printed.Stdout)))
 }
 
 // Printed is the raw output of a command. Secrets are not masked.
@@ -102,16 +104,16 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 	var stdout limited
-	var stderr tail
+	var stderr output.Tail
 	command := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
 	command.Stdout, command.Stderr = &stdout, &stderr
 	command.Env = environment
 	command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	command.Cancel = func() error { return killSession(command.Process.Pid) }
+	command.Cancel = func() error { return process.KillSession(command.Process.Pid) }
 	command.WaitDelay = drainDelay
 	err := p.Reaper.RunCommand(command)
 	if deadline, _ := ctx.Deadline(); command.Process != nil {
-		killLeftovers(command.Process.Pid, deadline)
+		process.KillLeftovers(command.Process.Pid, deadline)
 	}
 	exit, ended := errors.AsType[*exec.ExitError](err)
 	switch {
@@ -121,21 +123,6 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 		return Printed{}, err
 	}
 	return Printed{stdout.buffer.String(), stdout.over, stderr.String(), exit}, nil
-}
-
-// killLeftovers arranges to kill any processes that remain in a command's session after the command has exited. It does not block.
-// The processes may run until the deadline, because they may be doing short work for the next probe, such as refreshing a file.
-func killLeftovers(session int, deadline time.Time) {
-	all, err := processes()
-	if err == nil && !slices.ContainsFunc(all, func(s status) bool { return s.session == session }) {
-		return
-	}
-	time.AfterFunc(time.Until(deadline), func() {
-		// If a process with this PID exists, the old session has ended and the PID has been reused.
-		if _, err := readStatus(session); err != nil {
-			_ = killSession(session) // the call fails only if /proc is unavailable
-		}
-	})
 }
 
 type probeTimeoutError struct{ limit time.Duration }

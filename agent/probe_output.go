@@ -59,7 +59,7 @@ func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 	keys := map[string]json.RawMessage{}
 	_ = json.Unmarshal(raw, &keys)
 	for key, value := range keys {
-		keys[key] = secrets.mask.payload(value)
+		keys[key] = secrets.mask.Payload(value)
 	}
 	raw, _ = json.Marshal(keys)
 	var p infoParser

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -47,7 +48,7 @@ type task struct {
 	id    string
 	kind  string
 	setup *Setup // the agent's setup when it accepted the action
-	entry *entry
+	entry *journal.Entry
 	run   execution
 	ended chan struct{}
 	stop  context.CancelCauseFunc // nil until the action starts
@@ -87,7 +88,7 @@ func (a *Agent) accept(request wire.ActionRequest) (string, error) {
 	if err := a.admit(sender); err != nil {
 		return "", err
 	}
-	if _, known, err := a.journal.find(id); err != nil {
+	if _, known, err := a.journal.Find(id); err != nil {
 		return "", fmt.Errorf("find action %s in the journal: %w", id, err)
 	} else if known {
 		return "", wire.ErrExists
@@ -106,11 +107,11 @@ func (a *Agent) accept(request wire.ActionRequest) (string, error) {
 		created = now
 	}
 	a.nextSeq++
-	t := &task{id: id, kind: request.Kind, setup: setup, run: run, ended: make(chan struct{}), entry: &entry{Seq: a.nextSeq, Action: wire.Action{
+	t := &task{id: id, kind: request.Kind, setup: setup, run: run, ended: make(chan struct{}), entry: &journal.Entry{Seq: a.nextSeq, Action: wire.Action{
 		ID: id, Kind: request.Kind, Args: request.Args, Metadata: request.Metadata,
 		CreatedTime: created, ScheduledTime: &now, State: wire.State{Phase: wire.PhaseNew},
 	}}}
-	if err := a.journal.write(change{put: t.entry}); err != nil {
+	if err := a.journal.Write(journal.Change{Put: t.entry}); err != nil {
 		return "", fmt.Errorf("write action %s to the journal: %w", id, err)
 	}
 	a.mu.Lock()
@@ -165,8 +166,8 @@ func (a *Agent) cancel(id string, request wire.CancelRequest) (ended <-chan stru
 		return nil, a.forbid(id, request)
 	}
 	e := *t.entry
-	e.fail(code, "the action was cancelled before it started")
-	if err := a.journal.write(change{put: &e}); err != nil {
+	e.Fail(code, "the action was cancelled before it started")
+	if err := a.journal.Write(journal.Change{Put: &e}); err != nil {
 		return nil, fmt.Errorf("write the cancellation of action %s to the journal: %w", id, err)
 	}
 	a.conclude(t, &e)
@@ -176,15 +177,15 @@ func (a *Agent) cancel(id string, request wire.CancelRequest) (ended <-chan stru
 // forbid records an unknown action ID as cancelled, so that the action is rejected if it arrives later. The caller must hold
 // a.change.
 func (a *Agent) forbid(id string, request wire.CancelRequest) error {
-	if _, known, err := a.journal.find(id); err != nil {
+	if _, known, err := a.journal.Find(id); err != nil {
 		return fmt.Errorf("find action %s in the journal: %w", id, err)
 	} else if known {
 		return nil
 	}
 	now := failpoint.Wall().UTC()
-	e := &entry{Action: wire.Action{ID: id, Metadata: request.Metadata, CreatedTime: now, ScheduledTime: &now}}
-	e.fail(wire.CodeNeverStarted, "the action was cancelled before this agent received it")
-	if err := a.journal.write(change{put: e}); err != nil {
+	e := &journal.Entry{Action: wire.Action{ID: id, Metadata: request.Metadata, CreatedTime: now, ScheduledTime: &now}}
+	e.Fail(wire.CodeNeverStarted, "the action was cancelled before this agent received it")
+	if err := a.journal.Write(journal.Change{Put: e}); err != nil {
 		return fmt.Errorf("write the cancellation of action %s to the journal: %w", id, err)
 	}
 	return nil
@@ -214,7 +215,7 @@ func (a *Agent) findAction(id string) (action wire.Action, ended <-chan struct{}
 		return t.entry.Action, t.ended, nil
 	}
 	a.mu.Unlock()
-	e, _, err := a.journal.find(id)
+	e, _, err := a.journal.Find(id)
 	if err != nil {
 		return action, nil, fmt.Errorf("find action %s in the journal: %w", id, err)
 	}
@@ -233,7 +234,7 @@ func (a *Agent) pending() ([]wire.ActionSummary, error) {
 	}
 	list := make([]wire.ActionSummary, len(a.queue))
 	for i, t := range a.queue {
-		list[i] = t.entry.summary()
+		list[i] = t.entry.Summary()
 	}
 	return list, nil
 }

@@ -12,14 +12,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
 const (
 	// MaxSecret is the maximum size of a secret, in bytes. A value of this size still fits in an environment variable.
-	MaxSecret = maxArgVariable
-	// minSecret is the minimum size of a secret. A shorter value would occur in output by chance, so masking could not hide it.
-	minSecret = 4
+	MaxSecret = min(maxArgVariable, mask.MaxSecret)
 	// maxSecretRefs limits the number of secret references in an action's args. Playbooks have the same limit.
 	maxSecretRefs = 100
 )
@@ -60,10 +59,23 @@ func readSecrets(readers map[string]func() (string, error)) secrets {
 	return all
 }
 
+// newMask returns the mask for all secrets that could be read.
+func newMask(readings ...secrets) mask.Mask {
+	var values []string
+	for _, all := range readings {
+		for _, s := range all {
+			if s.err == nil {
+				values = append(values, s.value)
+			}
+		}
+	}
+	return mask.New(values...)
+}
+
 // Secrets is a snapshot of secret values, for probes outside this package.
 type Secrets struct {
 	values secrets
-	mask   mask
+	mask   mask.Mask
 }
 
 // ReadSecrets calls each reader once.
@@ -76,7 +88,7 @@ func ReadSecrets(readers map[string]func() (string, error)) Secrets {
 func (s Secrets) Value(name string) (string, error) { return s.values[name].value, s.values[name].err }
 
 // Hide returns the text with secrets masked.
-func (s Secrets) Hide(text string) string { return s.mask.text(text) }
+func (s Secrets) Hide(text string) string { return s.mask.Text(text) }
 
 // Line returns the first line of text with secrets masked, truncated to fit in a status reason.
 func (s Secrets) Line(text string) string { return firstLine(s.Hide(text)) }
@@ -85,8 +97,8 @@ func checkSecret(value string) error {
 	switch {
 	case value == "":
 		return errors.New("it is empty")
-	case len(value) < minSecret:
-		return fmt.Errorf("it is shorter than %d bytes, and could not be hidden in the output of commands", minSecret)
+	case len(value) < mask.MinSecret:
+		return fmt.Errorf("it is shorter than %d bytes, and could not be hidden in the output of commands", mask.MinSecret)
 	case len(value) > MaxSecret:
 		return fmt.Errorf("it is larger than %d bytes", MaxSecret)
 	case !utf8.ValidString(value) || strings.IndexByte(value, 0) >= 0:

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/process"
 )
 
 // Setup holds the Config fields that Reload replaces. See Config for their meaning. An action keeps the setup that it was accepted
@@ -63,7 +65,7 @@ func (a *Agent) warnOfCommands() {
 		command := actions[name]
 		_, err := exec.LookPath(command.Command[0])
 		if err == nil {
-			_, _, err = become(command.User)
+			_, _, err = process.Become(command.User)
 		}
 		if why := WhyNoStart(command.Command[0]); err == nil && why != "" {
 			err = fmt.Errorf("%s %s", command.Command[0], why)

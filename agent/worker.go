@@ -2,11 +2,14 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/agent/internal/journal"
+	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -35,7 +38,7 @@ func (a *Agent) work() {
 			a.facts.probeSoon()
 		}
 		ended := []any{"action", t.id, "phase", state.Phase, "error", hclog.Fmt("%s", state.Error)}
-		if line := lastLine(state.StderrTail); line != "" && state.Phase == wire.PhaseFailed {
+		if line := output.LastLine(state.StderrTail); line != "" && state.Phase == wire.PhaseFailed {
 			ended = append(ended, "stderr", line)
 		}
 		a.log.Info("action ended", ended...)
@@ -72,7 +75,7 @@ func (a *Agent) start() (*task, context.Context, error) {
 	a.mu.Unlock()
 	e := *t.entry
 	e.Action.State.Phase, e.Action.State.Waiting = wire.PhaseRunning, ""
-	if err := a.journal.write(change{put: &e}); err != nil {
+	if err := a.journal.Write(journal.Change{Put: &e}); err != nil {
 		return t, nil, fmt.Errorf("write the start of action %s to the journal: %w", e.Action.ID, err)
 	}
 	a.mu.Lock()
@@ -84,13 +87,13 @@ func (a *Agent) start() (*task, context.Context, error) {
 
 // update changes the entry of a running action. If the argument "durable" is true, the change survives a crash once update() returns
 // nil.
-func (a *Agent) update(t *task, durable bool, modify func(*entry)) error {
+func (a *Agent) update(t *task, durable bool, modify func(*journal.Entry)) error {
 	a.change.Lock()
 	defer a.change.Unlock()
 	e := *t.entry
 	modify(&e)
 	if durable {
-		if err := a.journal.write(change{put: &e}); err != nil {
+		if err := a.journal.Write(journal.Change{Put: &e}); err != nil {
 			return err
 		}
 	}
@@ -102,7 +105,7 @@ func (a *Agent) update(t *task, durable bool, modify func(*entry)) error {
 
 // showWait sets the reason why an action is waiting. The reason is not written to the journal.
 func (a *Agent) showWait(t *task, why string) {
-	_ = a.update(t, false, func(e *entry) { e.Action.State.Waiting = why }) // only a durable update can fail
+	_ = a.update(t, false, func(e *journal.Entry) { e.Action.State.Waiting = why }) // only a durable update can fail
 }
 
 // finish writes an action's result to the journal, and only then publishes it. It retries a failed write until the agent closes.
@@ -124,8 +127,8 @@ func (a *Agent) tryFinish(t *task, state wire.State) error {
 	defer a.change.Unlock()
 	e := *t.entry
 	e.Process = nil
-	e.end(state)
-	if err := a.journal.write(change{put: &e}); err != nil {
+	e.End(state)
+	if err := a.journal.Write(journal.Change{Put: &e}); err != nil {
 		return fmt.Errorf("write the end of action %s to the journal: %w", t.id, err)
 	}
 	t.stop(nil)
@@ -135,7 +138,7 @@ func (a *Agent) tryFinish(t *task, state wire.State) error {
 }
 
 // conclude publishes a task's result and removes the task from the queue. The result must already be in the journal.
-func (a *Agent) conclude(t *task, e *entry) {
+func (a *Agent) conclude(t *task, e *journal.Entry) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t.entry = e
@@ -164,4 +167,15 @@ func (a *Agent) waitForJournal(t *task, failed error) bool {
 	case <-a.closing:
 		return false
 	}
+}
+
+func failure(code, message string) json.RawMessage {
+	raw, _ := json.Marshal(wire.Error{Code: code, Message: message})
+	return raw
+}
+
+// errorOf decodes the error in the state of a failed action.
+func errorOf(state wire.State) (e wire.Error) {
+	_ = json.Unmarshal(state.Error, &e)
+	return e
 }

@@ -109,6 +109,8 @@
       flags: [-short, -p=3, -parallel=4]
       repeats:
         - agent
+        - agent/internal/journal
+        - agent/internal/mask
         - controller/controller_test.go
         - controller/interruption_test.go
         - controller/shared_runs_test.go

@@ -1,4 +1,4 @@
-package agent
+package journal
 
 import (
 	"encoding/binary"
@@ -16,8 +16,12 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
+// ErrInUse means that another agent has opened the journal.
+var ErrInUse = errors.New("another agent uses this journal")
+
 const (
-	journalFile    = "journal.db"
+	// FileName is the name of the journal in the data directory.
+	FileName       = "journal.db"
 	journalVersion = "1"
 	lockTimeout    = 2 * time.Second
 )
@@ -41,15 +45,16 @@ type boltJournal struct {
 	name string
 }
 
-func openBoltJournal(dir string) (*boltJournal, error) {
+// Open opens or creates the journal in a directory. It returns ErrInUse if another agent has it open.
+func Open(dir string) (Journal, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the agent's data directory: %w", err)
 	}
-	path := filepath.Join(dir, journalFile)
+	path := filepath.Join(dir, FileName)
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: lockTimeout, FreelistType: bbolt.FreelistMapType})
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
-		return nil, fmt.Errorf("open %s: %w: stop that agent, or give this agent another data directory", path, ErrJournalInUse)
+		return nil, fmt.Errorf("open %s: %w: stop that agent, or give this agent another data directory", path, ErrInUse)
 	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrChecksum), errors.Is(err, bolterrors.ErrVersionMismatch):
 		return nil, fmt.Errorf("open %s: %w: move the damaged file away to start a new journal; the outcome of actions in flight will be unknown", path, err)
 	case err != nil:
@@ -80,11 +85,11 @@ func (j *boltJournal) prepare(tx *bbolt.Tx) error {
 	return errors.Join(meta.Put(keyVersion, []byte(journalVersion)), meta.Put(keyID, []byte(j.name)))
 }
 
-func (j *boltJournal) id() string { return j.name }
+func (j *boltJournal) ID() string { return j.name }
 
-func (j *boltJournal) close() error { return j.db.Close() }
+func (j *boltJournal) Close() error { return j.db.Close() }
 
-func (j *boltJournal) terms() (map[string]int64, error) {
+func (j *boltJournal) Terms() (map[string]int64, error) {
 	terms := map[string]int64{}
 	err := j.db.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket(bucketTerms).ForEach(func(installation, term []byte) error {
@@ -95,8 +100,8 @@ func (j *boltJournal) terms() (map[string]int64, error) {
 	return terms, err
 }
 
-func (j *boltJournal) unfinished() ([]*entry, error) {
-	var entries []*entry
+func (j *boltJournal) Unfinished() ([]*Entry, error) {
+	var entries []*Entry
 	err := j.db.View(func(tx *bbolt.Tx) error {
 		actions := tx.Bucket(bucketActions)
 		return tx.Bucket(bucketOpen).ForEach(func(_, id []byte) error {
@@ -111,7 +116,7 @@ func (j *boltJournal) unfinished() ([]*entry, error) {
 	return entries, err
 }
 
-func (j *boltJournal) find(id string) (e *entry, known bool, err error) {
+func (j *boltJournal) Find(id string) (e *Entry, known bool, err error) {
 	err = j.db.View(func(tx *bbolt.Tx) error {
 		raw := tx.Bucket(bucketActions).Get([]byte(id))
 		if raw == nil {
@@ -127,7 +132,7 @@ func (j *boltJournal) find(id string) (e *entry, known bool, err error) {
 	return e, known, err
 }
 
-func (j *boltJournal) finished(limit int) ([]wire.ActionSummary, error) {
+func (j *boltJournal) Finished(limit int) ([]wire.ActionSummary, error) {
 	list := make([]wire.ActionSummary, 0, min(limit, 64))
 	err := j.db.View(func(tx *bbolt.Tx) error {
 		cursor := tx.Bucket(bucketFinished).Cursor()
@@ -143,16 +148,16 @@ func (j *boltJournal) finished(limit int) ([]wire.ActionSummary, error) {
 	return list, err
 }
 
-func (j *boltJournal) write(changes ...change) error {
+func (j *boltJournal) Write(changes ...Change) error {
 	return j.db.Update(func(tx *bbolt.Tx) error {
 		for _, c := range changes {
-			if c.installation != "" {
-				if err := tx.Bucket(bucketTerms).Put([]byte(c.installation), encodeNumber(uint64(c.term))); err != nil {
+			if c.Installation != "" {
+				if err := tx.Bucket(bucketTerms).Put([]byte(c.Installation), encodeNumber(uint64(c.Term))); err != nil {
 					return err
 				}
 			}
-			if c.put != nil {
-				if err := putEntry(tx, c.put); err != nil {
+			if c.Put != nil {
+				if err := putEntry(tx, c.Put); err != nil {
 					return err
 				}
 			}
@@ -161,7 +166,7 @@ func (j *boltJournal) write(changes ...change) error {
 	})
 }
 
-func putEntry(tx *bbolt.Tx, e *entry) error {
+func putEntry(tx *bbolt.Tx, e *Entry) error {
 	raw, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("encode action %s: %w", e.Action.ID, err)
@@ -173,7 +178,7 @@ func putEntry(tx *bbolt.Tx, e *entry) error {
 	if !e.Action.State.Phase.Ended() {
 		return tx.Bucket(bucketOpen).Put(encodeNumber(e.Seq), id)
 	}
-	summary, err := json.Marshal(e.summary())
+	summary, err := json.Marshal(e.Summary())
 	if err != nil {
 		return fmt.Errorf("encode action %s: %w", e.Action.ID, err)
 	}
@@ -181,7 +186,7 @@ func putEntry(tx *bbolt.Tx, e *entry) error {
 	return errors.Join(tx.Bucket(bucketOpen).Delete(encodeNumber(e.Seq)), tx.Bucket(bucketFinished).Put(key, summary))
 }
 
-func (j *boltJournal) purge(before time.Time, limit int) (dropped int, err error) {
+func (j *boltJournal) Purge(before time.Time, limit int) (dropped int, err error) {
 	var old [][]byte
 	if err := j.db.View(func(tx *bbolt.Tx) error {
 		cursor := tx.Bucket(bucketFinished).Cursor()
@@ -212,8 +217,8 @@ func (j *boltJournal) purge(before time.Time, limit int) (dropped int, err error
 	return len(old), nil
 }
 
-func readEntry(id, raw []byte) (*entry, error) {
-	e := &entry{}
+func readEntry(id, raw []byte) (*Entry, error) {
+	e := &Entry{}
 	if err := json.Unmarshal(raw, e); err != nil {
 		return nil, fmt.Errorf("decode action %s of the journal: %w", id, err)
 	}

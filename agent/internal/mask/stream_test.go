@@ -1,4 +1,4 @@
-package agent
+package mask
 
 import (
 	"bytes"
@@ -44,10 +44,9 @@ func TestALogIsMaskedAlikeHoweverItIsCutIntoChunks(t *testing.T) {
 	}
 	for seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 0))
-		all, values := secrets{}, []string{}
-		for i := range 1 + r.IntN(3) {
-			values = append(values, randomText(r, minSecret, 24))
-			all[fmt.Sprint(i)] = secret{value: values[i]}
+		var values []string
+		for range 1 + r.IntN(3) {
+			values = append(values, randomText(r, MinSecret, 24))
 		}
 		var log []byte
 		for range r.IntN(8) {
@@ -61,17 +60,17 @@ func TestALogIsMaskedAlikeHoweverItIsCutIntoChunks(t *testing.T) {
 			log = append(append(log, randomText(r, 0, 6)...), part...)
 		}
 
-		hide := newMask(all)
-		var stream maskStream
+		hide := New(values...)
+		var stream Stream
 		var got []byte
 		for rest, most := log, 1+r.IntN(20); len(rest) > 0; {
 			n := min(len(rest), 1+r.IntN(most))
-			got, rest = append(got, stream.write(hide, rest[:n])...), rest[n:]
-			if len(stream.held) > hide.reach()+100 {
+			got, rest = append(got, stream.Write(hide, rest[:n])...), rest[n:]
+			if len(stream.held) > hide.Reach()+100 {
 				t.Fatalf("seed %d: %d bytes are held back", seed, len(stream.held))
 			}
 		}
-		got = append(got, stream.close(hide)...)
+		got = append(got, stream.Close(hide)...)
 		if want := render(log, hide.find(log, true), 0); !bytes.Equal(got, want) {
 			t.Fatalf("seed %d: with the secrets %q, the log\n%q became\n%q, want\n%q", seed, values, log, got, want)
 		}
@@ -84,10 +83,10 @@ func TestALogIsMaskedAlikeHoweverItIsCutIntoChunks(t *testing.T) {
 }
 
 func TestOnlyWhatMayBecomeASecretIsHeldBack(t *testing.T) {
-	hide := newMask(secrets{"pw": {value: "password"}})
-	var stream maskStream
+	hide := New("password")
+	var stream Stream
 	for _, step := range [][2]string{{"50%", "50%"}, {" pass", " "}, {"ed\n", "passed\n"}, {`pa\u00`, ""}, {"73sword", "***"}, {`C:\tmp`, `C:\tm`}, {"\n", "p\n"}} {
-		if got := stream.write(hide, []byte(step[0])); string(got) != step[1] {
+		if got := stream.Write(hide, []byte(step[0])); string(got) != step[1] {
 			t.Errorf("%q shows %q, want %q", step[0], got, step[1])
 		}
 	}

@@ -1,4 +1,4 @@
-package agent
+package mask
 
 import (
 	"bytes"
@@ -6,16 +6,16 @@ import (
 	"slices"
 )
 
-// maskStream masks secrets in a log that arrives in chunks. The result does not depend on where the chunks are split. The stream
+// Stream masks secrets in a log that arrives in chunks. The result does not depend on where the chunks are split. The stream
 // buffers only trailing bytes that could be the start of a secret.
-type maskStream struct {
+type Stream struct {
 	held   []byte
 	hidden []bool // for each buffered byte, whether it belongs to a secret that was already found
 	hiding bool   // true if the last byte before the buffer was masked
 }
 
-// write takes the next chunk, and returns the masked text that is safe to show so far.
-func (s *maskStream) write(m mask, chunk []byte) []byte {
+// Write takes the next chunk, and returns the masked text that is safe to show so far.
+func (s *Stream) Write(m Mask, chunk []byte) []byte {
 	if len(m) == 0 && len(s.held) == 0 {
 		s.hiding = false
 		return chunk
@@ -44,29 +44,32 @@ func (s *maskStream) write(m mask, chunk []byte) []byte {
 	return s.release(undecided)
 }
 
-// close ends the stream, and returns the remaining buffered text with secrets masked.
-func (s *maskStream) close(m mask) []byte {
+// Close ends the stream, and returns the remaining buffered text with secrets masked.
+func (s *Stream) Close(m Mask) []byte {
 	for i, hidden := range m.find(s.held, true) {
 		s.hidden[i] = s.hidden[i] || hidden
 	}
 	return s.release(len(s.held))
 }
 
-func (s *maskStream) hide(from, to int) {
+// Held returns the number of buffered bytes.
+func (s *Stream) Held() int { return len(s.held) }
+
+func (s *Stream) hide(from, to int) {
 	for i := from; i < to; i++ {
 		s.hidden[i] = true
 	}
 }
 
 // release removes the first n bytes from the buffer, and returns them with secrets masked.
-func (s *maskStream) release(n int) []byte {
+func (s *Stream) release(n int) []byte {
 	shown := make([]byte, 0, n)
 	for i, c := range s.held[:n] {
 		switch {
 		case !s.hidden[i]:
 			shown = append(shown, c)
 		case !s.hiding:
-			shown = append(shown, masked...)
+			shown = append(shown, Placeholder...)
 		}
 		s.hiding = s.hidden[i]
 	}

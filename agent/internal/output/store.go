@@ -1,4 +1,5 @@
-package agent
+// Package output captures what commands print, with secrets masked, and keeps it on disk within a size and a time limit.
+package output
 
 import (
 	"cmp"
@@ -15,8 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// OutputConfig says how much action output an agent keeps. A simulated node (no DataDir) keeps none.
-type OutputConfig struct {
+// Config says how much action output an agent keeps. A simulated node (no DataDir) keeps none.
+type Config struct {
 	Disabled bool
 	// MaxSize limits the disk space for the output of all actions, in bytes. The default is 256 MiB, and the minimum is 1 MiB.
 	MaxSize int64
@@ -34,25 +35,25 @@ const (
 	diskBlock = 4096
 )
 
-// outputStore keeps the output of actions in files. The output of an action consists of segments, so that its beginning can be removed. A
+// Store keeps the output of actions in files. The output of an action consists of segments, so that its beginning can be removed. A
 // segment is a file named ACTION+OFFSET. The files are not synced: a machine that loses its power may lose output.
-type outputStore struct {
+type Store struct {
 	dir     string
 	maxSize int64
 	ttl     time.Duration
 	log     hclog.Logger
 
-	mu      sync.Mutex // guards the fields below and every keptOutput; must be taken after Agent.change
-	byID    map[string]*keptOutput
-	byAge   []*keptOutput // the oldest first
+	mu      sync.Mutex // guards the fields below and every Kept
+	byID    map[string]*Kept
+	byAge   []*Kept // the oldest first
 	size    int64
 	changed chan struct{} // closed, and replaced, when an output begins or grows
 	expiry  *time.Timer   // nil while nothing can expire
 	closed  bool
 }
 
-// keptOutput is the output of one action.
-type keptOutput struct {
+// Kept is the output of one action.
+type Kept struct {
 	id       string
 	segments []segment // in order
 	end      int64     // the offset after the last byte; after a restart it is unknownEnd until the output is read
@@ -68,13 +69,14 @@ type segment struct {
 
 func (s segment) diskSpace() int64 { return (s.size/diskBlock + 1) * diskBlock }
 
-// openOutputStore opens the store and indexes the existing segments. It returns nil if the agent keeps no output.
-func openOutputStore(dataDir string, cfg OutputConfig, log hclog.Logger) *outputStore {
+// OpenStore opens the store and indexes the existing segments. It returns nil if the agent keeps no output. The store never touches a
+// file unless isID accepts the action ID in its name.
+func OpenStore(dataDir string, cfg Config, isID func(string) bool, log hclog.Logger) *Store {
 	if dataDir == "" {
 		return nil
 	}
-	s := &outputStore{dir: filepath.Join(dataDir, outputDir), maxSize: max(cmp.Or(cfg.MaxSize, defaultOutputSize), minOutputSize),
-		ttl: cmp.Or(cfg.TTL, defaultOutputTTL), log: log, byID: map[string]*keptOutput{}, changed: make(chan struct{})}
+	s := &Store{dir: filepath.Join(dataDir, outputDir), maxSize: max(cmp.Or(cfg.MaxSize, defaultOutputSize), minOutputSize),
+		ttl: cmp.Or(cfg.TTL, defaultOutputTTL), log: log, byID: map[string]*Kept{}, changed: make(chan struct{})}
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		log.Warn("the output of earlier actions cannot be read", "error", err)
@@ -82,12 +84,12 @@ func openOutputStore(dataDir string, cfg OutputConfig, log hclog.Logger) *output
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, entry := range entries {
-		s.adopt(entry)
+		s.adopt(entry, isID)
 	}
 	for _, o := range s.byAge {
 		slices.SortFunc(o.segments, func(a, b segment) int { return cmp.Compare(a.offset, b.offset) })
 	}
-	slices.SortFunc(s.byAge, func(a, b *keptOutput) int { return a.endTS.Compare(b.endTS) })
+	slices.SortFunc(s.byAge, func(a, b *Kept) int { return a.endTS.Compare(b.endTS) })
 	if cfg.Disabled {
 		for len(s.byAge) > 0 {
 			s.removeOldest()
@@ -100,10 +102,10 @@ func openOutputStore(dataDir string, cfg OutputConfig, log hclog.Logger) *output
 }
 
 // adopt adds an existing segment file to the index. It ignores other files.
-func (s *outputStore) adopt(entry os.DirEntry) {
+func (s *Store) adopt(entry os.DirEntry, isID func(string) bool) {
 	id, number, _ := strings.Cut(entry.Name(), "+")
 	offset, err := strconv.ParseInt(number, 10, 64)
-	if err != nil || offset < 0 || !actionID.MatchString(id) {
+	if err != nil || offset < 0 || !isID(id) {
 		return
 	}
 	info, err := entry.Info()
@@ -112,7 +114,7 @@ func (s *outputStore) adopt(entry os.DirEntry) {
 	}
 	o := s.byID[id]
 	if o == nil {
-		o = &keptOutput{id: id, end: unknownEnd}
+		o = &Kept{id: id, end: unknownEnd}
 		s.byID[id], s.byAge = o, append(s.byAge, o)
 	}
 	found := segment{offset: offset, size: info.Size()}
@@ -123,29 +125,29 @@ func (s *outputStore) adopt(entry os.DirEntry) {
 	}
 }
 
-func (s *outputStore) path(id string, offset int64) string {
+func (s *Store) path(id string, offset int64) string {
 	return filepath.Join(s.dir, fmt.Sprintf("%s+%d", id, offset))
 }
 
-// create starts a new output for an action. Only one output is written at a time.
-func (s *outputStore) create(id string) *outputWriter {
+// Create starts a new output for an action. Only one output is written at a time.
+func (s *Store) Create(id string) *Writer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := &keptOutput{id: id}
+	o := &Kept{id: id}
 	s.byID[id], s.byAge = o, append(s.byAge, o)
 	s.signal()
-	return &outputWriter{store: s, output: o}
+	return &Writer{store: s, output: o}
 }
 
-// find returns the stored output of an action, or nil. The returned channel is closed when any output starts or grows.
-func (s *outputStore) find(id string) (*keptOutput, <-chan struct{}) {
+// Find returns the stored output of an action, or nil. The returned channel is closed when any output starts or grows.
+func (s *Store) Find(id string) (*Kept, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.byID[id], s.changed
 }
 
-// close stops the timer that removes expired output.
-func (s *outputStore) close() {
+// Close stops the timer that removes expired output.
+func (s *Store) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
@@ -156,13 +158,13 @@ func (s *outputStore) close() {
 
 // The callers of the following methods hold mu.
 
-func (s *outputStore) signal() {
+func (s *Store) signal() {
 	close(s.changed)
 	s.changed = make(chan struct{})
 }
 
 // makeRoom removes the oldest outputs until the store fits in maxSize. It never removes the last segment of the newest output.
-func (s *outputStore) makeRoom() {
+func (s *Store) makeRoom() {
 	for s.size > s.maxSize && len(s.byAge) > 1 {
 		s.removeOldest()
 	}
@@ -172,7 +174,7 @@ func (s *outputStore) makeRoom() {
 }
 
 // expire removes expired outputs, and sets a timer for the next expiry.
-func (s *outputStore) expire() {
+func (s *Store) expire() {
 	for len(s.byAge) > 0 && !s.byAge[0].endTS.IsZero() && !s.closed {
 		left := time.Until(s.byAge[0].endTS.Add(s.ttl))
 		if left <= 0 {
@@ -191,7 +193,7 @@ func (s *outputStore) expire() {
 	}
 }
 
-func (s *outputStore) removeOldest() {
+func (s *Store) removeOldest() {
 	o := s.byAge[0]
 	for len(o.segments) > 0 {
 		s.removeFirstSegment(o)
@@ -200,7 +202,7 @@ func (s *outputStore) removeOldest() {
 	s.byAge[0], s.byAge = nil, s.byAge[1:]
 }
 
-func (s *outputStore) removeFirstSegment(o *keptOutput) {
+func (s *Store) removeFirstSegment(o *Kept) {
 	if err := os.Remove(s.path(o.id, o.segments[0].offset)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		s.log.Warn("old output cannot be removed", "action", o.id, "error", err)
 	}

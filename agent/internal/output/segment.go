@@ -1,10 +1,11 @@
-package agent
+package output
 
 import (
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"math"
 	"os"
 	"slices"
@@ -29,18 +30,18 @@ const (
 // streamNames maps a record's stream number to the stream's name.
 var streamNames = []string{1: wire.Stdout, 2: wire.Stderr}
 
-// outputWriter writes the output of one action. It returns no errors: a failed write becomes a gap in the output.
-type outputWriter struct {
-	store  *outputStore
-	output *keptOutput
+// Writer writes the output of one action. It returns no errors: a failed write becomes a gap in the output.
+type Writer struct {
+	store  *Store
+	output *Kept
 	file   *os.File // the open segment; nil if the next record starts a new segment
 	size   int64    // the size of the open segment
 	end    int64
 	warned bool
 }
 
-// write appends UTF-8 text to the output.
-func (w *outputWriter) write(stream string, text []byte) {
+// Write appends UTF-8 text to the output.
+func (w *Writer) Write(stream string, text []byte) {
 	for len(text) > 0 {
 		n := min(len(text), wire.MaxOutputText)
 		for n < len(text) && !utf8.RuneStart(text[n]) {
@@ -54,7 +55,7 @@ func (w *outputWriter) write(stream string, text []byte) {
 	}
 }
 
-func (w *outputWriter) writeRecord(stream string, text []byte) error {
+func (w *Writer) writeRecord(stream string, text []byte) error {
 	if w.file == nil || w.size >= segmentSize {
 		if err := w.beginSegment(); err != nil {
 			return err
@@ -83,7 +84,7 @@ func (w *outputWriter) writeRecord(stream string, text []byte) error {
 
 // textSize returns an upper bound on the bytes of text in the segments. Gaps do not count, so that a gap caused by a full disk does
 // not evict earlier output.
-func (o *keptOutput) textSize() (size int64) {
+func (o *Kept) textSize() (size int64) {
 	for i, s := range o.segments {
 		next := o.end
 		if i+1 < len(o.segments) {
@@ -94,7 +95,7 @@ func (o *keptOutput) textSize() (size int64) {
 	return size
 }
 
-func (w *outputWriter) beginSegment() error {
+func (w *Writer) beginSegment() error {
 	w.endSegment()
 	s := w.store
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
@@ -116,14 +117,14 @@ func (w *outputWriter) beginSegment() error {
 	return nil
 }
 
-func (w *outputWriter) endSegment() {
+func (w *Writer) endSegment() {
 	if w.file != nil {
 		_ = w.file.Close()
 		w.file = nil
 	}
 }
 
-func (w *outputWriter) warn(err error) {
+func (w *Writer) warn(err error) {
 	if !w.warned {
 		w.store.log.Warn("output of an action cannot be kept; the action continues", "action", w.output.id, "error", err)
 	}
@@ -131,7 +132,7 @@ func (w *outputWriter) warn(err error) {
 }
 
 // skip leaves a gap of n bytes.
-func (w *outputWriter) skip(n int64) {
+func (w *Writer) skip(n int64) {
 	if n == 0 {
 		return
 	}
@@ -144,9 +145,9 @@ func (w *outputWriter) skip(n int64) {
 }
 
 // removeIf calls the predicate with the text of each stream. If the predicate returns true, all output so far is removed.
-func (w *outputWriter) removeIf(bad func(text []byte) bool) {
+func (w *Writer) removeIf(bad func(text []byte) bool) {
 	texts := map[string][]byte{}
-	reader := w.store.newReader(w.output, wire.OutputRequest{})
+	reader := w.store.NewReader(w.output, wire.OutputRequest{})
 	for lines := reader.read(); len(lines) > 0; lines = reader.read() {
 		for _, line := range lines {
 			texts[line.Stream] = append(texts[line.Stream], line.Text...)
@@ -163,8 +164,8 @@ func (w *outputWriter) removeIf(bad func(text []byte) bool) {
 	}
 }
 
-// close ends the output, and starts its TTL.
-func (w *outputWriter) close() {
+// Close ends the output, and starts its TTL.
+func (w *Writer) Close() {
 	s, now := w.store, time.Now()
 	if w.file == nil { // an empty segment marks the end of the output for a restarted agent
 		_ = w.beginSegment()
@@ -180,10 +181,10 @@ func (w *outputWriter) close() {
 	s.expire()
 }
 
-// outputReader reads an action's output. While it reads, text may be appended and the oldest segments may be removed.
-type outputReader struct {
-	store  *outputStore
-	output *keptOutput
+// Reader reads an action's output. While it reads, text may be appended and the oldest segments may be removed.
+type Reader struct {
+	store  *Store
+	output *Kept
 	offset int64 // the offset of the next byte to return
 
 	// These fields track the reader's progress. "segment" is the output offset at which the current segment starts. "position" is
@@ -191,21 +192,38 @@ type outputReader struct {
 	segment, position, next int64
 }
 
-func (s *outputStore) newReader(o *keptOutput, request wire.OutputRequest) *outputReader {
-	r := &outputReader{store: s, output: o, offset: request.Offset, segment: -1}
+// NewReader returns a reader that begins at the requested offset or tail.
+func (s *Store) NewReader(o *Kept, request wire.OutputRequest) *Reader {
+	r := &Reader{store: s, output: o, offset: request.Offset, segment: -1}
 	if end := s.endOf(o); request.Tail > 0 {
 		r.offset = max(r.offset, end-request.Tail)
 	}
 	return r
 }
 
+// Lines yields the unread output that has been stored so far. If the caller ends the loop early, it must not use the reader again.
+func (r *Reader) Lines() iter.Seq[wire.OutputLine] {
+	return func(yield func(wire.OutputLine) bool) {
+		for end := r.store.endOf(r.output); r.offset < end; {
+			for _, line := range r.read() {
+				if !yield(line) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Offset returns the offset of the next byte to read.
+func (r *Reader) Offset() int64 { return r.offset }
+
 // endOf returns the offset after the last byte of an output.
-func (s *outputStore) endOf(o *keptOutput) int64 {
+func (s *Store) endOf(o *Kept) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o.end == unknownEnd && len(o.segments) > 0 {
 		last := o.segments[len(o.segments)-1]
-		r := outputReader{store: s, output: o, offset: math.MaxInt64, segment: last.offset, next: last.offset}
+		r := Reader{store: s, output: o, offset: math.MaxInt64, segment: last.offset, next: last.offset}
 		r.readSegment(last.size)
 		o.end = r.next
 	}
@@ -213,7 +231,7 @@ func (s *outputStore) endOf(o *keptOutput) int64 {
 }
 
 // read returns the next lines, from at most one segment. If it returns no lines, r.offset is the current end of the output.
-func (r *outputReader) read() []wire.OutputLine {
+func (r *Reader) read() []wire.OutputLine {
 	for {
 		size, found := r.seek()
 		if !found {
@@ -226,7 +244,7 @@ func (r *outputReader) read() []wire.OutputLine {
 }
 
 // seek moves to the first segment that may have unread text, and returns the size of its file.
-func (r *outputReader) seek() (size int64, found bool) {
+func (r *Reader) seek() (size int64, found bool) {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
 	segments := r.output.segments
@@ -246,7 +264,7 @@ func (r *outputReader) seek() (size int64, found bool) {
 }
 
 // readSegment reads the current segment up to the given file size. It skips missing or damaged records.
-func (r *outputReader) readSegment(size int64) (lines []wire.OutputLine) {
+func (r *Reader) readSegment(size int64) (lines []wire.OutputLine) {
 	raw := readRange(r.store.path(r.output.id, r.segment), r.position, min(size-r.position, 2*segmentSize))
 	r.position = size
 	for len(raw) >= recordHeader {

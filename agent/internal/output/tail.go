@@ -1,4 +1,4 @@
-package agent
+package output
 
 import (
 	"strings"
@@ -8,13 +8,13 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// tail is a writer that keeps the last wire.TailBytes bytes.
-type tail struct {
+// Tail is a writer that keeps the last wire.TailBytes bytes.
+type Tail struct {
 	kept []byte
 	cut  bool
 }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *Tail) Write(p []byte) (int, error) {
 	n := len(p)
 	if n > wire.TailBytes {
 		p = p[n-wire.TailBytes:]
@@ -29,7 +29,7 @@ func (t *tail) Write(p []byte) (int, error) {
 }
 
 // String returns at most wire.TailBytes bytes of valid UTF-8 without NUL characters.
-func (t *tail) String() string {
+func (t *Tail) String() string {
 	kept := t.kept
 	for t.cut && len(kept) > 0 && !utf8.RuneStart(kept[0]) {
 		kept = kept[1:]
@@ -44,11 +44,11 @@ func (t *tail) String() string {
 	return text
 }
 
-// maxLastLine is how many characters of a line lastLine keeps.
+// maxLastLine is how many characters of a line LastLine keeps.
 const maxLastLine = 200
 
-// lastLine returns the last non-empty line of text, for logging. It truncates a long line and replaces unprintable characters.
-func lastLine(text string) string {
+// LastLine returns the last non-empty line of text, for logging. It truncates a long line and replaces unprintable characters.
+func LastLine(text string) string {
 	lines := strings.Split(strings.TrimSpace(strings.ReplaceAll(text, "\r", "\n")), "\n")
 	line := []rune(strings.TrimSpace(strings.Map(func(r rune) rune {
 		switch {

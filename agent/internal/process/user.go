@@ -1,4 +1,4 @@
-package agent
+package process
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// become returns the credential and the environment variables for running a command as a user, given by name or UID. Both are nil
+// Become returns the credential and the environment variables for running a command as a user, given by name or UID. Both are nil
 // for the agent's own user.
-func become(name string) (*syscall.Credential, []string, error) {
+func Become(name string) (*syscall.Credential, []string, error) {
 	if name == "" {
 		return nil, nil, nil
 	}

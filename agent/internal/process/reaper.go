@@ -1,4 +1,4 @@
-package agent
+package process
 
 import (
 	"cmp"
@@ -120,14 +120,16 @@ func (r *Reaper) Orphans() []Orphan {
 // RunCommand runs a command and waits for it. Use it instead of command.Run, or the reaper could consume the command's exit status.
 // r may be nil.
 func (r *Reaper) RunCommand(command *exec.Cmd) error {
-	if err := r.start(command); err != nil {
+	if err := Start(r, command); err != nil {
 		return err
 	}
-	return r.wait(command)
+	return Wait(r, command)
 }
 
-// start starts a command and keeps the reaper from reaping it. The caller must call wait. r may be nil.
-func (r *Reaper) start(command *exec.Cmd) error {
+// Start starts a command and keeps the reaper from reaping it. The caller must call Wait. r may be nil.
+//
+// Start and Wait are not methods, because package agent exports Reaper with all its methods.
+func Start(r *Reaper, command *exec.Cmd) error {
 	if r == nil {
 		return command.Start()
 	}
@@ -140,7 +142,8 @@ func (r *Reaper) start(command *exec.Cmd) error {
 	return nil
 }
 
-func (r *Reaper) wait(command *exec.Cmd) error {
+// Wait waits for a command that Start has started. r may be nil.
+func Wait(r *Reaper, command *exec.Cmd) error {
 	err := command.Wait()
 	if r != nil {
 		r.mu.Lock()

@@ -1,28 +1,44 @@
-package agent
+// Package process finds, stops and reaps the processes that the commands of an agent start, even after the agent has restarted.
+package process
 
 import (
 	"bytes"
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
-// process identifies the process of a command, even if its PID is later reused.
-type process struct {
+// Leader identifies the process of a command, even if its PID is later reused.
+type Leader struct {
 	PID    int    `json:"pid"`
 	Start  uint64 `json:"start"` // clock ticks since boot
 	Boot   string `json:"boot"`
 	Cgroup string `json:"cgroup,omitempty"` // the directory of the action's cgroup
-	Daemon bool   `json:"daemon,omitempty"` // see Command.Daemon
+	Daemon bool   `json:"daemon,omitempty"` // the command starts a server, which outlives the action
 }
 
-// runs reports whether the process is still running.
-func (p *process) runs() bool {
+// Identify describes the process of a command that has just started. The cgroup may be nil. After an error, the result lacks only the
+// start time.
+func Identify(pid int, group *Cgroup, daemon bool) (Leader, error) {
+	s, err := readStatus(pid)
+	leader := Leader{PID: pid, Start: s.start, Boot: machine.BootID(), Daemon: daemon}
+	if group != nil {
+		leader.Cgroup = group.dir
+	}
+	return leader, err
+}
+
+// Runs reports whether the process is still running.
+func (p *Leader) Runs() bool {
 	s, err := readStatus(p.PID)
 	return err == nil && !s.zombie && s.start == p.Start && p.Boot == machine.BootID()
 }
@@ -79,12 +95,6 @@ func processes() ([]status, error) {
 	return all, nil
 }
 
-// identify returns the PID, start time and boot ID of an existing process.
-func identify(pid int) (process, error) {
-	s, err := readStatus(pid)
-	return process{PID: pid, Start: s.start, Boot: machine.BootID()}, err
-}
-
 // signal sends sig to the process, unless another process has reused its PID.
 func (s status) signal(sig syscall.Signal) {
 	p, err := os.FindProcess(s.pid) // opens a pidfd, which keeps referring to the same process
@@ -97,9 +107,9 @@ func (s status) signal(sig syscall.Signal) {
 	}
 }
 
-// killSession kills all processes of a session. That includes other process groups, such as the group that timeout(1) creates. It
+// KillSession kills all processes of a session. That includes other process groups, such as the group that timeout(1) creates. It
 // does not wait for the processes, because a process that is stuck on a dead disk never exits.
-func killSession(session int) error {
+func KillSession(session int) error {
 	const mostRounds = 100 // ends the loop if an unkillable process keeps forking
 	_ = syscall.Kill(-session, syscall.SIGKILL)
 	killed := map[int]uint64{}
@@ -147,4 +157,41 @@ func hasVariable(pid int, mark []byte) bool {
 		}
 	}
 	return false
+}
+
+// KillLeftovers arranges to kill any processes that remain in a command's session after the command has exited. It does not block.
+// The processes may run until the deadline, because they may be doing short work for the next probe, such as refreshing a file.
+func KillLeftovers(session int, deadline time.Time) {
+	all, err := processes()
+	if err == nil && !slices.ContainsFunc(all, func(s status) bool { return s.session == session }) {
+		return
+	}
+	time.AfterFunc(time.Until(deadline), func() {
+		// If a process with this PID exists, the old session has ended and the PID has been reused.
+		if _, err := readStatus(session); err != nil {
+			_ = KillSession(session) // the call fails only if /proc is unavailable
+		}
+	})
+}
+
+// Exited returns a channel that is closed when a child process exits. It does not reap the child, so the PID is not reused yet.
+func Exited(pid int) <-chan struct{} {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for {
+			if err := unix.Waitid(unix.P_PID, pid, nil, unix.WEXITED|unix.WNOWAIT, nil); !errors.Is(err, unix.EINTR) {
+				return
+			}
+		}
+	}()
+	return done
+}
+
+// ExitCode returns the exit status as a shell reports it. If a signal killed the process, that is 128 plus the signal number.
+func ExitCode(process *os.ProcessState) int {
+	if status, ok := process.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return 128 + int(status.Signal())
+	}
+	return process.ExitCode()
 }

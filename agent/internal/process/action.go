@@ -1,4 +1,4 @@
-package agent
+package process
 
 import (
 	"context"
@@ -13,29 +13,37 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
+// These environment variables mark the processes of an action, of the probe and of a read-only command. The last two have the value 1.
+const (
+	EnvActionID = "REPLICANTE_ACTION_ID"
+	EnvProbe    = "REPLICANTE_PROBE"
+	EnvExec     = "REPLICANTE_EXEC"
+)
+
 const (
 	// minPollInterval and maxPollInterval are the first and the longest interval between checks for ended processes.
 	minPollInterval = 10 * time.Millisecond
 	maxPollInterval = 200 * time.Millisecond
 )
 
-// actionProcesses finds the processes of one action. A process belongs to the action if it is in the action's cgroup, session or
+// Action finds the processes of one action. A process belongs to the action if it is in the action's cgroup, session or
 // process group, has the action's ID in its environment, or is a child of such a process.
 //
 // If the agent has a Reaper, orphans also belong to the action, unless they come from a probe or a read-only command. Processes that
 // a service manager starts do not belong to the action.
-type actionProcesses struct {
-	mark   []byte   // the environment variable with the action's ID, as NAME=value
-	cgroup *cgroup  // nil if the action has no cgroup
-	leader *process // the process of the command; nil if it is not known
+type Action struct {
+	mark   []byte  // the environment variable with the action's ID, as NAME=value
+	Cgroup *Cgroup // nil if the action has no cgroup
+	leader *Leader // the process of the command; nil if it is not known
 	reaper *Reaper
 	// found maps the PID of each process found so far to its start time. sessions holds the IDs of the action's sessions.
 	found    map[int]uint64
 	sessions map[int]bool
 }
 
-func newActionProcesses(id string, leader *process, c *cgroup, reaper *Reaper) *actionProcesses {
-	p := &actionProcesses{mark: []byte(envActionID + "=" + id), cgroup: c, leader: leader, reaper: reaper,
+// NewAction returns the processes of the action with the given ID. The other arguments may be nil.
+func NewAction(id string, leader *Leader, c *Cgroup, reaper *Reaper) *Action {
+	p := &Action{mark: []byte(EnvActionID + "=" + id), Cgroup: c, leader: leader, reaper: reaper,
 		found: map[int]uint64{}, sessions: map[int]bool{}}
 	if leader != nil && leader.Boot != machine.BootID() {
 		p.leader = nil
@@ -43,8 +51,17 @@ func newActionProcesses(id string, leader *process, c *cgroup, reaper *Reaper) *
 	return p
 }
 
+// Recovered returns the processes of an action that began before the agent restarted. The leader is nil if it was not recorded.
+func Recovered(id string, leader *Leader) *Action {
+	group := cgroupOf(id)
+	if leader != nil && leader.Cgroup != "" {
+		group = &Cgroup{dir: leader.Cgroup}
+	}
+	return NewAction(id, leader, group, nil)
+}
+
 // find returns the processes of the action that have not ended.
-func (p *actionProcesses) find() ([]status, error) {
+func (p *Action) find() ([]status, error) {
 	// Read the agent's children before listing all processes. Otherwise a listed child might not be recognized as the agent's own.
 	own := p.reaper.ownChildren()
 	all, err := processes()
@@ -54,7 +71,7 @@ func (p *actionProcesses) find() ([]status, error) {
 	marked := p.marked(all)
 	p.addSessions(all, marked)
 	kept := lineage(all, os.Getpid())
-	inCgroup := p.cgroup.processes()
+	inCgroup := p.Cgroup.processes()
 	parents := map[int]bool{}
 	member := func(s status) bool {
 		return inCgroup[s.pid] || marked[s.pid] || p.sessions[s.session] || p.sessions[s.group] || parents[s.parent] ||
@@ -75,7 +92,7 @@ func (p *actionProcesses) find() ([]status, error) {
 }
 
 // marked returns the processes that have the action's ID in their environment.
-func (p *actionProcesses) marked(all []status) map[int]bool {
+func (p *Action) marked(all []status) map[int]bool {
 	marked := map[int]bool{}
 	for _, s := range all {
 		if !s.zombie && (p.leader == nil || s.start >= p.leader.Start) && hasVariable(s.pid, p.mark) {
@@ -87,7 +104,7 @@ func (p *actionProcesses) marked(all []status) map[int]bool {
 
 // addSessions records the session of the action's command and the sessions of the processes that have the action's ID in their
 // environment. It skips a session whose leader is an unrelated program.
-func (p *actionProcesses) addSessions(all []status, marked map[int]bool) {
+func (p *Action) addSessions(all []status, marked map[int]bool) {
 	foreign := map[int]bool{}
 	for _, s := range all {
 		if s.pid == s.session && !s.zombie && !marked[s.pid] {
@@ -107,21 +124,38 @@ func (p *actionProcesses) addSessions(all []status, marked map[int]bool) {
 }
 
 // orphan reports whether a process appears to be an orphaned descendant of the action.
-func (p *actionProcesses) orphan(s status, own map[int]bool) bool {
+func (p *Action) orphan(s status, own map[int]bool) bool {
 	return p.reaper != nil && s.parent == os.Getpid() && !own[s.pid] && p.leader != nil && s.start >= p.leader.Start &&
-		!hasVariable(s.pid, []byte(envProbe+"=1")) && !hasVariable(s.pid, []byte(envExec+"=1"))
+		!hasVariable(s.pid, []byte(EnvProbe+"=1")) && !hasVariable(s.pid, []byte(EnvExec+"=1"))
 }
 
-func (p *actionProcesses) signalGroup(sig syscall.Signal) {
+func (p *Action) signalGroup(sig syscall.Signal) {
 	if p.leader != nil && p.sessions[p.leader.PID] {
 		_ = syscall.Kill(-p.leader.PID, sig)
 	}
 }
 
-// stop sends SIGTERM to the processes, and SIGKILL after KillGrace. It returns when no process is left or ctx ends. If processes
-// survive SIGKILL, stop() logs a warning and marks the task as waiting. The task t is nil for a read-only command, and for an action
-// that was started before the agent restarted.
-func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses) error {
+// Wait waits until no process is left, and returns false if ctx ends first. After each check that finds processes or fails, it calls
+// running with a description.
+func (p *Action) Wait(ctx context.Context, running func(left string)) bool {
+	for wait := minPollInterval; ; wait = min(2*wait, maxPollInterval) {
+		switch left, err := p.find(); {
+		case err != nil:
+			running(err.Error())
+		case len(left) > 0:
+			running(describe(left))
+		default:
+			return true
+		}
+		if !retry.Sleep(ctx, wait) {
+			return false
+		}
+	}
+}
+
+// Stop sends SIGTERM to the processes, and SIGKILL after the grace period. It returns when no process is left or ctx ends. It calls
+// stuck once if processes survive SIGKILL or cannot be listed.
+func (p *Action) Stop(ctx context.Context, grace time.Duration, stuck func(left string, err error)) error {
 	const killTimeout = 2 * time.Second
 	start, warned := time.Now(), false
 	sig := syscall.SIGTERM
@@ -132,14 +166,14 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses
 		if err == nil && len(left) == 0 {
 			return nil
 		}
-		if sig == syscall.SIGTERM && time.Since(start) >= a.cfg.KillGrace {
+		if sig == syscall.SIGTERM && time.Since(start) >= grace {
 			sig, wait = syscall.SIGKILL, minPollInterval
 		}
 		if len(terminated) == 0 || sig == syscall.SIGKILL {
 			p.signalGroup(sig) // signal the group first, to reach processes that were forked since find
 		}
 		if sig == syscall.SIGKILL {
-			p.cgroup.kill()
+			p.Cgroup.Kill()
 		}
 		for _, s := range left {
 			if sig == syscall.SIGKILL || terminated[s.pid] != s.start {
@@ -147,18 +181,14 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *actionProcesses
 				s.signal(sig)
 			}
 		}
-		if !warned && (err != nil || time.Since(start) > a.cfg.KillGrace+killTimeout) {
+		if !warned && (err != nil || time.Since(start) > grace+killTimeout) {
 			warned = true
-			a.log.Warn("an action's processes have not exited; the action cannot finish until they exit", "action", id,
-				"processes", describe(left), "error", err)
-			if t != nil {
-				a.showWait(t, "its processes were killed, but are still running: "+describe(left))
-			}
+			stuck(describe(left), err)
 		}
 		if !retry.Sleep(ctx, wait) {
 			return ctx.Err()
 		}
-		wait = min(wait*2, maxPollInterval, max(minPollInterval, a.cfg.KillGrace/4))
+		wait = min(wait*2, maxPollInterval, max(minPollInterval, grace/4))
 	}
 }
 

@@ -1,4 +1,4 @@
-package agent
+package process
 
 import (
 	"bufio"
@@ -12,14 +12,14 @@ import (
 	"syscall"
 )
 
-// cgroup is a cgroup v2 that contains all processes of one action, even those that cannot be found by session, parent or
-// environment. Only the service manager moves a process out of it.
-type cgroup struct{ dir string }
+// Cgroup is a cgroup v2 that contains all processes of one action, even those that cannot be found by session, parent or
+// environment. Only the service manager moves a process out of it. The methods of a nil Cgroup do nothing.
+type Cgroup struct{ dir string }
 
 const cgroupPrefix = "replicante-action-"
 
-// ownCgroup returns the directory of the agent's own cgroup v2, or "" if there is none.
-var ownCgroup = sync.OnceValue(func() string {
+// OwnCgroup returns the directory of the agent's own cgroup v2, or "" if there is none. Tests replace it to run without cgroups.
+var OwnCgroup = sync.OnceValue(func() string {
 	mount, root := cgroupMount()
 	if mount == "" {
 		return ""
@@ -56,16 +56,16 @@ func cgroupMount() (mount, root string) {
 	return "", ""
 }
 
-func cgroupOf(id string) *cgroup {
-	if own := ownCgroup(); own != "" {
-		return &cgroup{dir: filepath.Join(own, cgroupPrefix+id)}
+func cgroupOf(id string) *Cgroup {
+	if own := OwnCgroup(); own != "" {
+		return &Cgroup{dir: filepath.Join(own, cgroupPrefix+id)}
 	}
 	return nil
 }
 
-// startInCgroup creates a cgroup for an action below the agent's cgroup, and starts a command in it. It returns a nil cgroup if
+// StartInCgroup creates a cgroup for an action below the agent's cgroup, and starts a command in it. It returns a nil cgroup if
 // either step is not possible.
-func startInCgroup(id string, start func(*syscall.SysProcAttr) error) (*cgroup, error) {
+func StartInCgroup(id string, start func(*syscall.SysProcAttr) error) (*Cgroup, error) {
 	c := cgroupOf(id)
 	if c == nil {
 		return nil, nil
@@ -79,14 +79,14 @@ func startInCgroup(id string, start func(*syscall.SysProcAttr) error) (*cgroup, 
 		_ = dir.Close()
 	}
 	if err != nil {
-		c.remove()
+		c.Remove()
 		return nil, err
 	}
 	return c, nil
 }
 
 // processes returns the PIDs in the cgroup and its descendants.
-func (c *cgroup) processes() map[int]bool {
+func (c *Cgroup) processes() map[int]bool {
 	if c == nil {
 		return nil
 	}
@@ -106,15 +106,15 @@ func (c *cgroup) processes() map[int]bool {
 	return found
 }
 
-// kill kills every process in the cgroup, including processes that are being forked.
-func (c *cgroup) kill() {
+// Kill kills every process in the cgroup, including processes that are being forked.
+func (c *Cgroup) Kill() {
 	if c != nil {
 		_ = os.WriteFile(filepath.Join(c.dir, "cgroup.kill"), []byte("1"), 0)
 	}
 }
 
-// remove removes the cgroup and its descendants. They must contain no processes.
-func (c *cgroup) remove() {
+// Remove removes the cgroup and its descendants. They must contain no processes.
+func (c *Cgroup) Remove() {
 	if c == nil {
 		return
 	}

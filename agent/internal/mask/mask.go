@@ -1,4 +1,5 @@
-package agent
+// Package mask hides secrets in the logs and payloads of commands.
+package mask
 
 import (
 	"bytes"
@@ -11,8 +12,14 @@ import (
 )
 
 const (
-	// masked is the text that replaces a secret's value in output.
-	masked = "***"
+	// MinSecret is the minimum size of a secret, in bytes. A shorter value would occur in output by chance, so masking could not hide it.
+	MinSecret = 4
+	// MaxSecret is the maximum size of a secret, in bytes.
+	MaxSecret = 32 << 10
+	// MaxReach is the largest result of Mask.Reach.
+	MaxReach = MaxSecret * longestEscape
+	// Placeholder is the text that replaces a secret's value in output.
+	Placeholder = "***"
 	// minLine is the minimum length, in bytes, at which a single line of a multi-line secret is masked on its own.
 	minLine = 8
 	// maxEscapes limits how many levels of nested JSON escaping are searched for secrets. longestEscape is the maximum length of a
@@ -21,31 +28,44 @@ const (
 	longestEscape = 9 // the length of \\\\u000a, a newline that was escaped three times
 )
 
-// mask lists the strings to hide in a command's output: the value of each secret, and each line of a multi-line secret.
-type mask [][]byte
+// Mask lists the strings to hide in a command's output: the value of each secret, and each line of a multi-line secret.
+type Mask [][]byte
 
-func newMask(readings ...secrets) mask {
-	var m mask
-	for _, all := range readings {
-		for _, s := range all {
-			if s.err != nil {
-				continue
-			}
-			m = append(m, []byte(s.value))
-			for line := range strings.Lines(s.value) {
-				line = strings.TrimSpace(line)
-				if len(line) >= minLine {
-					m = append(m, []byte(line))
-				}
+// New returns the mask for the given secrets. Each must have between MinSecret and MaxSecret bytes.
+func New(secrets ...string) Mask {
+	var m Mask
+	for _, secret := range secrets {
+		m = append(m, []byte(secret))
+		for line := range strings.Lines(secret) {
+			line = strings.TrimSpace(line)
+			if len(line) >= minLine {
+				m = append(m, []byte(line))
 			}
 		}
 	}
+	return Union(m)
+}
+
+// Union returns a mask that hides what any of the given masks hides.
+func Union(masks ...Mask) Mask {
+	m := slices.Concat(masks...)
 	slices.SortFunc(m, bytes.Compare)
 	return slices.CompactFunc(m, bytes.Equal)
 }
 
-// reach returns the maximum length of a secret in a log, in bytes, including any escaping.
-func (m mask) reach() int {
+// Without returns the part of the mask that the other mask lacks.
+func (m Mask) Without(other Mask) Mask {
+	return slices.DeleteFunc(slices.Clone(m), func(value []byte) bool {
+		_, known := slices.BinarySearchFunc(other, value, bytes.Compare)
+		return known
+	})
+}
+
+// Matches reports whether a log contains a secret, or ends with the beginning of one.
+func (m Mask) Matches(log []byte) bool { return m.find(log, true) != nil }
+
+// Reach returns the maximum length of a secret in a log, in bytes, including any escaping.
+func (m Mask) Reach() int {
 	longest := 0
 	for _, value := range m {
 		longest = max(longest, len(value))
@@ -56,7 +76,7 @@ func (m mask) reach() int {
 // find returns, for each byte of text, whether it belongs to a secret. It returns nil if no byte does. Secrets match both verbatim
 // and JSON-escaped. If the argument "log" is true, a partial secret at the end of text also matches, because the command may have
 // been stopped in the middle of a write.
-func (m mask) find(text []byte, log bool) []bool {
+func (m Mask) find(text []byte, log bool) []bool {
 	if len(m) == 0 {
 		return nil
 	}
@@ -81,14 +101,19 @@ func (m mask) find(text []byte, log bool) []bool {
 	return hidden
 }
 
-// text returns the text with secrets masked.
-func (m mask) text(text string) string {
+// Text returns the text with secrets masked.
+func (m Mask) Text(text string) string {
 	return string(render([]byte(text), m.find([]byte(text), false), 0))
 }
 
-// tail returns the end of a log with secrets masked. The caller must include reach() bytes before the tail, so that a secret that
+// Head returns the first n bytes of a log with secrets masked. The caller must include Reach() bytes after them.
+func (m Mask) Head(log []byte, n int) []byte {
+	return render(log[:min(len(log), n)], m.find(log, true), 0)
+}
+
+// Tail returns the end of a log with secrets masked. The caller must include Reach() bytes before the tail, so that a secret that
 // straddles its start is recognized.
-func (m mask) tail(log []byte) []byte {
+func (m Mask) Tail(log []byte) []byte {
 	return render(log, m.find(log, true), max(0, len(log)-wire.TailBytes))
 }
 
@@ -103,14 +128,14 @@ func render(text []byte, hidden []bool, from int) []byte {
 		case !hidden[i]:
 			shown = append(shown, text[i])
 		case i == from || !hidden[i-1]:
-			shown = append(shown, masked...)
+			shown = append(shown, Placeholder...)
 		}
 	}
 	return shown
 }
 
-// payload masks secrets in the strings, keys and numbers of a JSON value.
-func (m mask) payload(raw json.RawMessage) json.RawMessage {
+// Payload masks secrets in the strings, keys and numbers of a JSON value.
+func (m Mask) Payload(raw json.RawMessage) json.RawMessage {
 	if len(m) == 0 {
 		return raw
 	}
@@ -128,7 +153,7 @@ func (m mask) payload(raw json.RawMessage) json.RawMessage {
 			size++
 			var text string
 			if err := json.Unmarshal(raw[i:i+size], &text); err == nil {
-				if without := m.text(text); without != text {
+				if without := m.Text(text); without != text {
 					quoted, _ := json.Marshal(without)
 					shown, i = append(shown, quoted...), i+size
 					continue
@@ -139,7 +164,7 @@ func (m mask) payload(raw json.RawMessage) json.RawMessage {
 				size++
 			}
 			if slices.ContainsFunc(m, func(value []byte) bool { return bytes.Equal(value, raw[i:i+size]) }) {
-				shown, i = append(shown, `"`+masked+`"`...), i+size
+				shown, i = append(shown, `"`+Placeholder+`"`...), i+size
 				continue
 			}
 		}
@@ -174,7 +199,7 @@ func (v view) find(value []byte, log bool, hide func(from, to int)) {
 		hide(v.origin(max(from, ended)), v.origin(from+len(value)))
 		ended = from + len(value)
 	}
-	for size := min(len(value)-1, len(v.text)); log && size >= minSecret; size-- {
+	for size := min(len(value)-1, len(v.text)); log && size >= MinSecret; size-- {
 		if bytes.HasSuffix(v.text, value[:size]) {
 			hide(v.origin(len(v.text)-size), v.origin(len(v.text)))
 			break

@@ -1,4 +1,4 @@
-package agent
+package output
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
+	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 )
@@ -20,19 +21,19 @@ import (
 // filesPrefix is the name prefix of the temporary directories that hold the files of actions.
 const filesPrefix = "replicante-action-"
 
-// files holds the standard streams and the payload file of one command. The streams are files rather than pipes, so that a command
+// Files holds the standard streams and the payload file of one command. The streams are files rather than pipes, so that a command
 // that outlives the agent does not die of a broken pipe. They are in memory, so secrets never reach the disk and a full disk cannot
 // fail a write.
-type files struct {
+type Files struct {
 	dir            string
-	output         string // the path in $REPLICANTE_OUTPUT
-	stdin          *os.File
-	stdout, stderr *commandLog
+	PayloadPath    string // the path in $REPLICANTE_OUTPUT
+	Stdin          *os.File
+	Stdout, Stderr *Log
 }
 
-// createFiles creates the files of an action's command. The payload file is world-writable, because the command may switch to any
+// CreateFiles creates the files of an action's command. The payload file is world-writable, because the command may switch to any
 // user. Other users cannot find the file: its name is random, and its directory cannot be listed.
-func createFiles(dataDir string, action wire.Action) (f *files, err error) {
+func CreateFiles(dataDir string, action wire.Action) (f *Files, err error) {
 	input, err := json.Marshal(action)
 	if err != nil {
 		return nil, fmt.Errorf("encode the action: %w", err)
@@ -45,26 +46,26 @@ func createFiles(dataDir string, action wire.Action) (f *files, err error) {
 	if err != nil {
 		return nil, err
 	}
-	created := &files{dir: dir, output: filepath.Join(dir, uuid.NewString()+".json")}
+	created := &Files{dir: dir, PayloadPath: filepath.Join(dir, uuid.NewString()+".json")}
 	f = created
 	defer func() {
 		if err != nil {
-			created.close() // the named result f is already nil here
+			created.Close() // the named result f is already nil here
 		}
 	}()
-	if f.stdin, err = memoryFile("stdin", input); err != nil {
+	if f.Stdin, err = memoryFile("stdin", input); err != nil {
 		return nil, err
 	}
-	if f.stdout, err = newCommandLog(wire.Stdout); err != nil {
+	if f.Stdout, err = newLog(wire.Stdout); err != nil {
 		return nil, err
 	}
-	if f.stderr, err = newCommandLog(wire.Stderr); err != nil {
+	if f.Stderr, err = newLog(wire.Stderr); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(f.output, nil, 0o600); err != nil {
+	if err := os.WriteFile(f.PayloadPath, nil, 0o600); err != nil {
 		return nil, err
 	}
-	return f, errors.Join(os.Chmod(f.output, 0o666), os.Chmod(dir, 0o711))
+	return f, errors.Join(os.Chmod(f.PayloadPath, 0o666), os.Chmod(dir, 0o711))
 }
 
 // memoryFile creates an in-memory file, because a command's input and output may contain secrets. The command can reopen the file,
@@ -87,20 +88,21 @@ func memoryFile(name string, content []byte) (*os.File, error) {
 	return file, nil
 }
 
-func (f *files) close() {
-	if f.stdin != nil {
-		_ = f.stdin.Close()
+// Close closes and removes the files.
+func (f *Files) Close() {
+	if f.Stdin != nil {
+		_ = f.Stdin.Close()
 	}
-	for _, log := range []*commandLog{f.stdout, f.stderr} {
+	for _, log := range []*Log{f.Stdout, f.Stderr} {
 		if log != nil {
-			_ = log.file.Close()
+			_ = log.File.Close()
 		}
 	}
 	_ = os.RemoveAll(f.dir)
 }
 
-// removeFiles removes an action's files that are left over from before the agent restarted.
-func removeFiles(dataDir, id string) {
+// RemoveFiles removes an action's files that are left over from before the agent restarted.
+func RemoveFiles(dataDir, id string) {
 	for _, dir := range []string{os.TempDir(), dataDir} {
 		left, _ := filepath.Glob(filepath.Join(dir, filesPrefix+id+"-*"))
 		for _, path := range left {
@@ -109,11 +111,11 @@ func removeFiles(dataDir, id string) {
 	}
 }
 
-// readOutput reads the JSON object that a command wrote. It returns nil if the command wrote nothing.
-func readOutput(path string, hide mask) (json.RawMessage, error) {
+// ReadPayload reads the JSON object that a command wrote. It returns nil if the command wrote nothing.
+func (f *Files) ReadPayload(hide mask.Mask) (json.RawMessage, error) {
 	const name = "$REPLICANTE_OUTPUT"
 	// The command may have replaced the file, so do not block on a pipe or follow a symlink.
-	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
+	file, err := os.OpenFile(f.PayloadPath, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOFOLLOW, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
@@ -139,9 +141,9 @@ func readOutput(path string, hide mask) (json.RawMessage, error) {
 	if err := json.Unmarshal(raw, &object); err != nil || object == nil {
 		return nil, fmt.Errorf("%s does not contain a JSON object", name)
 	}
-	raw = hide.payload(raw) // mask first, because the errors below quote the payload
+	raw = hide.Payload(raw) // mask first, because the errors below quote the payload
 	if len(raw) > wire.MaxPayload {
-		return nil, fmt.Errorf("%s contains more than %d bytes with %s in the place of secrets", name, wire.MaxPayload, masked)
+		return nil, fmt.Errorf("%s contains more than %d bytes with %s in the place of secrets", name, wire.MaxPayload, mask.Placeholder)
 	}
 	if err := wire.CheckJSON(raw); err != nil {
 		return nil, fmt.Errorf("%s contains a JSON object that cannot be stored: %w", name, err)
