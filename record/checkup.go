@@ -15,6 +15,8 @@ type Checkup struct {
 	Etcd     *EtcdState     `json:"etcd,omitempty"`
 	Fleet    *FleetState    `json:"fleet,omitempty"` // nil if the store does not answer
 	Findings Findings       `json:"findings"`
+	// Conditions has the 50 worst clusters with findings. Findings lists the same problems by code.
+	Conditions []Condition `json:"conditions,omitempty"`
 }
 
 // ReplicaState is what a replica says about itself.
@@ -36,6 +38,25 @@ type Certificate struct {
 	Authority bool      `json:"authority,omitempty"`
 	NotBefore time.Time `json:"not_before"`
 	NotAfter  time.Time `json:"not_after"`
+	// Renewed is true for the certificate of a datastore if the server's files have a newer one, which it loads when it restarts.
+	Renewed bool `json:"renewed,omitempty"`
+}
+
+// Expired reports whether the certificate has expired. The receiver may be nil.
+func (c *Certificate) Expired(now time.Time) bool { return c != nil && now.After(c.NotAfter) }
+
+// ExpiresSoon reports whether the certificate needs a warning, or has expired. The receiver may be nil. The warning starts in the last
+// quarter of the lifetime, because renewal is due when a third is left. However, there is no warning until the last 30 days. For a
+// certificate authority, which takes longer to replace, that limit is 180 days.
+func (c *Certificate) ExpiresSoon(now time.Time) bool {
+	if c == nil {
+		return false
+	}
+	soon := 30 * 24 * time.Hour
+	if c.Authority {
+		soon *= 6
+	}
+	return c.Expired(now) || c.NotAfter.Sub(now) < min(soon, c.NotAfter.Sub(c.NotBefore)/4)
 }
 
 // StoreState describes the primary store.
@@ -69,6 +90,11 @@ type FleetState struct {
 	Clusters  int `json:"clusters"`
 	Nodes     int `json:"nodes"`
 	Schedules int `json:"schedules"`
+	// WithoutFindings counts the clusters that have no finding. Unchecked and WritesUnknown count those of them that have such a gap in
+	// their Condition.
+	WithoutFindings int `json:"without_findings,omitempty"`
+	Unchecked       int `json:"unchecked,omitempty"`
+	WritesUnknown   int `json:"writes_unknown,omitempty"`
 	// Statuses, Agents and Datastores count nodes by status, by the agent's version, and by driver and version.
 	Statuses   Counts `json:"statuses,omitempty"`
 	Agents     Counts `json:"agents,omitempty"`
@@ -97,7 +123,15 @@ const (
 	SeverityNote    Severity = "note"
 )
 
-// FindingCode identifies a kind of finding. Package text defines the severity and the messages for each code.
+// Severities lists the severities, the worst first.
+var Severities = []Severity{SeverityError, SeverityWarning, SeverityNote}
+
+// Compare sorts the worse severity first.
+func (s Severity) Compare(other Severity) int {
+	return slices.Index(Severities, s) - slices.Index(Severities, other)
+}
+
+// FindingCode identifies a kind of finding. Package text defines the messages for each code.
 type FindingCode string
 
 // The findings of a replica.
@@ -138,6 +172,19 @@ const (
 	FindingScheduleRejected   FindingCode = "schedule_rejected"
 	FindingScheduleSuspended  FindingCode = "schedule_suspended"
 	FindingIncomplete         FindingCode = "incomplete"
+)
+
+// The findings about a datastore's writes and its next restart.
+const (
+	FindingWritesDown         FindingCode = "writes_down"
+	FindingBadStart           FindingCode = "bad_start"
+	FindingDatastoreCertEnds  FindingCode = "datastore_certificate_expires"
+	FindingDatastoreCertEnded FindingCode = "datastore_certificate_expired"
+	FindingRestartWaits       FindingCode = "restart_waits"
+	FindingRestartRefused     FindingCode = "restart_refused"
+	FindingRestartRisky       FindingCode = "restart_risky"
+	FindingRestartCaveat      FindingCode = "restart_caveat"
+	FindingRestartChanges     FindingCode = "restart_changes_settings"
 )
 
 // The findings that only a client can make.

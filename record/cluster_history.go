@@ -14,11 +14,14 @@ const (
 	HistoryUp         HistoryKind = "up"          // A node is healthy again. From is its previous status.
 	HistoryPrimary    HistoryKind = "primary"     // A node has become a primary. From is the former primary, if that is known.
 	HistoryRole       HistoryKind = "role"        // A node has changed to any other role.
-	HistoryWritesDown HistoryKind = "writes_down" // A node reports that its shard takes no writes.
-	HistoryWritesUp   HistoryKind = "writes_up"   // That node no longer reports it.
+	HistoryWritesDown HistoryKind = "writes_down" // A shard has stopped taking writes. The node has reported the cause. To is down.
+	HistoryWritesUp   HistoryKind = "writes_up"   // That outage has ended. To is up or unknown. Without To, both kinds are only the word of their nodes.
 	HistoryRestart    HistoryKind = "restart"     // A datastore has restarted.
 	HistoryReboot     HistoryKind = "reboot"      // A machine has rebooted.
 	HistoryVersion    HistoryKind = "version"     // A datastore runs another version.
+	// A warning or an error has entered or left the cluster's Condition. To is the finding's code.
+	HistoryFinding      HistoryKind = "finding"
+	HistoryFindingEnded HistoryKind = "finding_ended"
 	// HistoryInterrupted replaces all outages and restarts of the nodes that one run or hold had taken out of service.
 	HistoryInterrupted HistoryKind = "interrupted"
 
@@ -58,6 +61,8 @@ type HistoryDetails struct {
 	To     string `json:"to,omitempty"`
 	Shard  string `json:"shard,omitempty"`
 	Reason string `json:"reason,omitempty"`
+	// PauseMS is how long writes were down. In an entry for several outages, it is the longest of them.
+	PauseMS int64 `json:"pause_ms,omitempty"`
 	// RunID is the run or the hold that was working on the node. Unplanned is true if there was none.
 	RunID     string `json:"run_id,omitempty"`
 	Unplanned bool   `json:"unplanned,omitempty"`

@@ -147,6 +147,8 @@ type Node struct {
 	Restart *StartReport `json:"restart,omitempty"`
 	// Hold is the node's current hold. The API sets it from the time the hold is granted until the hold's run ends.
 	Hold *Hold `json:"hold,omitempty"`
+	// Findings are those of the cluster's Condition that concern the node. The API sets them.
+	Findings []ClusterFinding `json:"findings,omitempty"`
 }
 
 // noPort duplicates wire.NoPort, because this package may not import wire.

@@ -27,6 +27,8 @@ type Plan struct {
 	OtherWork []Error `json:"other_work,omitempty"`
 	// Objections has a cause with the code unsafe_to_stop for each node that objects to a stop now. It lists at most 8 nodes.
 	Objections []Error `json:"objections,omitempty"`
+	// Condition is the current condition of the cluster. The API adds it, except for a campaign.
+	Condition *Condition `json:"condition,omitempty"`
 	// Holds lists at most 8 holds of the cluster's nodes. A run cannot take a held node, and counts it as down.
 	Holds []*Hold `json:"holds,omitempty"`
 	// Clients says what the datastore's clients will notice, in sentences. The API builds them.

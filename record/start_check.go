@@ -124,14 +124,16 @@ func (r *StartReport) Storable() *StartReport {
 	for _, name := range r.Unchanged[:min(len(r.Unchanged), MaxSettingChanges)] {
 		stored.Unchanged = append(stored.Unchanged, short(name))
 	}
-	for _, h := range r.Harms[:min(len(r.Harms), maxItems)] {
-		stored.Harms = append(stored.Harms, Harm{HarmKind(short(string(h.Kind))), short(h.Setting), CleanText(h.Cause, maxSentences), CleanText(h.Advice, maxSentences)})
-	}
+	stored.Harms = storableList(r.Harms, maxItems, storableHarm)
 	for _, limit := range r.Limits[:min(len(r.Limits), maxItems)] {
 		limit.Name = short(limit.Name)
 		stored.Limits = append(stored.Limits, limit)
 	}
 	return stored
+}
+
+func storableHarm(h Harm) Harm {
+	return Harm{HarmKind(CleanText(string(h.Kind), maxSettingText)), CleanText(h.Setting, maxSettingText), CleanText(h.Cause, maxSentences), CleanText(h.Advice, maxSentences)}
 }
 
 // LowersLimit reports whether the restart lowers any ReplicaLimit.

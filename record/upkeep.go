@@ -98,6 +98,22 @@ type Upkeep struct {
 	Updates *Updates `json:"updates,omitempty" urgent:"value"`
 	// Unpredicted lists the settings with which the server has come back from a restart, against the agent's prediction.
 	Unpredicted []UnpredictedChange `json:"unpredicted,omitempty" urgent:"value"`
+	// Lasting repeats, with their advice, the obstacles that only a person can end. Like the two facts below, it decides nothing in a run.
+	Lasting []Obstacle `json:"lasting,omitempty" urgent:"value"`
+	// NextStart is nil if the server does not answer, or the agent keeps no prediction.
+	NextStart *NextStart `json:"next_start,omitempty" urgent:"value"`
+	// Certificates are those that the server presents. Each Name is a noun phrase for its port, such as "peer port".
+	Certificates []Certificate `json:"certificates,omitempty" urgent:"value"`
+}
+
+// NextStart summarizes the agent's latest prediction of a restart. It names no changed setting and no value.
+type NextStart struct {
+	// Pending is true until a new agent has made its first prediction and has read the server's certificates.
+	Pending bool   `json:"pending,omitempty"`
+	Harms   []Harm `json:"harms,omitempty"`
+	Changes int    `json:"changes,omitempty"` // the number of settings and watched files that would change
+	// NotChecked is true if the prediction is incomplete, or the driver does not read the server's files.
+	NotChecked bool `json:"not_checked,omitempty"`
 }
 
 // Updates counts the packages that builtin.patch would install, according to the machine's cached package lists.

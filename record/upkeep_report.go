@@ -1,6 +1,7 @@
 package record
 
 import (
+	"fmt"
 	"reflect"
 	"strconv"
 	"strings"
@@ -56,6 +57,17 @@ func (c *Caveat) urgency() string            { return c.Code }
 func (r *WritesReport) urgency() string      { return string(r.State) }
 func (c *UnpredictedChange) urgency() string { return c.Name + "=" + c.Seen }
 
+func (o *Obstacle) urgency() string    { return string(o.Kind) }
+func (c *Certificate) urgency() string { return fmt.Sprint(c.NotAfter.Unix(), c.Renewed) }
+
+func (s *NextStart) urgency() string {
+	urgency := fmt.Sprint(s.Pending, s.Changes, s.NotChecked)
+	for _, h := range s.Harms {
+		urgency += " " + h.Cause
+	}
+	return urgency
+}
+
 func (u *Updates) urgency() string {
 	if u.Count == nil {
 		return ""
@@ -67,6 +79,7 @@ const (
 	maxCaveats     = 16  // limits both the caveats per node and the actions per caveat
 	maxID          = 300 // a host's name and a port
 	maxMemberCount = 1 << 20
+	maxFindings    = 4 // limits the lasting obstacles, the harms and the certificates
 	maxIndividual  = 16
 )
 
@@ -91,6 +104,19 @@ func (u *Upkeep) Storable() *Upkeep {
 		c.Code, c.Message, c.Actions = storableName(c.Code), storableName(c.Message), storableList(c.Actions, maxCaveats, storableName)
 		return c
 	})
+	stored.Lasting = storableList(u.Lasting, maxFindings, func(o Obstacle) Obstacle {
+		o.Kind, o.Work, o.Since = ObstacleKind(storableID(string(o.Kind))), WorkKind(storableID(string(o.Work))), Time(o.Since)
+		o.Cause, o.Advice, o.Actions = storableName(o.Cause), CleanText(o.Advice, maxSentences), storableList(o.Actions, maxCaveats, storableID)
+		return o
+	})
+	stored.Certificates = storableList(u.Certificates, maxFindings, func(c Certificate) Certificate {
+		c.Name, c.NotBefore, c.NotAfter = storableID(c.Name), Time(c.NotBefore), Time(c.NotAfter)
+		return c
+	})
+	if u.NextStart != nil {
+		stored.NextStart = new(*u.NextStart)
+		stored.NextStart.Harms = storableList(u.NextStart.Harms, maxFindings, storableHarm)
+	}
 	if u.StoreStartTS != nil {
 		stored.StoreStartTS = new(Time(*u.StoreStartTS))
 	}

@@ -81,6 +81,19 @@ func (s *ShardWrites) AlarmTS() *time.Time {
 	return new(cmp.Or(s.AnnouncedUntil, s.Since).Add(WritesAlarmAfter))
 }
 
+// Continue sets the fields from Alarm to AnnouncedUntil, given the shard's previous state and whether its downtime is announced now.
+func (s *ShardWrites) Continue(old *ShardWrites, announced bool, now time.Time) {
+	s.Announced = announced
+	if s.State != WritesDown {
+		return
+	}
+	s.AnnouncedUntil = old.AnnouncedUntil
+	if old.Announced && !announced {
+		s.AnnouncedUntil = &now
+	}
+	s.Alarm = old.Alarm || !announced && !now.Before(*s.AlarmTS())
+}
+
 // Data returns the data of the events about a shard whose writes are down.
 func (s *ShardWrites) Data() Document {
 	return Document{"shard": s.Shard, "since": s.Since.Format(time.RFC3339Nano), "cause": s.Cause, "advice": s.Advice}
