@@ -48,6 +48,8 @@ const (
 	HarmReplicaLimit    HarmKind = "replica_limit"    // A replica has a lower limit than its primary. See ReplicaLimit.
 	HarmStopsWrites     HarmKind = "stops_writes"     // The server starts with a setting with which it refuses writes as a primary.
 	HarmWritableReplica HarmKind = "writable_replica" // The server is a read-only replica, and starts without that protection.
+
+	HarmExpiredCertificate HarmKind = "expired_certificate" // The server starts with an expired certificate, which its peers verify.
 )
 
 // Harm is a reason why a server does not come back well from a restart.

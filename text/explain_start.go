@@ -17,6 +17,8 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmReplicaLimit:    {"would break a limit that standbys must match", "breaks a limit that standbys must match"},
 	record.HarmStopsWrites:     {"would refuse writes after a restart", "has come back with a setting that stops writes"},
 	record.HarmWritableReplica: {"would come back as a replica that takes writes", "has come back as a replica that takes writes"},
+
+	record.HarmExpiredCertificate: {"would be rejected by its peers after a restart", "has come back with an expired certificate"},
 }
 
 func startExplainers() map[string]explainer {

@@ -121,6 +121,8 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 		}
 		d.acting.Lock()
 		defer d.acting.Unlock()
+		d.actions.Add(1)
+		defer d.actions.Add(1)
 		defer w.progress.publish(ctx, call.Wait)()
 		began := time.Now()
 		err := run(w, ctx)

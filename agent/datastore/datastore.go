@@ -62,6 +62,10 @@ type Datastore struct {
 	traits   traits   // guarded by acting
 	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]
+
+	outlook outlook
+	probed  chan struct{} // wakes KeepFresh after a status check
+	actions atomic.Uint64 // counts the starts and the ends of built-in actions, so it is odd while one runs
 }
 
 type failure struct {
@@ -76,6 +80,7 @@ func New(c Config) (*Datastore, error) {
 		return nil, err
 	}
 	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, systemd: &units.Manager{}, pending: newPendingFile(c.DataDir)}
+	d.probed = make(chan struct{}, 1)
 	d.installing = installer.Config{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
 	d.packages = &installer.Audit{Installer: newInstaller(d.installing)}
 	if c.File.Allows("patch") && c.File.Replace.Patch == "" {

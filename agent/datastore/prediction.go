@@ -21,36 +21,63 @@ func (d *Datastore) Predict(ctx context.Context) *record.StartReport { return d.
 
 // PredictAfter is Predict for a server that may repeat the changes that other nodes have shown.
 func (d *Datastore) PredictAfter(ctx context.Context, shown []record.UnpredictedChange) *record.StartReport {
+	actions := d.actions.Load()
 	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
-	return &d.predictBoth(ctx, &status, d.handsOver(&status), shown).StartReport
+	began, ordinary := time.Now(), len(shown) == 0 && status.answers() && !d.inTransition(&status)
+	predicted := d.predictAfresh(ctx, &status, d.handsOver(&status), shown)
+	if ordinary && ctx.Err() == nil && d.idleSince(actions) {
+		d.outlook.keepPrediction(began, &status, predicted)
+	}
+	return &predicted.StartReport
 }
 
-// predict asks the driver, and adds the watched files. If the driver fails, the prediction is "not checked".
-func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool) *driver.Prediction {
-	prediction, _ := d.tryPredict(ctx, status, handsOver, nil)
-	return prediction
+// prediction is a driver's prediction, together with what the agent adds.
+type prediction struct {
+	driver.Prediction
+	byDriver bool  // false if the driver does not read its server's files
+	err      error // why the driver has not predicted; NotChecked or a harm says the same
 }
 
-// tryPredict is like predict, but also returns the error. See driver.Restart for the argument seen.
-func (d *Datastore) tryPredict(ctx context.Context, status *serverStatus, handsOver bool, seen driver.Settings) (*driver.Prediction, error) {
+// predictAfresh answers a plan or a stop. It adds the harms of certificates to the result of predictBoth.
+func (d *Datastore) predictAfresh(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
+	predicted := d.predictBoth(ctx, status, handsOver, shown)
+	if !d.kind.PeersVerify || !status.answers() {
+		return predicted
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a plan does not wait for a port that drops packets
+	defer cancel()
+	ports := d.readCertificates(ctx)
+	predicted.Harms = append(predicted.Harms, certificateHarms(ports)...)
+	for _, p := range ports {
+		if p.unread {
+			predicted.NotChecked = agent.JoinReasons(predicted.NotChecked, "the agent cannot read the certificate of the "+p.Name)
+		}
+	}
+	return predicted
+}
+
+// predict asks the driver, and adds the watched files. If the driver fails, the prediction is "not checked". See driver.Restart for the
+// argument seen.
+func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool, seen driver.Settings) *prediction {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
-	var report driver.Prediction
-	err := d.server.with(func(dr driver.Driver) (err error) {
+	var report prediction
+	report.err = d.server.with(func(dr driver.Driver) (err error) {
 		predictor, predicts := dr.(driver.Predictor)
+		report.byDriver = predicts
 		switch {
 		case !status.answers():
 			return noAnswer(status)
 		case !predicts && len(d.file.WatchFiles) > 0:
 			return nil
 		case !predicts:
-			return errors.New("the driver " + d.kind.Name + " does not read the server's files; list them in datastore.watch_files")
+			return driver.UnableError("the driver " + d.kind.Name + " does not read the server's files; list them in datastore.watch_files")
 		}
-		report, err = predictor.Predict(ctx, driver.Restart{Facts: status.Facts, HandsOver: handsOver, Seen: seen})
+		report.Prediction, err = predictor.Predict(ctx, driver.Restart{Facts: status.Facts, HandsOver: handsOver, Seen: seen})
 		return err
 	})
-	if err != nil {
-		report = driver.Prediction{StartReport: record.StartReport{NotChecked: err.Error()}}
+	if report.err != nil {
+		report.Prediction = driver.Prediction{StartReport: record.StartReport{NotChecked: report.err.Error()}}
 	}
 	if status.answers() {
 		report.NotChecked = agent.JoinReasons(report.NotChecked, status.files.Unknown)
@@ -62,16 +89,7 @@ func (d *Datastore) tryPredict(ctx context.Context, status *serverStatus, handsO
 		}
 	}
 	report.StartReport = *report.Storable()
-	return &report, err
-}
-
-// predicts reports whether the driver reads its server's files.
-func (d *Datastore) predicts() (predicts bool) {
-	_ = d.server.with(func(dr driver.Driver) error {
-		_, predicts = dr.(driver.Predictor)
-		return nil
-	})
-	return predicts
+	return &report
 }
 
 // noAnswer says why a server cannot be asked for its settings.
@@ -87,7 +105,11 @@ func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored
 	if w.args.StartCheck == "" {
 		return nil
 	}
-	predicted := w.predictBoth(ctx, status, w.handsOver(status), w.args.Unpredicted)
+	began := time.Now()
+	predicted := w.predictAfresh(ctx, status, w.handsOver(status), w.args.Unpredicted)
+	if len(w.args.Unpredicted) == 0 && !w.inPlace && ctx.Err() == nil && status.answers() && !w.inTransition(status) {
+		w.outlook.keepPrediction(began, status, predicted)
+	}
 	w.covered = predicted.Covered
 	keepsRunning := w.args.Switchover && !w.Datastore.kind.Manager // a manager restarts the primary to demote it
 	harms := slices.DeleteFunc(predicted.Harms, func(h record.Harm) bool {
@@ -125,7 +147,7 @@ func (w *work) failFor(code string, report *record.StartReport) error {
 // decideInPlace applies the argument in_place. The argument counts only if the restart lowers a limit that replicas have to match.
 // Any other primary hands over as usual, because a restart in place could make its datastore fail over and lose writes.
 func (w *work) decideInPlace(ctx context.Context, status *serverStatus) {
-	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false).LowersLimit()
+	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false, nil).LowersLimit()
 }
 
 func (w *work) handsOver(status *serverStatus) bool {

@@ -45,6 +45,10 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		info.Upkeep.LeftFor = todo.Stop.RunID
 	}
 	info.Warnings = append(slices.Clip(info.Warnings), unreported(todo.Warnings, time.Now())...)
+	select {
+	case d.probed <- struct{}{}:
+	default:
+	}
 	if status.hangs {
 		return info, rewordedError{err, status.Reason}
 	}
@@ -60,6 +64,7 @@ func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Up
 	u.WatchesFiles, u.RestartUnknown = len(d.file.WatchFiles) > 0, status.files.Unknown
 	u.Switchover, u.StopsInPlace = d.switchoverLimits(status), status.Role == record.RolePrimary && d.stopsInPlace(status)
 	u.Individual = slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })
+	u.NextStart, u.Certificates = d.outlook.report(status)
 	return &u
 }
 

@@ -1,7 +1,9 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -116,7 +118,7 @@ func (d *Datastore) stillPredicted(ctx context.Context, before *baseline, status
 	if len(before.Predicted) == 0 || status.StoreVersion == before.Version {
 		return before.Predicted
 	}
-	counting, now := maps.Clone(before.Predicted), d.predict(ctx, status, false).Covered
+	counting, now := maps.Clone(before.Predicted), d.predict(ctx, status, false, nil).Covered
 	maps.DeleteFunc(counting, func(name string, was driver.Value) bool {
 		is := now[name]
 		return was.File == "" || was.Hash != "" || is.File != "" && !is.Equal(was)
@@ -143,7 +145,7 @@ func (d *Datastore) recheckUnpredicted(ctx context.Context, status *serverStatus
 
 // predictBoth predicts a restart twice: by the server's files, and with the values that other nodes have shown. The result has the
 // harms of both, because nobody knows which of the two will happen.
-func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *driver.Prediction {
+func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
 	// A replica may find out whether the cause of its own change is gone. A primary that restarts in place has too much to lose.
 	if todo, _ := d.pending.read(); status.Duty != driver.None && !handsOver {
 		shown = slices.Concat(shown, todo.Unpredicted.export(""))
@@ -158,19 +160,20 @@ func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, hands
 			seen[c.Name] = driver.Private("another value")
 		}
 	}
-	byFiles := d.predict(ctx, status, handsOver)
-	if len(seen) == 0 || !d.predicts() {
+	byFiles := d.predict(ctx, status, handsOver, nil)
+	if len(seen) == 0 || !byFiles.byDriver {
 		return byFiles
 	}
-	believed, err := d.tryPredict(ctx, status, handsOver, seen)
-	if err != nil && status.answers() {
-		believed, err = d.tryPredict(ctx, status, handsOver, seen)
+	believed := d.predict(ctx, status, handsOver, seen)
+	if believed.err != nil && status.answers() {
+		believed = d.predict(ctx, status, handsOver, seen)
 	}
-	if err != nil && status.answers() { // a danger is known, so doubt does not allow the stop
+	if believed.err != nil && status.answers() { // a danger is known, so doubt does not allow the stop
 		byFiles.Harms = append(byFiles.Harms, record.Harm{Kind: record.HarmLosesData,
 			Cause: fmt.Sprintf("It may start with an unpredicted value of %s, and the agent could not check whether that loses data: %s.",
-				machine.Some(slices.Sorted(maps.Keys(seen))), err),
+				machine.Some(slices.Sorted(maps.Keys(seen))), believed.err),
 			Advice: "Try again when the agent can read the server's settings."})
+		byFiles.err = errors.New("the unpredicted values were not judged") // so this doubt is not kept as a harm
 		return byFiles
 	}
 	believed.Harms = slices.DeleteFunc(believed.Harms, func(h record.Harm) bool {
@@ -180,6 +183,7 @@ func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, hands
 		believed.Harms[i].Advice = unpredictedAdvice(believed.Harms[i].Setting, shown)
 	}
 	believed.Harms, believed.Covered = append(byFiles.Harms, believed.Harms...), byFiles.Covered
+	believed.err = cmp.Or(believed.err, byFiles.err)
 	return believed
 }
 

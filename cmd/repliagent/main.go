@@ -159,6 +159,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	work.Go(func() error { return n.Run(ctx) })
 	work.Go(func() error { return reaper.Run(ctx) })
 	work.Go(func() error { store.CountUpdates(ctx); return nil })
+	work.Go(func() error { store.KeepFresh(ctx); return nil })
 	r := &reloader{load: load, started: c, node: n, store: store, reaper: reaper, log: log}
 	// Nothing waits for this goroutine, so a hung disk cannot delay the shutdown.
 	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() })

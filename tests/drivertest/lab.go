@@ -91,6 +91,8 @@ type Lab struct {
 	TLS          transport.TLSFiles
 	PasswordFile string
 	Servers      []*Server
+
+	authority *transporttest.Authority
 }
 
 // NewLab returns an empty lab, which is removed when the test ends. It first waits until the machine has time for another lab.
@@ -101,7 +103,8 @@ func NewLab(t *testing.T) *Lab {
 	l := &Lab{T: t, Dir: dir}
 	l.Must(err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	l.TLS = transporttest.NewAuthority(t, "datastore").Files(t, dir, transport.Peer{}, func(c *x509.Certificate) { c.Subject.CommonName = "localhost" })
+	l.authority = transporttest.NewAuthority(t, "datastore")
+	l.TLS = l.authority.Files(t, dir, transport.Peer{}, func(c *x509.Certificate) { c.Subject.CommonName = "localhost" })
 	l.PasswordFile = l.WriteFile("password", Password+"\n")
 	l.Must(os.Chmod(dir, 0o755))
 	l.Own(dir)

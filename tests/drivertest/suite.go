@@ -108,6 +108,7 @@ func (tr *trial) check() {
 // identity checks that the nodes report their product, share an entry of Upkeep.Marks, and list each other as members. It also
 // checks that a second status check reports the same values.
 func (tr *trial) identity() {
+	tr.awaitOutlook()
 	upkeeps := func() map[string]*record.Upkeep {
 		byNode := map[string]*record.Upkeep{}
 		for name, agent := range tr.Agents {

@@ -45,6 +45,9 @@ type Driver interface {
 	// Stopping returns what the old server process is waiting for, as a noun phrase such as "the consumer at 10.0.0.7". It returns ""
 	// if it cannot tell. The argument pid is 0 if the process is unknown. The server may no longer accept connections.
 	Stopping(ctx context.Context, pid int) string
+	// Certificates opens a new connection to each TLS port of the node's own server. It must work while Status fails, because an expired
+	// certificate may be the reason. Calls may overlap.
+	Certificates(ctx context.Context) []Presented
 	// Peers logs in to every other member that the driver may need to query, and returns the result for each address.
 	Peers(ctx context.Context) (map[string]error, error)
 	Close()
@@ -90,6 +93,9 @@ func (Plain) Joining(context.Context) string { return "" }
 
 // Stopping implements Driver.
 func (Plain) Stopping(context.Context, int) string { return "" }
+
+// Certificates implements Driver.
+func (Plain) Certificates(context.Context) []Presented { return nil }
 
 // Prepare implements Driver.
 func (Plain) Prepare(context.Context, Notes) error { return nil }
@@ -146,6 +152,8 @@ type Facts struct {
 	LoadBytes, SaveBytes int64
 	// Rewrites lists the paths of config files that this server writes itself, in addition to Kind.Rewrites.
 	Rewrites []string
+	// Revision changes when settings are changed outside the server's files, so that the agent predicts again. It may be empty.
+	Revision string
 	// Listens is the address on which the server's process listens, if it differs from Config.Address.
 	Listens string
 	// Companions are the addresses of this node's helper processes that run the same program as the server. The agent does not
@@ -204,6 +212,8 @@ type Kind struct {
 	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is
 	// down, so Status itself has to find out whether the server is down.
 	Manager bool
+	// PeersVerify is true if the driver may set Presented.PeersVerify. Each start check then reads the certificates.
+	PeersVerify bool
 	// Rights returns the commands that grant a user the minimum rights for the driver. PASSWORD is a placeholder in these commands.
 	Rights func(c Config) string
 	// Open validates the configuration, and returns a driver that has not connected yet. The agent calls Open again when a password

@@ -17,7 +17,18 @@ type Prediction struct {
 	// with another value. So Covered leaves out what is in doubt, what follows from the role, and what the server computes. A value has a
 	// place only if a line of a file decides it.
 	Covered Settings
+	// Files has the paths and glob patterns that the next start depends on, including missing files. The agent predicts again when
+	// one of them changes. They stay on the node.
+	Files []string
+	// Undecided lists the harms that could not be judged, because a server did not answer. The agent keeps reporting such a harm if it
+	// knew of it, and soon tries again.
+	Undecided []record.HarmKind
 }
+
+// UnableError is an error of Predict that follows from the set-up, such as a missing right. The agent does not retry soon.
+type UnableError string
+
+func (e UnableError) Error() string { return string(e) }
 
 // Restart describes the restart that Predict is asked about.
 type Restart struct {

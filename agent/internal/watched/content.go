@@ -54,8 +54,12 @@ func read(pattern string, cached content) content {
 // shellOnly matches what a shell expands and Glob does not: {a,b}, {1..3}, and classes such as [[:digit:]].
 var shellOnly = regexp.MustCompile(`\{[^{}]*(,|\.\.)[^{}]*\}|\[:\w+:\]`)
 
+func glob(pattern string) ([]string, error) {
+	return filepath.Glob(strings.ReplaceAll(pattern, "[!", "[^"))
+}
+
 func stat(pattern string) (c content) {
-	c.files, c.err = filepath.Glob(strings.ReplaceAll(pattern, "[!", "[^"))
+	c.files, c.err = glob(pattern)
 	if len(c.files) > maxFiles {
 		return content{err: fmt.Errorf("%s matches more than %d files", pattern, maxFiles)}
 	}

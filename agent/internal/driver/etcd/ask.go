@@ -66,6 +66,7 @@ func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	case err != nil:
 		return a, err
 	case c.self != nil:
+		e.lastCluster.Store(c)
 		a.OwnLag, a.Voters = e.askVoters(ctx, c, asked)
 	}
 	a.OwnAge = time.Since(answered)

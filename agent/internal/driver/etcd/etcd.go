@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -16,7 +17,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []string{"etcd"},
-	Options: []string{"voters"}, Rights: rights, Open: open,
+	Options: []string{"voters"}, Rights: rights, Open: open, PeersVerify: true,
 	Individual: []string{"db_bytes", "member"}}
 
 func rights(c driver.Config) string {
@@ -43,6 +44,9 @@ type etcd struct {
 	peers     driver.Pool[*client]
 	trackers  map[uint64]*driver.LagTracker[uint64] // by member ID; only Status uses them
 	snapshots snapshotWatch                         // only Status uses it
+
+	// lastCluster is from the last status check that found this member in the member list.
+	lastCluster atomic.Pointer[cluster]
 }
 
 var _ driver.Switcher = (*etcd)(nil)

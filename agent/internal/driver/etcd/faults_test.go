@@ -4,9 +4,7 @@ package etcd
 
 import (
 	"context"
-	"crypto/x509"
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 	"regexp"
@@ -19,11 +17,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
-	"github.com/replicante-io/playbooks/tests/transporttest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
@@ -217,29 +213,12 @@ func TestAMemberThatDoesNotComeBackHasANamedCause(t *testing.T) {
 
 func TestAnExpiredPeerCertificateIsNamedAfterARestart(t *testing.T) {
 	t.Parallel()
-	l, authority := drivertest.NewLab(t), transporttest.NewAuthority(t, "peers")
-	issue := func(until time.Time) transport.TLSFiles {
-		dir := filepath.Dir(l.WriteFile("peer/keep", ""))
-		return authority.Files(t, dir, transport.Peer{}, func(c *x509.Certificate) { c.NotBefore, c.NotAfter = until.Add(-2*time.Hour), until })
-	}
-	files := issue(time.Now().Add(time.Hour))
-	var peers []string
-	for i := range 3 {
-		peers = append(peers, fmt.Sprintf("etcd-%d=https://%s", i+1, testenv.FreeAddress(l)))
-	}
-	for _, peer := range peers {
-		name, url, _ := strings.Cut(peer, "=")
-		address := testenv.FreeAddress(l)
-		l.Server(&drivertest.Server{Name: name, Datastore: "driver: etcd, address: '" + address + "'", Command: []string{testenv.Program(t, "etcd", "etcd"),
-			"--name", name, "--data-dir", filepath.Join(l.Dir, name), "--pre-vote", "--election-timeout", "3000", "--initial-cluster", strings.Join(peers, ","),
-			"--listen-client-urls", "http://" + address, "--advertise-client-urls", "http://" + address, "--listen-peer-urls", url, "--initial-advertise-peer-urls", url,
-			"--peer-cert-file", files.CertFile, "--peer-key-file", files.KeyFile, "--peer-trusted-ca-file", files.CAFile, "--peer-client-cert-auth"}})
-	}
-	f := l.Attach()
+	f, issue := startVerifyingPeers(t)
 	defer f.ShowIfFailed()
-	f.AwaitHealthy()
 	issue(time.Now().Add(-time.Hour)) // etcd reads the files for each new connection, and the open connections go on
-	id := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID}).ID
+	var run record.Run
+	f.Read(&run, "run", "start", drivertest.Quick, "--yes", "--override", record.CodeBadStart, "--reason", "to see the harm")
+	id := run.ID
 	f.Timeout.For(t, "the run names the expiry", func() error {
 		screen := strings.Join(strings.Fields(f.Do("run", "get", id)), " ")
 		if !strings.Contains(screen, "log reports a certificate that has expired") || strings.Contains(screen, "datastore.timeout") || strings.Contains(screen, "x509") {

@@ -82,6 +82,10 @@ func open(c driver.Config) (driver.Driver, error) {
 
 func (k *kafka) own() *client { return k.clients.Get(k.config.Address) }
 
+func (k *kafka) Certificates(ctx context.Context) []driver.Presented {
+	return k.config.Presented(ctx, driver.ClientPort, nil)
+}
+
 func (k *kafka) Close() { k.clients.CloseAll() }
 
 // identify finds out which node the server is, and caches the result until the server restarts.

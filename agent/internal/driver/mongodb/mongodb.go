@@ -70,6 +70,10 @@ func open(c driver.Config) (driver.Driver, error) {
 
 func (m *mongodb) own() *client { return m.loggedIn.Get(m.config.Address) }
 
+func (m *mongodb) Certificates(ctx context.Context) []driver.Presented {
+	return m.config.Presented(ctx, driver.ClientPort, nil)
+}
+
 func (m *mongodb) Close() {
 	m.anonymous.CloseAll()
 	m.loggedIn.CloseAll()

@@ -4,6 +4,7 @@ package mysql
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -59,8 +60,9 @@ type mysql struct {
 	size    int // the configured size of a Galera cluster; 0 if the option is not set
 	clients driver.Pool[*sql.DB]
 
-	relatives atomic.Pointer[relatives] // only Status replaces the value
-	listener  atomic.Pointer[listener]
+	relatives  atomic.Pointer[relatives] // only Status replaces the value
+	listener   atomic.Pointer[listener]
+	distrusted atomic.Pointer[x509.Certificate] // see Certificates
 
 	// Only Status and Joining use the remaining fields, and they never run concurrently.
 	trackers      [longestChain]driver.LagTracker[position] // one tracker for each server in the replication chain, starting with this server
@@ -86,15 +88,19 @@ func open(c driver.Config) (driver.Driver, error) {
 	}
 	m.recall(driver.Recall[memory](c))
 	m.clients.Open = func(address string) *sql.DB {
-		settings := gomysql.NewConfig()
-		settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, c.TLSFor(address)
-		settings.User, settings.Passwd = cmp.Or(c.User, defaultUser), c.Password
-		settings.InterpolateParams, settings.Logger = true, &gomysql.NopLogger{}
-		connector, _ := gomysql.NewConnector(settings) // cannot fail with these settings
+		connector, _ := gomysql.NewConnector(m.settingsFor(address)) // cannot fail with these settings
 		return sql.OpenDB(connector)
 	}
 	m.clients.Close = func(client *sql.DB) { _ = client.Close() }
 	return m, nil
+}
+
+func (m *mysql) settingsFor(address string) *gomysql.Config {
+	settings := gomysql.NewConfig()
+	settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, m.config.TLSFor(address)
+	settings.User, settings.Passwd = cmp.Or(m.config.User, defaultUser), m.config.Password
+	settings.InterpolateParams, settings.Logger = true, &gomysql.NopLogger{}
+	return settings
 }
 
 func (m *mysql) Close() { m.clients.CloseAll() }

@@ -27,6 +27,13 @@ type process struct {
 	env        map[string]string
 	etc        string // the folder of the global option files
 	cannotRead func(path string) bool
+	visit      func(pattern string) // is told of each file that the server would read; may be nil
+}
+
+func (p process) note(pattern string) {
+	if p.visit != nil {
+		p.visit(pattern)
+	}
 }
 
 func readProcess(pid int) (process, error) {
@@ -168,6 +175,7 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 	case !filepath.IsAbs(path): // the server has changed its working directory since it read the file
 		return errors.New(from.place() + " has a relative path")
 	}
+	r.process.note(path)
 	content, info, err := machine.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
@@ -232,6 +240,7 @@ func (r *optionReader) include(line string, at option, depth int) error {
 	if found[1] == "" || !filepath.IsAbs(path) { // readFile rejects a relative path
 		return r.readFile(path, at, depth+1)
 	}
+	r.process.note(filepath.Join(path, "*.cnf"))
 	entries, err := os.ReadDir(path)
 	r.files++
 	if err != nil || r.files > maxOptionFiles {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -40,7 +41,13 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 		}
 	}
 	next.handsOver = restart.HandsOver
-	switch p, err := readProcess(restart.Facts.PID); {
+	var files []string
+	if dir := next.variables["datadir"].value; dir != "" && !next.own.isMaria() {
+		files = append(files, filepath.Join(dir, "mysqld-auto.cnf"))
+	}
+	p, err := readProcess(restart.Facts.PID)
+	p.visit = func(pattern string) { files = append(files, pattern) }
+	switch {
 	case err != nil && next.own.isGalera():
 		next.galeraErr = err
 	case err != nil:
@@ -50,7 +57,7 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 	default:
 		next.readOnly = readReadOnlyOptions(p, next.own)
 	}
-	return driver.Prediction{StartReport: next.judge(), Covered: next.covered()}, nil
+	return driver.Prediction{StartReport: next.judge(), Covered: next.covered(), Files: files}, nil
 }
 
 // covered returns the persisted variables that are in effect already. The server may round or respell any other value.

@@ -58,6 +58,10 @@ func open(c driver.Config) (driver.Driver, error) {
 	}}, nil
 }
 
+func (o *opensearch) Certificates(ctx context.Context) []driver.Presented {
+	return o.config.Presented(ctx, driver.ClientPort, nil)
+}
+
 func (o *opensearch) Close() { o.client.CloseIdleConnections() }
 
 func (o *opensearch) Status(ctx context.Context) (f driver.Facts, err error) {

@@ -42,8 +42,9 @@ type patroni struct {
 	api    *api
 	// justEdited is true if the last status check found a change of /config that Patroni may not have processed.
 	justEdited atomic.Bool
-	pid        atomic.Int64 // see postmaster()
-	reported   atomic.Value // the []record.Obstacle of the last status check
+	pid        atomic.Int64           // see postmaster()
+	reported   atomic.Value           // the []record.Obstacle of the last status check
+	sqlAddress atomic.Pointer[string] // a copy of listens; nil until it is known
 	watch      workWatch
 
 	// Only Status uses the fields below.
@@ -105,6 +106,10 @@ func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
 		p.writes.soften(f.Writes, p.handsOver(), time.Now())
 	}
 	p.reported.Store(f.OtherWork())
+	if p.listens != "" {
+		p.sqlAddress.Store(new(p.listens))
+	}
+	f.Revision = fmt.Sprint(p.edits.Values, p.justEdited.Load())
 	f.Remember(p.memory(began))
 	return f, nil
 }

@@ -22,7 +22,7 @@ import (
 var owned = []string{"primary_conninfo", "primary_slot_name", "synchronous_standby_names", "synchronized_standby_slots", "recovery_target",
 	"recovery_target_lsn", "recovery_target_name", "recovery_target_time", "recovery_target_timeline", "recovery_target_xid"}
 
-var errNoLogin = errors.New("the agent cannot read PostgreSQL's own settings and files; give it a login in datastore.sql")
+var errNoLogin error = driver.UnableError("the agent cannot read PostgreSQL's own settings and files; give it a login in datastore.sql")
 
 func sqlConfig(c driver.Config) driver.Config {
 	return driver.Config{Login: driver.Login{User: c.Keys["sql.user"], Password: c.Keys["sql.password"]}, Options: map[string]string{"database": c.Keys["sql.database"]}}
@@ -38,6 +38,21 @@ func (p *patroni) newSQL(address string) (_ *pg.Client, err error) {
 		return nil, err
 	}
 	return pg.NewClient(login, address), nil
+}
+
+// Certificates includes PostgreSQL's certificate if the optional login uses TLS.
+func (p *patroni) Certificates(ctx context.Context) []driver.Presented {
+	const sqlPort = "PostgreSQL port"
+	ports := p.config.Presented(ctx, "REST API", nil)
+	switch secure, err := config.SQLTLS(p.config.Keys).Load(); {
+	case err == nil && secure == nil:
+		return ports
+	case err != nil || p.sqlAddress.Load() == nil:
+		return append(ports, driver.Presented{Port: sqlPort})
+	default:
+		sql := driver.Config{Login: driver.Login{Address: *p.sqlAddress.Load()}, TLS: secure}
+		return append(ports, sql.Presented(ctx, sqlPort, pg.StartTLS)...)
+	}
 }
 
 // withSQL calls do() with a new client of a member's PostgreSQL.
@@ -126,6 +141,9 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 	}
 	next = predictFromAPI(own, running, wanted)
 	next.Doubt(err.Error())
+	if _, unable := errors.AsType[driver.UnableError](err); !unable {
+		next.Undecided = pg.FileHarms()
+	}
 	return next
 }
 

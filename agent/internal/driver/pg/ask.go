@@ -64,6 +64,8 @@ type Server struct {
 	rules    []rule
 	slots    []SavedSlot
 	edited   map[string]time.Time // when each file was last written, if that was after the server's start
+	paths    []string             // see files()
+	failed   bool                 // true if the query of a view has failed
 	// noLines and noRules say why a view was not read.
 	noLines, noRules string
 	rulesUnreadable  bool // true if the server itself cannot open pg_hba.conf
@@ -99,12 +101,13 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 		return nil, errors.New(whyUnread("the user's rights", err))
 	}
 	if !may.Settings {
-		return nil, errors.New("the user needs the role pg_read_all_settings")
+		return nil, driver.UnableError("the user needs the role pg_read_all_settings")
 	}
 	const ungranted = "the driver's user may not read the server's files; add the optional grants that repliagent check prints"
 	s := &Server{settings: map[string]*setting{}, noLines: ungranted, noRules: ungranted}
 	if files && may.Lines {
 		s.noLines = whyUnread("pg_file_settings", read(linesQuery, &s.lines))
+		s.failed = s.noLines != ""
 	}
 	if files && may.Rules {
 		err := read(rulesQuery, &s.rules)
@@ -112,6 +115,7 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 			s.rulesUnreadable, err = true, nil
 		}
 		s.noRules = whyUnread("pg_hba_file_rules", err)
+		s.failed = s.failed || err != nil
 	}
 	if files {
 		var started float64
@@ -126,6 +130,9 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 	}
 	for i := range all {
 		s.settings[strings.ToLower(all[i].Name)] = &all[i]
+	}
+	if files {
+		s.paths = s.files()
 	}
 	return s, nil
 }

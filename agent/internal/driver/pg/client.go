@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
@@ -124,6 +126,19 @@ func (c *Client) connect(ctx context.Context, session map[string]string) (*pgcon
 		return nil, failed
 	}
 	return conn, err
+}
+
+// StartTLS asks a server to switch a new connection to TLS. See driver.ReadChain.
+func StartTLS(conn net.Conn) error {
+	request, _ := new(pgproto3.SSLRequest).Encode(nil) // cannot fail
+	if _, err := conn.Write(request); err != nil {
+		return err
+	}
+	var answer [1]byte
+	if _, err := io.ReadFull(conn, answer[:]); err != nil || answer[0] == 'S' {
+		return err
+	}
+	return errors.New("the server refuses TLS")
 }
 
 func user(c driver.Config) string { return cmp.Or(c.User, "replicante") }

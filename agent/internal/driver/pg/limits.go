@@ -36,6 +36,7 @@ func (p *Prediction) JudgeAsStandby(primary Peer) {
 		switch has, known := primary.Limits[l.Name]; {
 		case !known && l.After < l.Before:
 			p.Doubt("the agent cannot see the primary's " + l.Name)
+			p.Undecided = append(p.Undecided, record.HarmReplicaLimit)
 		case l.After < has && !assumed:
 			advice := primaryFirst
 			if l.After >= l.Before {

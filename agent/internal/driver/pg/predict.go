@@ -35,6 +35,11 @@ type Manager struct {
 	MayReplaceRules bool
 }
 
+// FileHarms returns the harms that cannot be ruled out without the server's view of its files.
+func FileHarms() []record.HarmKind {
+	return []record.HarmKind{record.HarmFileError, record.HarmCannotFollow, record.HarmForeignSource, record.HarmReplicaLimit}
+}
+
 // Doubt adds a reason why the prediction is incomplete, unless the report has that reason already.
 func (p *Prediction) Doubt(reason string) {
 	if !strings.Contains(p.NotChecked, reason) {
@@ -69,6 +74,10 @@ func (s *Server) Predict(m Manager) *Prediction { return s.PredictAfter(m, nil) 
 // PredictAfter is Predict for a server that starts with the values that other servers have shown. See driver.Restart.Seen.
 func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 	p := &Prediction{server: s, manager: m, next: values{}, lines: map[string]line{}}
+	p.Files = s.paths
+	if s.failed {
+		p.Undecided = FileHarms()
+	}
 	p.Doubt(s.noLines)
 	if s.noLines == "" && p.readLines() {
 		for _, name := range slices.Sorted(maps.Keys(s.settings)) {

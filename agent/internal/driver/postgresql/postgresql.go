@@ -75,6 +75,10 @@ func open(c driver.Config) (driver.Driver, error) {
 
 func (p *postgresql) own() *pg.Client { return p.servers.Get(p.config.Address) }
 
+func (p *postgresql) Certificates(ctx context.Context) []driver.Presented {
+	return p.config.Presented(ctx, driver.ClientPort, pg.StartTLS)
+}
+
 func (p *postgresql) Close() { p.servers.CloseAll() }
 
 func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {

@@ -94,6 +94,7 @@ func judgeSource(next *pg.Prediction, own *server, primary pg.Peer, s source) {
 	all := func(is func(pg.Peer) bool) bool {
 		return len(s.servers) > 0 && !slices.ContainsFunc(s.servers, func(peer pg.Peer) bool { return peer.System == "" || !is(peer) })
 	}
+	answers := func(peer pg.Peer) bool { return peer.System != "" }
 	advice := "Point primary_conninfo at " + cmp.Or(primary.Name, "the primary") + " in " + s.place + "."
 	switch {
 	case s.removed:
@@ -107,8 +108,11 @@ func judgeSource(next *pg.Prediction, own *server, primary pg.Peer, s source) {
 	case s.slot != "" && all(func(peer pg.Peer) bool { return !slices.Contains(peer.Slots, s.slot) }):
 		next.Harm(record.HarmCannotFollow, "primary_slot_name", "Its primary_slot_name would name a slot that "+s.servers[0].Name+" does not have.",
 			"Create the slot, or correct "+s.slotPlace+".")
-	case s.edited || !all(func(pg.Peer) bool { return true }):
+	case s.edited || !all(answers):
 		next.Doubt("the agent cannot test the primary_conninfo in " + s.place)
+		if !all(answers) {
+			next.Undecided = append(next.Undecided, record.HarmCannotFollow, record.HarmForeignSource)
+		}
 	}
 }
 

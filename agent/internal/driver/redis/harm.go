@@ -277,6 +277,7 @@ func (p *prediction) judgeSource(source, members []string) {
 			"Correct or remove replicaof in "+p.place("replicaof")+".")
 	} else if source == nil || members == nil {
 		p.doubt("the agent cannot tell whether replicaof %s names a member of the cluster", address)
+		p.undecided = append(p.undecided, record.HarmForeignSource)
 	}
 }
 
@@ -308,5 +309,8 @@ func (p *prediction) judgeLogin(results []login) {
 		p.doubt("it could not follow some of its replicas; check masterauth and tls-replication")
 	case all(loginUnknown):
 		p.doubt("the agent could not try the server's login at %s", primary)
+		if !p.next["tls-auth-clients-user"].Set {
+			p.undecided = append(p.undecided, record.HarmCannotFollow)
+		}
 	}
 }

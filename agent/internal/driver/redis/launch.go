@@ -3,11 +3,11 @@ package redis
 import (
 	"cmp"
 	"context"
-	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -28,7 +28,7 @@ func (s *server) version() conf.Version {
 
 func (s *server) pid() int { return int(s.Info.number("process_id")) }
 
-var errOtherFiles = errors.New("the agent does not see the server's process or files; the server may run in a container")
+var errOtherFiles error = driver.UnableError("the agent does not see the server's process or files; the server may run in a container")
 
 // findLaunch takes the command line from the server's unit, or else from its process. It fails unless the server sees the same files
 // as the agent.

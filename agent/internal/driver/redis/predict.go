@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	goredis "github.com/redis/go-redis/v9"
 
@@ -29,6 +30,8 @@ type prediction struct {
 	agreed conf.Values
 	exact  bool // true if the agent knows the settings of this very release
 	report record.StartReport
+
+	undecided []record.HarmKind // see driver.Prediction
 }
 
 func (p *prediction) doubt(format string, args ...any) {
@@ -78,7 +81,12 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	} else if p.differs("replicaof") {
 		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
 	}
-	return driver.Prediction{StartReport: p.report, Covered: covered}, nil
+	return driver.Prediction{StartReport: p.report, Covered: covered, Files: p.files.Inputs(), Undecided: p.undecided}, nil
+}
+
+// revision returns driver.Facts.Revision. It covers only the inputs of a prediction that a status check reads anyway.
+func (s *server) revision() string {
+	return strings.Join([]string{s.persistence(), s.upstream(), s.Info["connected_slaves"], s.Info["maxmemory"], s.Info["maxmemory_policy"]}, " ")
 }
 
 // compareFiles reads the server's settings, files and command line. The report has the errors in the files, and the doubts.

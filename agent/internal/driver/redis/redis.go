@@ -129,6 +129,10 @@ func dial(ctx context.Context, c driver.Config, address string) (net.Conn, error
 
 func (r *redis) own() *goredis.Client { return r.servers.Get(r.config.Address) }
 
+func (r *redis) Certificates(ctx context.Context) []driver.Presented {
+	return r.config.Presented(ctx, driver.ClientPort, nil)
+}
+
 func (r *redis) Close() {
 	r.servers.CloseAll()
 	r.otherSentinels.CloseAll()
@@ -163,6 +167,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 		r.addReturnCaveat(ctx, a.Own, &f)
 	}
 	judgeSide(a, &f)
+	f.Revision = a.Own.revision()
 	if r.handsOver(&f) && paused == nil {
 		if err := r.lack(ctx, a); err != nil {
 			f.Mark(record.ObstacleUnsupported, "%s", err)

@@ -16,8 +16,8 @@ import (
 )
 
 var (
-	errSettingsRefused = errors.New("the server refuses CONFIG GET; allow that command for the driver, under its usual name or a name in datastore.renamed_commands")
-	errNoSettings      = errors.New("the server has not answered CONFIG GET")
+	errSettingsRefused error = driver.UnableError("the server refuses CONFIG GET; allow that command for the driver, under its usual name or a name in datastore.renamed_commands")
+	errNoSettings            = errors.New("the server has not answered CONFIG GET")
 )
 
 // readStatistics reads all sections of INFO, including the statistics of commands.

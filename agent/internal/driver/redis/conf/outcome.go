@@ -212,6 +212,8 @@ func (e *evaluation) restartsSave(d directive) bool {
 	return first || d.afterInclude
 }
 
+var tlsFiles = []string{"tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-client-cert-file", "tls-dh-params-file"}
+
 // Conflicts returns the problems of values that are valid by themselves, such as the name of a missing file. Unlike Problems, a
 // later directive can correct them, so the caller must know the whole command line.
 func (o Outcome) Conflicts() (problems []Problem) {
@@ -231,7 +233,7 @@ func (o Outcome) Conflicts() (problems []Problem) {
 	}
 	needed := []string{"aclfile"}
 	if v["tls-port"].Set && v["tls-port"].Text != "0" || v["tls-replication"].Text == "yes" || v["tls-cluster"].Text == "yes" {
-		needed = append(needed, "tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-client-cert-file", "tls-dh-params-file")
+		needed = append(needed, tlsFiles...)
 	}
 	for _, name := range needed {
 		if Missing(v.Path(name)) {

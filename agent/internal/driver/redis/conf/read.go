@@ -77,7 +77,8 @@ type Files struct {
 	// Dir is the working directory after the last line. It is relative if it depends on an unknown Start.Dir.
 	Dir string
 
-	main                  string // the path of the main file, or ""
+	sought                []string // see Inputs
+	main                  string   // the path of the main file, or ""
 	version               Version
 	directives            []directive
 	problems              []Problem
@@ -98,6 +99,17 @@ func Read(start Start) *Files {
 		included = f.add(Place{}, words, included)
 	}
 	return f
+}
+
+// Inputs returns the paths and patterns of the configuration files, and of the other files that a start needs. They need not exist.
+func (f *Files) Inputs() []string {
+	inputs := slices.Clone(f.sought)
+	for _, d := range f.directives {
+		if len(d.args) > 0 && d.args[0] != "" && (d.name == "aclfile" || d.name == "loadmodule" || slices.Contains(tlsFiles, d.name)) {
+			inputs = append(inputs, f.path(d.args[0]))
+		}
+	}
+	return inputs[:min(len(inputs), 2*maxFiles)]
 }
 
 // FirstWord returns the first argument of the last directive that has one of the names, in lower case. It returns "" if there is none.
@@ -162,6 +174,7 @@ func (f *Files) content(path string, from Place) string {
 		f.skip(Problem{Place: from, What: "includes too many files"})
 		return ""
 	}
+	f.sought = append(f.sought, path)
 	if info, err := os.Stat(path); err == nil && info.IsDir() { // the server reads a directory as an empty file
 		return ""
 	}
@@ -264,6 +277,8 @@ func (f *Files) include(name string, at Place) {
 		f.skip(Problem{Place: at, What: "includes a pattern that the agent does not understand"})
 	} else if err != nil {
 		f.skip(Problem{Place: at, What: "includes files that the agent cannot list"})
+	} else {
+		f.sought = append(f.sought, path)
 	}
 	f.readFiles(at, matches...)
 }

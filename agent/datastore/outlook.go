@@ -1,0 +1,151 @@
+package datastore
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The intervals at which the agent repeats a prediction, or reads the certificates again, although it has noticed no change.
+const (
+	usualInterval    = time.Hour
+	expiringInterval = 5 * time.Minute  // while a certificate expires soon
+	harmInterval     = 30 * time.Second // while there is a harm or an expired certificate, whose cure need not touch a file
+	firstRetry       = 5 * time.Second  // doubles with each failure
+	lastRetry        = 10 * time.Minute
+)
+
+// outlook keeps the latest prediction and the server's certificates for status checks. refresh.go keeps them fresh.
+type outlook struct {
+	mu sync.Mutex // no other lock is taken, and no I/O is done, while mu is held
+
+	predicting schedule
+	predicted  bool             // true once a prediction has had a result
+	next       record.NextStart // lacks the harms of certificates
+	process    start            // the process for which next was predicted
+	files      []string         // see driver.Prediction
+
+	reading schedule
+	ports   []port
+
+	informed bool // true once a report has not been pending
+}
+
+// schedule says when a question was last asked, and when it is due again.
+type schedule struct {
+	asked, due time.Time
+	backoff    time.Duration // 0 after a success
+}
+
+// advance records an attempt. The jitter keeps agents that have started together from asking together.
+func (s *schedule) advance(asked time.Time, interval time.Duration, failed bool) {
+	if failed {
+		s.backoff = min(max(2*s.backoff, firstRetry), lastRetry)
+		interval = min(interval, s.backoff)
+	} else {
+		s.backoff = 0
+	}
+	s.asked, s.due = asked, time.Now().Add(interval-rand.N(interval/10))
+}
+
+// keepPrediction records the prediction of an ordinary restart, unless a later one is known. A known harm stays if the prediction
+// has failed, or could not judge that harm.
+func (o *outlook) keepPrediction(began time.Time, status *serverStatus, p *prediction) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if began.Before(o.predicting.asked) {
+		return
+	}
+	_, unable := errors.AsType[driver.UnableError](p.err)
+	failed := p.err != nil && !unable
+	if failed {
+		o.next.NotChecked = true
+	} else {
+		harms := slices.DeleteFunc(slices.Clone(p.Harms), func(h record.Harm) bool {
+			return h.Kind == record.HarmExpiredCertificate || status.Role == record.RolePrimary && raisesLimit(h, p.Limits)
+		})
+		for _, known := range o.next.Harms {
+			repeated := slices.ContainsFunc(p.Harms, func(h record.Harm) bool { return h.Kind == known.Kind && h.Setting == known.Setting })
+			if o.process == status.last && !repeated && (unable || slices.Contains(p.Undecided, known.Kind)) {
+				harms = append(harms, known)
+			}
+		}
+		o.next = record.NextStart{Harms: harms, Changes: len(p.Changes) + p.MoreChanges, NotChecked: p.NotChecked != "" || !p.byDriver}
+		o.predicted, o.process = o.predicted || len(p.Undecided) == 0, status.last
+	}
+	if len(p.Files) > 0 {
+		o.files = p.Files
+	}
+	interval := usualInterval
+	if len(o.next.Harms) > 0 {
+		interval = harmInterval
+	}
+	o.predicting.advance(began, interval, failed || len(p.Undecided) > 0)
+}
+
+// raisesLimit reports whether a primary's harm comes from a limit that it raises. That is the ordinary state after the limit has been
+// raised in the files of all nodes. Only a plan knows the files of the standbys, and so can tell it from a mistake.
+func raisesLimit(h record.Harm, limits []record.ReplicaLimit) bool {
+	return h.Kind == record.HarmReplicaLimit && slices.ContainsFunc(limits, func(l record.ReplicaLimit) bool { return l.Name == h.Setting && l.After > l.Before })
+}
+
+// keepPorts records a reading of the certificates, unless a later one is known. A port that could not be read keeps its last
+// certificate. keepPorts returns what is known afterwards.
+func (o *outlook) keepPorts(began time.Time, ports []port) []port {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if began.Before(o.reading.asked) {
+		return o.ports
+	}
+	interval, failed := usualInterval, false
+	for i := range ports {
+		p := &ports[i]
+		if at := slices.IndexFunc(o.ports, func(known port) bool { return known.Name == p.Name }); p.unread && at >= 0 {
+			p.Certificate, p.rejected = o.ports[at].Certificate, o.ports[at].rejected
+		}
+		failed = failed || p.unread
+		switch {
+		case p.NotAfter.IsZero():
+		case p.Expired(began):
+			interval = min(interval, harmInterval)
+		case p.ExpiresSoon(began.Add(usualInterval)): // look ahead, so that no warning is given for a certificate that was replaced long ago
+			interval = min(interval, expiringInterval, p.NotAfter.Sub(began)+time.Second)
+		}
+	}
+	o.ports = ports
+	o.reading.advance(began, interval, failed)
+	return ports
+}
+
+// agenda returns when the prediction and the certificates are due, and the files on which the prediction depends.
+func (o *outlook) agenda() (predict, read time.Time, files []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.predicting.due, o.reading.due, o.files
+}
+
+// report returns the facts for a status check. The certificates are reported even if the server does not answer, because they may be
+// the reason.
+func (o *outlook) report(status *serverStatus) (_ *record.NextStart, certificates []record.Certificate) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.ports {
+		if !p.NotAfter.IsZero() {
+			certificates = append(certificates, p.Certificate)
+		}
+	}
+	if !status.answers() {
+		return nil, certificates
+	}
+	next := o.next
+	next.Harms = slices.Concat(next.Harms, certificateHarms(o.ports))
+	unread := o.reading.asked.IsZero() || len(certificates) < len(o.ports)
+	o.informed = o.informed || o.predicted && !unread || len(next.Harms) > 0 // an unreadable port must hide neither a harm nor its cure
+	next.Pending, next.NotChecked = !o.informed, next.NotChecked || unread
+	return &next, certificates
+}

@@ -1,0 +1,119 @@
+package datastore
+
+import (
+	"context"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/watched"
+	"github.com/replicante-io/playbooks/agent/wire"
+)
+
+const (
+	// quietTime is how long the inputs must stay the same, so that a half-written file or a failover in progress is not judged.
+	quietTime = 3 * time.Second
+	// maxUnrest limits the wait for quiet, because some tool may touch a file all the time.
+	maxUnrest = 5 * time.Minute
+	// followUpDelay is the time after which a change is judged a second time. An edit is often followed by a reload, or by the same edit
+	// on the other nodes, and the agent notices neither.
+	followUpDelay = time.Minute
+)
+
+// inputs are the cheap signs that the prediction or the certificates may have changed.
+type inputs struct {
+	process                      start
+	predictable                  bool
+	duty                         driver.Duty
+	role, needsRestart, revision string
+	actions                      uint64
+	files                        uint64
+	watched                      string
+}
+
+// refresher decides when the outlook is renewed.
+type refresher struct {
+	*Datastore
+	seen                    inputs
+	firstChange, lastChange time.Time // the changes that have not been judged yet; zero if there are none
+	followUp                time.Time // zero if none is planned
+}
+
+// KeepFresh keeps the facts NextStart and Certificates current until ctx ends. It works just after status checks, so it has a recent
+// status and needs no timer. It returns at once if the Datastore is nil.
+func (d *Datastore) KeepFresh(ctx context.Context) {
+	if d == nil {
+		return
+	}
+	r := refresher{Datastore: d}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-d.probed:
+			r.refresh(ctx)
+		}
+	}
+}
+
+func (r *refresher) refresh(ctx context.Context) {
+	actions := r.actions.Load()
+	status, now := r.server.latest.Load(), time.Now()
+	if status.Status == wire.StatusUnavailable || status.closed {
+		return
+	}
+	predictAt, readAt, files := r.outlook.agenda()
+	before := r.inputs(status, files)
+	changed, quiet := r.observe(before, now)
+	if !quiet || !r.idleSince(actions) {
+		return
+	}
+	if changed || !now.Before(readAt) {
+		r.readCertificates(ctx)
+	}
+	if (changed || !now.Before(predictAt)) && status.answers() && !r.inTransition(status) {
+		began := time.Now()
+		p := r.predictBoth(ctx, status, r.handsOver(status), nil)
+		if r.inputs(r.server.latest.Load(), files) == before {
+			r.outlook.keepPrediction(began, status, p)
+		}
+	}
+}
+
+func (r *refresher) inputs(status *serverStatus, files []string) inputs {
+	return inputs{process: status.last, predictable: status.answers() && !r.inTransition(status), duty: status.Duty, role: status.Role,
+		needsRestart: status.NeedsRestart, revision: status.Revision, actions: r.actions.Load(), files: watched.Stamp(files), watched: r.server.files.Stamp()}
+}
+
+// observe reports whether a change has to be judged now, and whether the inputs are quiet enough to judge anything. The first
+// prediction changes the list of files, so a second one follows. That one catches an edit from before the files were known.
+func (r *refresher) observe(current inputs, now time.Time) (changed, quiet bool) {
+	if current != r.seen && r.seen != (inputs{}) {
+		r.lastChange = now
+		if r.firstChange.IsZero() {
+			r.firstChange = now
+		}
+	}
+	r.seen = current
+	switch {
+	case now.Sub(r.lastChange) < quietTime && now.Sub(r.firstChange) < maxUnrest:
+		return false, false
+	case !r.firstChange.IsZero():
+		r.firstChange, r.lastChange, r.followUp = time.Time{}, time.Time{}, now.Add(followUpDelay)
+		return true, true
+	case !r.followUp.IsZero() && now.After(r.followUp):
+		r.followUp = time.Time{}
+		return true, true
+	}
+	return false, true
+}
+
+// idleSince reports whether no built-in action has been running since d.actions had the given value.
+func (d *Datastore) idleSince(actions uint64) bool {
+	return actions%2 == 0 && d.actions.Load() == actions
+}
+
+// inTransition reports whether a hand-over, a stop or a hold has left the server in a temporary state.
+func (d *Datastore) inTransition(status *serverStatus) bool {
+	todo, _ := d.pending.read() // status checks report a damaged file
+	return todo.Finish || todo.Stop.pending(status.StartID)
+}
