@@ -54,6 +54,14 @@ func TestTheControlPlaneReadsADriversObstaclesBack(t *testing.T) {
 	}
 }
 
+func TestALastingObstacleTravelsWithItsAdviceAndDecidesNothing(t *testing.T) {
+	facts := (&primary{adjust: func(f *driver.Facts) { f.NeedsPerson(driver.Unsafe, "it is paused", "Resume it.") }}).start(t).facts()
+	want := []record.Obstacle{{Kind: record.ObstacleUnsafe, Cause: "it is paused", Advice: "Resume it."}}
+	if got := facts.Upkeep.Storable().Lasting; !reflect.DeepEqual(got, want) || facts.UnsafeToStop != "" {
+		t.Errorf("want only %+v; got %+v and %q", want, got, facts.UnsafeToStop)
+	}
+}
+
 func TestAProbesObjectionIsReportedUnchanged(t *testing.T) {
 	const why = "the disk is 99% full"
 	store, err := datastore.New(datastore.Config{DataDir: t.TempDir(), Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),

@@ -141,7 +141,7 @@ type Facts struct {
 	//   - ClusterFault is cleared by Degrade, because any further reason is a problem of this node.
 	//   - Explained keeps the agent from searching the server's log for a cause.
 	//   - Side is completed by the agent, which fills in Settled, and uses StartID if the ID is empty.
-	//   - Writes is set by WritesUp and WritesDown.
+	//   - Writes is set by WritesUp and WritesDown. Lasting is set by NeedsPerson.
 	Reported
 	Duty Duty
 	// Obstacles lists the reasons not to stop the server. Copies of the facts share it, so change it only with Add, Mark and Remove.

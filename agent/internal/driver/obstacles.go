@@ -43,6 +43,14 @@ func (f *Facts) Mark(kind record.ObstacleKind, format string, args ...any) {
 	}
 }
 
+// NeedsPerson reports that only a person can end an obstacle, which makes it a warning of replictl doctor. It decides nothing in a run,
+// so mark the obstacle too. Never call it for a deliberate set-up, a passing state, or an effect of a run or a hold.
+//
+// The cause has neither advice nor a number that keeps changing. Nodes that report the same cause share one finding.
+func (f *Facts) NeedsPerson(kind record.ObstacleKind, cause, advice string) {
+	f.Lasting = append(slices.Clip(f.Lasting), record.Obstacle{Kind: kind, Cause: cause, Advice: advice})
+}
+
 // AddWork reports other work that a hand-over or a stop of this server would break now. The work may run on another member. Pass the
 // zero time if its start is unknown. See record.OtherWork for the texts.
 func (f *Facts) AddWork(kind record.WorkKind, since time.Time, what, advice string) {

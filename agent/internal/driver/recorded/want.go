@@ -109,3 +109,13 @@ func matches(text, pattern string) bool {
 	}
 	return true
 }
+
+// Lasting checks the obstacles that need a person against a pattern. Each has the form "kind: cause. Advice".
+func Lasting(t testing.TB, f driver.Facts, pattern string) {
+	t.Helper()
+	var all []string
+	for _, o := range f.Lasting {
+		all = append(all, fmt.Sprintf("%s: %s. %s", o.Kind, o.Cause, o.Advice))
+	}
+	Text(t, "Lasting", strings.Join(all, " "), pattern)
+}

@@ -4,6 +4,7 @@ package statustest
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -59,6 +60,22 @@ func (w Watcher) AwaitObjection(texts ...string) driver.Facts {
 	return w.Await(fmt.Sprintf("objects with %q", texts), func(f driver.Facts) bool { return hasAll(f.UnsafeToStop(), texts) })
 }
 
+// AwaitAdvice waits for a lasting obstacle whose advice matches a regular expression, and returns the text of each group.
+func (w Watcher) AwaitAdvice(pattern string) (parts []string) {
+	w.t.Helper()
+	advice := regexp.MustCompile(pattern)
+	w.Await("advises "+pattern, func(f driver.Facts) bool {
+		for _, o := range f.Lasting {
+			parts = advice.FindStringSubmatch(o.Advice)
+			if parts != nil {
+				return true
+			}
+		}
+		return false
+	})
+	return parts[1:]
+}
+
 // AwaitRefusal waits until the server is unsupported, for a reason that contains all of these texts.
 func (w Watcher) AwaitRefusal(texts ...string) {
 	w.t.Helper()
@@ -77,9 +94,9 @@ func Fails(t *testing.T, err error, texts ...string) {
 	}
 }
 
-// Free reports whether a server is HEALTHY, and can stop safely and without downtime.
+// Free reports whether a server is HEALTHY, needs no person, and can stop safely and without downtime.
 func Free(f driver.Facts) bool {
-	return f.Status == wire.StatusHealthy && f.UnsafeToStop() == "" && f.Cause(driver.Downtime) == ""
+	return f.Status == wire.StatusHealthy && f.UnsafeToStop() == "" && f.Cause(driver.Downtime) == "" && len(f.Lasting) == 0
 }
 
 // Notes keeps a driver's notes in memory.
