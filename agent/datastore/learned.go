@@ -94,7 +94,7 @@ func (s *server) learn(status *serverStatus, lagUnknown bool, now time.Time) {
 		status.Writes, status.Side = before.Outage, nil
 	}
 	s.side.complete(&status.Facts, s.config.Options["shard"], now)
-	s.workAges.complete(&status.Facts, now)
+	s.workAges.complete(&status.Facts, s.watchedSince, now)
 
 	s.learned = learned{StartID: status.StartID, Role: status.Role, Healthy: status.Status == wire.StatusHealthy, Side: s.side}
 	if len(s.workAges) > 0 {

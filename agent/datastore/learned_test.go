@@ -38,6 +38,24 @@ func TestANewAgentKnowsTheAgeOfASideAndOfOtherWorkOnTheSameProcess(t *testing.T)
 	})
 }
 
+func TestOtherWorkKeepsItsAgeIfANewAgentMissesItAtFirst(t *testing.T) {
+	p := &primary{works: true}
+	p.withClock(t, func(t *testing.T, restart func()) {
+		since := p.facts().Upkeep.OtherWork[0].Since
+		time.Sleep(time.Hour)
+		restart()
+		for _, kept := range []bool{true, false} {
+			p.works = false
+			p.facts()
+			p.works = true
+			if got := p.facts().Upkeep.OtherWork[0].Since; got.Equal(since) != kept {
+				t.Errorf("want the start %s kept: %t; got %s", since, kept, got)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
 func TestANewAgentKnowsThatItsDeadServerWasThePrimary(t *testing.T) {
 	p := (&primary{adjust: func(f *driver.Facts) { f.Duty = driver.CannotHandOver }}).start(t)
 	p.facts()

@@ -39,12 +39,15 @@ func (m *writesMemory) complete(status *serverStatus, kind *driver.Kind) {
 // workAges holds the time at which the agent first saw each kind of other work that is under way.
 type workAges map[record.WorkKind]time.Time
 
-// complete dates the work whose start the driver does not know, and sorts the oldest work first.
-func (a workAges) complete(f *driver.Facts, now time.Time) {
+// complete dates the work whose start the driver does not know, and sorts the oldest work first. The ages from before
+// watchedSince stay for a while without their work, because a new driver's first checks may miss work, as when a query times out.
+func (a workAges) complete(f *driver.Facts, watchedSince, now time.Time) {
+	const findAgainWithin = 15 * time.Second
 	const maxWhat = 190 // the text must survive unchanged as UnsafeToStop; see record.Node.Objection
 	work := f.OtherWork()
-	for kind := range a {
-		if !slices.ContainsFunc(work, func(w record.Obstacle) bool { return w.Work == kind }) {
+	for kind, since := range a {
+		awaited := since.Before(watchedSince) && now.Sub(watchedSince) < findAgainWithin
+		if !awaited && !slices.ContainsFunc(work, func(w record.Obstacle) bool { return w.Work == kind }) {
 			delete(a, kind)
 		}
 	}
