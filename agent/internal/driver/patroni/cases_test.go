@@ -134,6 +134,9 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		if l.Paused(t.Context()) == nil {
 			t.Error("want the pause to stay")
 		}
+		top.AwaitAdvice(`run patronictl resume`)
+		l.Command(l.patroni+"ctl", "-c", l.Dir+"/pg-1/patroni.yml", below.AwaitAdvice(`run patronictl (\w+)`)[0])
+		top.Await("is resumed", func(f driver.Facts) bool { return len(f.Lasting) == 0 && f.Attributes["paused"] == false })
 	})
 }
 
@@ -241,6 +244,9 @@ func TestADelayedMemberDoesNotBlockTheOnlyOrdinaryReplica(t *testing.T) {
 	delayed.recoverWith("recovery_min_apply_delay", "1h")
 	leader.sql("INSERT INTO written VALUES (1)")
 	ordinary.Await("may stop", statustest.Free)
+	delayed.driver().Await("warns of its restart", func(f driver.Facts) bool {
+		return strings.Contains(f.Cause(record.ObstacleRisk), "receives no WAL until its delay of 1h has passed")
+	})
 
 	receiver, err := strconv.Atoi(delayed.sql("SELECT pid FROM pg_stat_wal_receiver"))
 	l.Must(err)
@@ -280,6 +286,7 @@ func TestAReplicaThatIsPromotedDuringAPauseIsASplit(t *testing.T) {
 	leader.configure(`{"pause": true}`)
 	wait.ForText(t, "PAUSE: no action", stray.Log)
 	stray.sql("SELECT pg_promote()")
+	leader.driver().Await("does not advise resuming", func(f driver.Facts) bool { return f.Attributes["paused"] == true && len(f.Lasting) == 0 })
 	fleet.JudgeSplit(stray.Server, func() {
 		stray.command(http.MethodPost, "/reinitialize", `{"force": true}`)
 		leader.configure(`{"pause": false}`)

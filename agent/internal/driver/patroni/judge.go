@@ -45,6 +45,9 @@ type answers struct {
 // judge turns the answers of a status check into facts. It sends no requests.
 func judge(a *answers) driver.Facts {
 	f := judgeMember(a)
+	if a.mayResume() {
+		f.NeedsPerson(driver.Unsafe, "Patroni is paused, so nothing would fail over", "When the work that needed the pause is done, run patronictl resume.")
+	}
 	switch {
 	case a.Own == nil || f.Cause(driver.Unsupported) != "":
 	case a.Cluster != nil && a.Own.runs():
@@ -53,6 +56,16 @@ func judge(a *answers) driver.Facts {
 		a.Own.checkValues(&f)
 	}
 	return f
+}
+
+// mayResume reports whether Patroni is paused, and has no second primary. Resuming would rewind that primary, so a split has its own advice.
+func (a *answers) mayResume() bool {
+	if c := a.Cluster; c != nil {
+		return c.Pause && !slices.ContainsFunc(c.Members, func(m *member) bool {
+			return m != c.leader && m.status != nil && m.status.runs() && m.status.isPrimary()
+		})
+	}
+	return a.Own != nil && a.Own.Pause && !a.Own.runs()
 }
 
 func judgeMember(a *answers) (f driver.Facts) {
@@ -249,6 +262,9 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	c := a.Cluster
 	if c.Pause {
 		f.Mark(driver.Unsafe, paused)
+	}
+	if a.Work.Delay != "" && !c.fromArchive(c.self) {
+		pg.AddDelayRisk(f, a.Work.Delay)
 	}
 	if c.self.status.Log.Paused {
 		f.Mark(driver.Unsafe, "somebody has paused its replay, and a restart would resume it")

@@ -20,7 +20,7 @@ import (
 // work holds the answers about other people's work and logical slots that Patroni's API does not have.
 type work struct {
 	pg.Activity
-	// BySQL is false if the login is missing or has failed. Activity then has only the slots in the data directory.
+	// BySQL is false if the login is missing or has failed. Activity then has only the slots or the delay from the server's files.
 	BySQL   bool
 	Refused string // why PostgreSQL has refused the login
 	Stale   bool   // true if the query has failed, and these are the previous answers
@@ -37,7 +37,7 @@ type workWatch struct {
 	asked     time.Time
 }
 
-// workMaxAge returns how long status checks reuse the result of askWork(). Without a login it has only slots, which rarely change.
+// workMaxAge returns how long status checks reuse the result of askWork(). Without a login it has only facts that rarely change.
 func (p *patroni) workMaxAge() time.Duration {
 	if _, given := p.config.Keys["sql.user"]; given {
 		return wire.MaxFactAge
@@ -71,6 +71,8 @@ func (p *patroni) askWork(ctx context.Context, c *cluster, maxAge time.Duration)
 		return watch.last
 	}
 	switch {
+	case c.leader != c.self && !w.BySQL:
+		w.Delay = pg.DelayOnDisk(p.postmaster())
 	case c.leader != c.self:
 	case !w.BySQL:
 		w.Slots = pg.SlotsOnDisk(p.postmaster())

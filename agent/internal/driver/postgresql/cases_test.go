@@ -19,8 +19,10 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -192,10 +194,12 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 		standby := l.standby(primary.address, false, "recovery_min_apply_delay = 1h")
 		primary.write()
 		delayed := func(f driver.Facts) bool { return statustest.Free(f) && f.Shards[0].Lag.Value >= 3600 }
-		standby.driver().Await("is healthy, an hour behind", delayed)
+		caveats := standby.driver().Await("is healthy, an hour behind", delayed).Caveats()
+		recorded.Text(t, "the caveats", fmt.Sprint(caveats), "risk…receives no WAL until its delay of 1h has passed")
 		standby.stop()
 		standby.startAgain()
 		standby.driver().Await("is healthy after a restart", delayed)
+		standby.awaitSQL("SELECT count(*) FROM pg_stat_wal_receiver", "0")
 
 		standby.set("recovery_min_apply_delay", "0")
 		standby.stop()
@@ -207,6 +211,10 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 		primary.write()
 		seen.AwaitStatus(wire.StatusUnhealthy, "primary")
 		seen.AwaitObjection("paused its replay")
+		standby.sql(seen.AwaitAdvice(`run (.*) on it`)[0])
+		seen.Await("has resumed, and has no delay", func(f driver.Facts) bool {
+			return statustest.Free(f) && !strings.Contains(f.Cause(record.ObstacleRisk), "delay")
+		})
 	})
 }
 

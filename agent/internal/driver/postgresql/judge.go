@@ -67,7 +67,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	if own.Standby {
 		judgeStandby(a, &f)
 		if own.Paused && len(a.Chain) > 0 {
-			pg.ExplainPause(&f, own.Limits, a.Chain[len(a.Chain)-1].Limits)
+			explainPause(own, a.Chain[len(a.Chain)-1], &f)
 		}
 	} else {
 		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
@@ -142,6 +142,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	own, chain := a.Own, a.Chain
 	if own.delay() > 0 {
 		f.Attributes["delay_seconds"] = own.delay().Seconds()
+		pg.AddDelayRisk(f, cmp.Or(a.Activity.Delay, own.delay().String()))
 	}
 	if own.Paused {
 		f.Mark(driver.Unsafe, "somebody has paused its replay, and a restart would resume it")
@@ -181,6 +182,16 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	if upstream == primary {
 		judgeSpare(a, f)
+	}
+}
+
+// explainPause says how a paused replay can end. It advises resuming only if no limit is too low, because the standby would then shut
+// down. A backup job may pause the replay for its dump, and resumes it afterwards.
+func explainPause(own, primary *server, f *driver.Facts) {
+	pg.ExplainPause(f, own.Limits, primary.Limits)
+	if len(f.Lasting) == 0 && len(f.OtherWork()) == 0 {
+		f.NeedsPerson(driver.Unsafe, "somebody has paused its replay",
+			"When nobody needs the standby's present data any more, run SELECT pg_wal_replay_resume() on it.")
 	}
 }
 

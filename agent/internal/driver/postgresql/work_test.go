@@ -123,6 +123,13 @@ func TestAStandbyExplainsItsTrouble(t *testing.T) {
 	if f := standby.driver().AwaitStatus(wire.StatusUnhealthy, `password authentication failed for user "replicante"`); f.Writes != nil {
 		t.Errorf("want no report on writes; got %+v", f.Writes)
 	}
+
+	advised := below.AwaitAdvice(`^Set (\w+) to (\d+) on this standby, and restart it`)
+	primary.sql("SET synchronous_commit = local; ALTER ROLE replicante PASSWORD '" + drivertest.Password + "'")
+	standby.set(advised[0], advised[1])
+	standby.stop()
+	standby.startAgain()
+	below.Await("replays again", func(f driver.Facts) bool { return f.Status == wire.StatusHealthy && len(f.Lasting) == 0 })
 }
 
 func TestAStandbySaysThatItsWALIsGoneOnlyIfItIs(t *testing.T) {
