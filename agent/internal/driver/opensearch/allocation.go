@@ -121,23 +121,31 @@ func judgeAllocation(s *state, self string, f *driver.Facts) {
 		f.Mark(driver.Unsafe, "%s is out of service, and allocation is limited until it returns or until %s", l.Name, l.Until.Format(time.RFC3339))
 	case value != "all" && (l == nil || value != limited || l.Layer != layerName):
 		f.Mark(driver.Unsafe, "somebody has set the %s %s to %s; set it to null when that work is done", layerName, enableKey, value)
+		f.NeedsPerson(driver.Unsafe, fmt.Sprintf("somebody has set the %s %s to %s", layerName, enableKey, value),
+			"When the work that needed this limit is done, send "+removal(layerName, enableKey)+".")
 	}
 }
 
-// archived names the first archived setting, and says how to remove all of them. It returns "" if there are none.
-func (s settings) archived() string {
+// removal returns the request that removes a setting.
+func removal(layerName, key string) string {
+	return fmt.Sprintf("PUT _cluster/settings {%q: {%q: null}}", layerName, key)
+}
+
+// archived names the first archived setting, and the request that removes all of them. Both are empty if there are none.
+func (s settings) archived() (cause, request string) {
 	for _, layerName := range []string{"persistent", "transient"} {
 		if names := s[layerName].Archived; len(names) > 0 {
-			return fmt.Sprintf(`%s blocks all changes of settings; remove it with PUT _cluster/settings {%q: {"archived.*": null}}`, names[0], layerName)
+			return names[0] + " blocks all changes of settings", removal(layerName, "archived.*")
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // judgeArchived reports that Prepare would fail. OpenSearch refuses every change of the settings while one is archived.
 func judgeArchived(a *answers, f *driver.Facts) {
-	if why := a.State.Settings.archived(); why != "" && a.Own.storesShards() {
-		f.Mark(driver.Unsafe, "%s", why)
+	if cause, request := a.State.Settings.archived(); cause != "" && a.Own.storesShards() {
+		f.Mark(driver.Unsafe, "%s; remove it with %s", cause, request)
+		f.NeedsPerson(driver.Unsafe, "the setting "+cause, "OpenSearch no longer uses it. To remove all such settings, send "+request+".")
 	}
 }
 
@@ -151,8 +159,10 @@ func (o *opensearch) readSettings(ctx context.Context, local bool) (s settings, 
 // update may still be applied. A lease that arrives late then ends at its deadline.
 func (o *opensearch) change(ctx context.Context, now settings, u update) error {
 	err := o.call(ctx, http.MethodPut, "/_cluster/settings?timeout=2s", u, new(struct{}))
-	if refused, is := errors.AsType[*refusal](err); is && refused.code == http.StatusBadRequest && now.archived() != "" {
-		return fmt.Errorf("%w; %s", err, now.archived())
+	if refused, is := errors.AsType[*refusal](err); is && refused.code == http.StatusBadRequest {
+		if cause, request := now.archived(); cause != "" {
+			return fmt.Errorf("%w; %s; remove it with %s", err, cause, request)
+		}
 	}
 	return err
 }

@@ -187,7 +187,7 @@ func (o *opensearch) explainMissing(ctx context.Context, a *answers) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	for _, s := range a.State.shards() {
-		if s.recovers() {
+		if a.recovers(s) {
 			return
 		}
 		if a.lacksCopy(s) {

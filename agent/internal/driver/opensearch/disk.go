@@ -16,6 +16,11 @@ import (
 // diskInterval is the time between two such questions. By default, the manager measures the disks just as often.
 const diskInterval = 30 * time.Second
 
+const (
+	lowWatermark = "cluster.routing.allocation.disk.watermark.low"
+	makeRoom     = "Make room, or raise " + lowWatermark + ". GET _cat/allocation shows how full each disk is."
+)
+
 // diskVerdict is the manager's last answer about this node's disk.
 type diskVerdict struct {
 	aboveWatermark bool

@@ -43,11 +43,13 @@ func judge(a answers) (f driver.Facts) {
 	judgeAllocation(s, a.ID, &f)
 	judgeArchived(&a, &f)
 	if a.AboveWatermark {
-		f.Mark(driver.Unsafe, "its disk is above the low watermark, so it would not get its replicas back; make room, or raise "+
-			"cluster.routing.allocation.disk.watermark.low")
+		const cause = "its disk is above the low watermark, so it would not get its replicas back"
+		f.Mark(driver.Unsafe, cause+"; make room, or raise "+lowWatermark)
+		f.NeedsPerson(driver.Unsafe, cause, makeRoom)
 	}
 	shards := s.shards()
 	judgeShards(&a, shards, &f)
+	judgeUnassigned(&a, shards, &f)
 	judgeWrites(&a, shards, &f)
 	for _, job := range s.Snapshots.Running {
 		f.AddWork(record.WorkBackup, time.UnixMilli(job.Started), "snapshot "+job.Name+" is being taken", "GET _snapshot/_status shows what is left.")

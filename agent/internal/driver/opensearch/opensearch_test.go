@@ -102,6 +102,18 @@ func awaitObjection(f *drivertest.Fleet, s *drivertest.Server, text string) {
 	f.AwaitNode(s, "objects with "+text, func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, text) })
 }
 
+// followLasting follows the advice for a node's lasting obstacle, and waits for the obstacle's end.
+func followLasting(f *drivertest.Fleet, s *drivertest.Server, pattern string, follow func(parts []string)) {
+	f.T.Helper()
+	advice := drivertest.Advice{Pattern: pattern, Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) { follow(parts) }}
+	f.FollowIn(advice, nil, func() string { return fmt.Sprint(f.Node(s).Upkeep.Lasting) })
+	f.AwaitNode(s, "needs no person", func(n record.Node) bool { return len(n.Upkeep.Lasting) == 0 })
+}
+
+const advisedRequest = `send (PUT) (\S+) (\{.*?\}\})`
+
+func (l *lab) send(parts []string) { l.do(parts[0], "/"+parts[1], parts[2]) }
+
 func TestAllocationIsRestoredIfANodeNeverReturnsUnlessAPersonHasChangedIt(t *testing.T) {
 	t.Parallel()
 	l := (&lab{Lab: drivertest.NewLab(t), version: three, options: "allocation_timeout: 30s"}).start(both, dataOnly, dataOnly)
@@ -123,6 +135,8 @@ func TestAllocationIsRestoredIfANodeNeverReturnsUnlessAPersonHasChangedIt(t *tes
 	f.Follow(drivertest.Advice{Pattern: `somebody has set the (\w+) (\S+) to none; set it to (\w+)`,
 		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) { l.set(parts[0], parts[1], parts[2]) }}, nil, "node", "get", "os-3")
 	f.AwaitNode(l.Servers[2], "is safe to stop", func(n record.Node) bool { return n.UnsafeToStop == "" })
+	l.set("persistent", enableKey, `"none"`)
+	followLasting(f, l.Servers[2], advisedRequest, l.send)
 	l.set("persistent", enableKey, `"none"`)
 
 	t.Log("a transient setting hides that one, and the machine dies during its restart")
@@ -176,8 +190,11 @@ func TestAYellowClusterIsUpgradedInOrderButALastCopyIsKept(t *testing.T) {
 	if warnings := fmt.Sprint(run.Warnings); !strings.Contains(warnings, "no replica: single") {
 		t.Errorf("want a warning of the index without replicas; got %s", warnings)
 	}
+	recorded.Text(t, "the warnings", fmt.Sprint(run.Warnings), "no node can take some copies of these indices: crowded")
 	f.AwaitRun(run.ID, "waits for the last copy", func(r record.Run) bool { return strings.Contains(fmt.Sprint(r.Waiting), "stuck[0]") })
-	l.do("DELETE", "/stuck", "")
+	followLasting(f, first, `copy of (\w+),.* set (\w+) to (\d)`, func(parts []string) {
+		l.do("PUT", "/"+parts[0]+"/_settings", fmt.Sprintf("{%q: %s}", parts[1], parts[2]))
+	})
 
 	f.AwaitNode(first, "is upgraded", func(n record.Node) bool {
 		return n.Status == record.StatusHealthy && strings.HasPrefix(n.StoreVersion, three)
@@ -219,8 +236,12 @@ func TestARestartShowsItsChangesAndAnEmptyStartAndASplit(t *testing.T) {
 	s, file := l.Servers[2], "os-3/config/opensearch.yml"
 	original := l.Command("cat", file)
 	l.WriteFile(file, original+"thread_pool.write.queue_size: 123\nnode.attr.token: a-secret\n")
+	l.addIndex("crowded", `"number_of_replicas": 9, "unassigned.node_left.delayed_timeout": "1h"`)
+	f.AwaitNode(s, "mentions the yellow index", func(n record.Node) bool { return strings.Contains(fmt.Sprint(n.Upkeep.Caveats), "stays yellow") })
 	run := restart(f, "--node", s.Name)
 	f.AwaitDone(run.ID)
+	f.AwaitNode(s, "waits for no surplus copy", func(n record.Node) bool { return n.UnsafeToStop == "" })
+	l.do("DELETE", "/crowded", "")
 	want := []record.SettingChange{{Name: "node.attr.token", Hidden: true}, {Name: "thread_pool.write.queue_size", Before: "(default)", After: "123"}}
 	if report := f.RunNodes(run.ID)[2].StartReport(); !slices.Equal(report.Changes, want) || report.NotChecked != "" {
 		t.Errorf("want the changes %+v; got %+v", want, report)
@@ -267,7 +288,7 @@ func TestAPlanNamesAFullDiskAndAnArchivedSettingAndTheirCuresWork(t *testing.T) 
 			}
 			wait.ForText(t, "archived.reindex.remote.retry.max_count blocks", plan)
 			wait.ForText(t, `PUT _cluster/settings {"persistent": {"archived.*": null}}`, plan)
-			l.set("persistent", "archived.*", "null")
+			followLasting(f, s, advisedRequest, l.send)
 
 			const disk = "cluster.routing.allocation.disk."
 			l.set("persistent", disk+"threshold_enabled", `true, "`+disk+`watermark.low": "1pb", "`+disk+`watermark.high": "2b", "`+disk+`watermark.flood_stage": "1b"`)
@@ -276,7 +297,7 @@ func TestAPlanNamesAFullDiskAndAnArchivedSettingAndTheirCuresWork(t *testing.T) 
 			l.awaitGreen("numbers")
 			l.Must(errors.Join(s.Stop(), s.Start()))
 			wait.ForText(t, "low watermark", func() string { return l.do("GET", "/_cluster/allocation/explain", "") })
-			l.set("persistent", disk+"watermark.low", `"3b"`)
+			followLasting(f, s, `stays unassigned, because a disk.*? raise (\S+)\.`, func(parts []string) { l.set("persistent", parts[0], `"3b"`) })
 			l.awaitGreen("numbers")
 			f.AwaitHealthy()
 			f.AwaitDone(restart(f, "--node", s.Name).ID)

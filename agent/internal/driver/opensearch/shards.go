@@ -28,6 +28,8 @@ type shardCopy struct {
 	} `json:"unassigned_info,omitzero"`
 }
 
+func (c shardCopy) unassigned() bool { return c.State == "UNASSIGNED" }
+
 func (c shardCopy) started() bool { return c.State == "STARTED" || c.State == "RELOCATING" }
 
 // isNew is true for the copies of an index that is being created. They are no sign of a fault.
@@ -70,15 +72,23 @@ func (s shard) hasReplicas() bool {
 	return s.has(func(c shardCopy) bool { return !c.Primary && !c.SearchOnly })
 }
 
-// recovers reports whether a copy is being rebuilt, or waits for its node to return.
-func (s shard) recovers() bool {
-	return s.has(func(c shardCopy) bool { return c.recovers() || c.Unassigned.Delayed })
+// recovers reports whether a copy is being rebuilt, or waits for its node to return. If a shard has more copies than fit, a
+// returning node may get another of them, and its former copy stays delayed for nothing.
+func (a *answers) recovers(s shard) bool {
+	return s.has(func(c shardCopy) bool { return c.recovers() || c.Unassigned.Delayed && a.State.lacksNodeOf(c) })
+}
+
+// lacksNodeOf reports whether a copy is unassigned because its node has left, and that node is still away.
+func (s *state) lacksNodeOf(c shardCopy) bool {
+	_, id, _ := strings.Cut(c.Unassigned.Details, "[")
+	_, back := s.Nodes[strings.TrimSuffix(id, "]")]
+	return c.Unassigned.Reason == "NODE_LEFT" && !back
 }
 
 // lacksCopy reports whether a shard has an unassigned copy that is worth waiting for. A replica needs a node that has no copy yet, and
 // that is not older than the primary's node.
 func (a *answers) lacksCopy(s shard) bool {
-	if !s.has(func(c shardCopy) bool { return c.State == "UNASSIGNED" }) || a.Explained[s.id()].Lasting {
+	if !s.has(shardCopy.unassigned) || a.Explained[s.id()].Lasting {
 		return false
 	}
 	primary := s.primary()
@@ -108,7 +118,7 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		}) {
 			return
 		}
-		if s.recovers() || a.lacksCopy(s) {
+		if a.recovers(s) || a.lacksCopy(s) {
 			name := s.id()
 			if obstacle := a.Explained[name].Obstacle; obstacle != "" && obstacle != "yes" { // "yes" means that nothing is in the way
 				name += " (" + obstacle + ")"
