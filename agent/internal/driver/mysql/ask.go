@@ -28,6 +28,7 @@ type answers struct {
 	Connected      []member `json:",omitempty"` // the other replicas that are connected to this server's source
 	ConnectedError string   `json:",omitempty"` // why the source could not list its replicas
 	Siblings       []reply  `json:",omitempty"` // the replicas in Connected, and the replicas that were connected recently
+	Errant         string   `json:",omitempty"` // the GTID of a transaction that the primary never had
 
 	// For a Galera node:
 	Nodes   []reply     `json:",omitempty"` // the other nodes of this node's last primary component, except nodes without an address
@@ -70,6 +71,7 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	a.Activity = m.activity.read(ctx, a.Own, now)
+	a.Errant = m.errant.read(ctx, &a, now)
 	if !a.Activity.Visible && !a.Own.isGalera() && a.Own.link() == nil {
 		a.LogEnd, _ = a.Own.logEnd(ctx) // a primary needs no binary log
 	}

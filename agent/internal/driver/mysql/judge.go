@@ -107,7 +107,13 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	}
 	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
 		f.Mark(driver.Unsafe, "somebody has stopped its replication, or has not started it")
+		if len(a.Activity.Connections) == 0 { // a backup may stop replication, and starts it again
+			f.NeedsPerson(driver.Unsafe, "its replication is stopped",
+				"When nobody needs the replica's present data any more, run "+own.choose("START ALL SLAVES", "START REPLICA")+" on it. "+
+					"If you have promoted this server, run RESET REPLICA ALL instead.")
+		}
 	}
+	judgeErrant(a, f)
 	if own.number("replica_open_temp_tables") > 0 {
 		f.Mark(driver.Unsafe, "its replication has temporary tables open, which a restart would drop")
 	}

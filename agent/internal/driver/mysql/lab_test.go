@@ -368,8 +368,8 @@ func describe(f driver.Facts) string {
 	if len(f.Shards) > 0 && f.Shards[0].Lag != nil {
 		lag = fmt.Sprint(f.Shards[0].Lag.Value)
 	}
-	return fmt.Sprintf("status=%s reason=(%s) role=%s lag=%s unsafe=(%s) downtime=(%s) unsupported=(%s) writes=%v work=%v",
-		f.Status, f.Reason, f.Role, lag, f.UnsafeToStop(), f.Cause(driver.Downtime), f.Cause(driver.Unsupported), f.Writes, f.OtherWork())
+	return fmt.Sprintf("status=%s reason=(%s) role=%s lag=%s unsafe=(%s) downtime=(%s) unsupported=(%s) writes=%v work=%v lasting=%v",
+		f.Status, f.Reason, f.Role, lag, f.UnsafeToStop(), f.Cause(driver.Downtime), f.Cause(driver.Unsupported), f.Writes, f.OtherWork(), f.Lasting)
 }
 
 // restart prepares the server and restarts it. It runs the callback while the server is down.

@@ -69,6 +69,7 @@ type mysql struct {
 	galeraTracker driver.LagTracker[int64]
 	component     component
 	activity      activityReader
+	errant        errantWatch
 	history       history
 }
 

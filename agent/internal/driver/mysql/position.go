@@ -54,12 +54,26 @@ func (p position) reaches(other position) bool {
 // sequences maps each replication domain to its last sequence number.
 func (p position) sequences() map[string]uint64 {
 	last := map[string]uint64{}
-	for gtid := range strings.SplitSeq(p.GTIDs, ",") {
-		if parts := strings.Split(strings.TrimSpace(gtid), "-"); len(parts) == 3 {
-			last[parts[0]], _ = strconv.ParseUint(parts[2], 10, 64)
-		}
+	for _, g := range parseGTIDs(p.GTIDs) {
+		last[g.domain] = g.sequence
 	}
 	return last
+}
+
+// gtid identifies a transaction in MariaDB.
+type gtid struct {
+	domain, server string
+	sequence       uint64
+}
+
+func parseGTIDs(list string) (all []gtid) {
+	for text := range strings.SplitSeq(list, ",") {
+		if parts := strings.Split(strings.TrimSpace(text), "-"); len(parts) == 3 {
+			sequence, _ := strconv.ParseUint(parts[2], 10, 64)
+			all = append(all, gtid{parts[0], parts[1], sequence})
+		}
+	}
+	return all
 }
 
 // grewSince reports whether a write has moved the end of a log. A restart begins a new file without any write.

@@ -39,6 +39,18 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 		w := second.watch()
 		w.sees(healthy, "role=SECONDARY lag=0 ", spare)
 
+		l.Log("it has a transaction of its own")
+		third.do("CREATE DATABASE IF NOT EXISTS shop")
+		l.write()
+		errant := third.watch()
+		if advice := errant.sees(healthy, spare, "lasting=[{risk it has a transaction that its primary never had").Lasting; f.maria {
+			third.followAdvice(`RESET \w+`, advice)
+		} else {
+			primary.followAdvice(`SET .* AUTOMATIC`, advice)
+		}
+		l.write()
+		errant.sees(healthy, "lasting=[]")
+
 		l.Log("its connection is silently dead")
 		proxy := newProxy(l, primary)
 		second.do("STOP REPLICA")
@@ -185,8 +197,8 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 		if err != nil || !slices.Equal(own.threads(), []string{receiver}) || !own.is(f.choose("read_only", "super_read_only")) {
 			l.Fatalf("want it as it was; got %v, %v", own, err)
 		}
-		second.do("START REPLICA")
-		w.sees(healthy)
+		second.followAdvice(`START[A-Z ]+`, w.sees().Lasting)
+		w.sees(healthy, "lasting=[]")
 
 		l.Log("the stop never happens, and an operator makes the primary read-only")
 		w = primary.watch()
@@ -229,6 +241,8 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 		primary.follow(second, true, "")
 		w.finish("")
 		writable(primary, false)
+		second.do("INSERT INTO shop.written VALUES (-1)")
+		primary.watch().sees("role=SECONDARY", "lasting=[]") // its writes as the primary are not errant
 
 		l.Log("a right is missing")
 		primary.do("SET sql_log_bin = 0; REVOKE %s ON *.* FROM replicante", f.choose("REPLICATION SLAVE ADMIN", "REPLICATION_SLAVE_ADMIN"))
