@@ -24,11 +24,16 @@ type member struct {
 	firstSlot            int // -1 if the member has no slots
 	rangeStarts          []int
 	moving               string // an open slot, such as [3300->-ID]; only the server's own line has it
+	lastContact          int64  // the first unanswered ping, or else the last answer, in Unix milliseconds
 }
 
 func (m *member) has(flag string) bool { return slices.Contains(m.flags, flag) }
 
 func (m *member) down() bool { return m.has("fail") || m.has("fail?") || m.has("noaddr") }
+
+func (m *member) forget() string {
+	return "run CLUSTER FORGET " + m.id + " on all members within a minute"
+}
 
 // cluster is a Redis Cluster as one server sees it.
 type cluster struct {
@@ -69,6 +74,9 @@ func parseMember(words []string) member {
 	if colon := strings.LastIndexByte(address, ':'); colon >= 0 { // CLUSTER NODES prints IPv6 addresses without brackets
 		m.address = net.JoinHostPort(strings.Trim(address[:colon], "[]"), address[colon+1:])
 	}
+	ping, _ := strconv.ParseInt(words[4], 10, 64)
+	pong, _ := strconv.ParseInt(words[5], 10, 64)
+	m.lastContact = max(ping, pong)
 	for _, slots := range words[memberColumns:] {
 		from, _, _ := strings.Cut(slots, "-")
 		if slot, err := strconv.Atoi(from); err != nil {
@@ -161,16 +169,20 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
 	return c.absentees(owners[0].id)
 }
 
-// absentees returns the replicas of an owner's shard that are down.
-func (c *cluster) absentees(owner string) absentees {
+// downReplicas returns the replicas of an owner's shard that are down.
+func (c *cluster) downReplicas(owner string) []member {
 	shard := c.where(func(m *member) bool { return m.id == owner || m.primary == owner })
-	down := c.where(func(m *member) bool { // a replica that went down before a failover is still listed under the old primary
+	return c.where(func(m *member) bool { // a replica that went down before a failover is still listed under the old primary
 		return m.down() && slices.ContainsFunc(shard, func(in member) bool { return in.id == m.primary })
 	})
+}
+
+func (c *cluster) absentees(owner string) absentees {
+	down := c.downReplicas(owner)
 	if len(down) == 0 {
 		return absentees{}
 	}
-	return absentees{len(down), fmt.Sprintf("if replica %s is gone for good, run CLUSTER FORGET %s on all members within a minute", down[0].address, down[0].id)}
+	return absentees{len(down), fmt.Sprintf("if replica %s is gone for good, %s", down[0].address, down[0].forget())}
 }
 
 // judgeOwner judges a primary that owns hash slots.

@@ -74,9 +74,11 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	} else if primary := a.primary(); primary != nil {
 		primary.judgeWrites(&f)
 	}
+	var needed bool
 	if a.Primary != nil && f.Status == wire.StatusHealthy && !a.chained() { // a primary does not count chained replicas
-		a.Primary.judgeSpare(&f, missing, c.MaxLag)
+		needed = a.Primary.judgeSpare(&f, missing, c.MaxLag)
 	}
+	judgeGone(a, needed, &f)
 	if a.Stray && f.Duty != driver.None {
 		f.Duty = driver.Alone
 	}
@@ -160,8 +162,8 @@ func (a absentees) explain(err error) error {
 	return fmt.Errorf("%w; %s", err, a.advice)
 }
 
-// judgeSpare judges whether the primary s can do without one of its healthy, direct replicas.
-func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duration) {
+// judgeSpare judges whether the primary s can do without one of its healthy, direct replicas. It reports whether the stop has to wait.
+func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duration) (waits bool) {
 	others, unhealthy := -1, 0
 	for _, replica := range s.replicas() {
 		if replica["state"] == "online" && replica.number("lag") <= max(1, int64(maxLag.Seconds())) {
@@ -176,9 +178,11 @@ func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duratio
 	case missing > 0 && others < max(needed, 1):
 		f.Mark(driver.Unsafe, "its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
 		f.Mark(driver.Unsafe, "%s", down.advice)
+		return true
 	case others < needed:
 		f.Mark(driver.Downtime, "its primary has min-replicas-to-write %d, and refuses writes without it", needed)
 	}
+	return false
 }
 
 const allPriorityZero = "all its replicas have replica-priority 0"

@@ -5,10 +5,13 @@ package redis
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -125,6 +128,31 @@ func TestAHandOverWaitsForASuccessorThatWouldRefuseWrites(t *testing.T) {
 	l.Must(l.WriteOn(t.Context(), l.servers[1], 1))
 }
 
+// wantGoneLater checks that a dead member needs no person yet, and would need one if the servers' timers were an hour further.
+func wantGoneLater(t *testing.T, d statustest.Watcher, pattern string) {
+	t.Helper()
+	r := d.Driver.(*redis)
+	var later driver.Facts
+	wait.Until(t, "the member would count as gone", func() bool {
+		a, err := r.ask(t.Context())
+		if err != nil {
+			return false
+		}
+		recorded.Lasting(t, judge(r.config, a), "")
+		a.Own.Info["server_time_usec"] = fmt.Sprint(a.Own.Info.number("server_time_usec") + time.Hour.Microseconds())
+		if a.Sentinel != nil && a.Sentinel.Group != nil {
+			for _, entry := range slices.Concat(a.Sentinel.Group.Replicas, a.Sentinel.Group.Sentinels) {
+				if entry["s-down-time"] != "" {
+					entry["s-down-time"] = fmt.Sprint(time.Hour.Milliseconds())
+				}
+			}
+		}
+		later = judge(r.config, a)
+		return len(later.Lasting) > 0
+	})
+	recorded.Lasting(t, later, pattern)
+}
+
 func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 	t.Parallel()
 	t.Run("Sentinel", func(t *testing.T) {
@@ -133,6 +161,7 @@ func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 		l.servers[2].Kill()
 		d := l.driver(1)
 		d.AwaitObjection(l.clients[2].Options().Addr, "SENTINEL RESET orders")
+		wantGoneLater(t, d, l.clients[2].Options().Addr+"…SENTINEL RESET orders")
 		l.Must(l.sentinels[1].Do(t.Context(), arguments(advisedCommand(t, d, "on each Sentinel"))...).Err())
 		d.Await("may stop", statustest.Free)
 	})
@@ -143,10 +172,16 @@ func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 		l.servers[6].Kill()
 		d.AwaitObjection(l.clients[6].Options().Addr, forget)
 		advised := advisedCommand(t, d, "on all members")
+		wantGoneLater(t, d, l.clients[6].Options().Addr+"…"+advised)
 		for i := range 6 {
 			l.do(i, advised)
 		}
 		d.Await("may stop", statustest.Free)
+
+		t.Log("a primary waits for its only replica")
+		forget = "CLUSTER FORGET " + l.nodeID(3)
+		l.servers[3].Kill()
+		wantGoneLater(t, l.driver(0), forget)
 	})
 }
 

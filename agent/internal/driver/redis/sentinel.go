@@ -60,7 +60,11 @@ func (g *group) absentees() absentees {
 }
 
 func (g *group) resetAdvice(entry string) string {
-	return fmt.Sprintf("if %s is gone for good, run SENTINEL RESET %s on each Sentinel, 30 seconds apart", entry, g.Primary.text("name"))
+	return fmt.Sprintf("if %s is gone for good, %s", entry, g.reset())
+}
+
+func (g *group) reset() string {
+	return "run SENTINEL RESET " + g.Primary.text("name") + " on each Sentinel, 30 seconds apart"
 }
 
 // sentinelAnswers are the Sentinel's answers in one status check.
