@@ -40,11 +40,21 @@ type checkupRoutes struct {
 	slots    limit.Slots
 }
 
-func (s *server) registerCheckup() {
+func (s *server) registerCheckup(shared backend) {
 	r := &checkupRoutes{Config: &s.Config, leader: s.leader, slots: make(limit.Slots, maxCheckups),
-		examiner: checkup.Examiner{Store: s.Store, StoreKind: s.StoreKind, Rights: s.rights, Clusters: s.clusters, Etcd: s.Etcd, TLS: s.TLS, Version: s.Version}}
+		examiner: checkup.Examiner{Store: s.Store, StoreKind: s.StoreKind, Rights: s.rights, Clusters: s.clusters, Etcd: s.Etcd}}
 	register(s, huma.Operation{OperationID: "checkup", Method: http.MethodGet, Path: "/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
-		Summary: "Check the installation, as replictl doctor does"}, somewhere[struct{}](access.Read), r.checkup)
+		Summary: "Check the installation, as replictl doctor does"}, somewhere[struct{}](access.Read),
+		func(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) { return r.checkup(ctx, "") })
+	register(s, huma.Operation{OperationID: "checkup-cluster", Method: http.MethodGet, Path: "/clusters/{id}/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
+		Summary: "Check the control plane and one cluster"}, onKnown(access.Read, (*clusterInput).target),
+		func(ctx context.Context, in *clusterInput) (*oneOutput[record.Checkup], error) {
+			out, err := r.checkup(ctx, in.Cluster)
+			if err == nil && out.Body.Fleet != nil && out.Body.Fleet.Nodes == 0 {
+				err = shared.checkHasNodes(ctx, in.Cluster)
+			}
+			return out, err
+		})
 	register(s, huma.Operation{OperationID: "checkup-replica", Method: http.MethodGet, Path: replicaStatePath, Metadata: map[string]any{ownTimeout: limit.ReadTimeout},
 		Summary: "Get this replica's part of a checkup"}, somewhere[struct{}](access.Read),
 		func(ctx context.Context, _ *struct{}) (*oneOutput[record.ReplicaState], error) {
@@ -52,7 +62,7 @@ func (s *server) registerCheckup() {
 		})
 }
 
-func (r *checkupRoutes) checkup(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) {
+func (r *checkupRoutes) checkup(ctx context.Context, cluster string) (*oneOutput[record.Checkup], error) {
 	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
 	defer cancel()
 	if !r.slots.Take(waiting) {
@@ -69,7 +79,7 @@ func (r *checkupRoutes) checkup(ctx context.Context, _ *struct{}) (*oneOutput[re
 		}
 	}
 	leader, _ := r.leader.known()
-	return &oneOutput[record.Checkup]{Body: text.ForCheckup(r.examiner.Examine(ctx, replicas, leader.Name))}, nil
+	return &oneOutput[record.Checkup]{Body: text.ForCheckup(r.examiner.Examine(ctx, replicas, leader.Name, cluster))}, nil
 }
 
 // state returns what this replica knows about itself.
@@ -116,4 +126,9 @@ func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state r
 		err = fmt.Errorf("replica %s answers at its address, %s", state.Name, other.Advertise)
 	}
 	return state, err
+}
+
+// ShownCertificates returns the function for controller.Config.ShownCertificate, given the credentials of this replica's server.
+func ShownCertificates(tls *transport.Credentials) func(*record.Node) *record.Certificate {
+	return func(n *record.Node) *record.Certificate { return checkup.ShownCertificate(n, tls) }
 }

@@ -16,12 +16,31 @@ import (
 )
 
 func (r *fleetRoutes) registerClusterViews(s *server) {
+	register(s, huma.Operation{OperationID: "get-cluster-condition", Method: http.MethodGet, Path: "/clusters/{id}/condition",
+		Summary: "Get the findings of a cluster, the worst first"}, onKnown(access.Read, (*clusterInput).target), r.condition)
 	register(s, huma.Operation{OperationID: "get-cluster-history", Method: http.MethodGet, Path: "/clusters/{id}/history",
 		Summary: "List what has happened in a cluster, newest first: runs, holds, outages, changes of role, restarts and new versions"},
 		onKnown(access.Read, func(in *clusterHistoryInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.history)
 	register(s, onLeader(huma.Operation{OperationID: "compare-nodes", Method: http.MethodPost, Path: "/clusters/{id}/differences",
 		Summary: "Get the versions, attributes and settings in which the nodes of a cluster differ. Nothing is changed"}),
 		onKnown(access.Read, func(in *differencesInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.differences)
+}
+
+func (r *fleetRoutes) condition(ctx context.Context, in *clusterInput) (*oneOutput[record.Condition], error) {
+	if err := r.checkHasNodes(ctx, in.Cluster); err != nil {
+		return nil, err
+	}
+	found, err := r.clusters.Conditions.Explained(ctx, in.Cluster)
+	return &oneOutput[record.Condition]{Body: *found}, err
+}
+
+// checkHasNodes refuses a misspelt cluster, which would seem to have no findings.
+func (r *backend) checkHasNodes(ctx context.Context, cluster string) error {
+	nodes, _, err := r.Store.Nodes(ctx, cluster, store.Page{Limit: 1})
+	if err != nil || len(nodes) > 0 {
+		return err
+	}
+	return r.noNodes(ctx, cluster)
 }
 
 type clusterHistoryInput struct {
@@ -57,7 +76,7 @@ func (r *fleetRoutes) checkHasHistory(ctx context.Context, cluster string) error
 	return r.noNodes(ctx, cluster)
 }
 
-func (r *fleetRoutes) noNodes(ctx context.Context, cluster string) error {
+func (r *backend) noNodes(ctx context.Context, cluster string) error {
 	return problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", cluster) + text.DidYouMean(r.clusters.Near(ctx, cluster)))
 }
 

@@ -53,7 +53,8 @@ func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*lis
 			return nil, err
 		}
 	}
-	return list(slices.DeleteFunc(clusters, func(c Cluster) bool { return !selects(terms, c.Labels) }), "", nil)
+	clusters = slices.DeleteFunc(clusters, func(c Cluster) bool { return !selects(terms, c.Labels) })
+	return list(clusters, "", r.clusters.AddConditions(ctx, clusters))
 }
 
 // labelTerm is one condition of a selector.

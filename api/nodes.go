@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // fleetRoutes show and change clusters and their nodes.
@@ -78,10 +80,12 @@ func (r *fleetRoutes) nodes(ctx context.Context, in *nodesInput) (*listOutput[re
 	if err == nil && len(items) == 0 && in.Cursor == "" {
 		return nil, r.noNodes(ctx, in.Cluster)
 	}
-	if err == nil {
-		err = r.addHolds(ctx, in.Cluster, items)
+	if err != nil {
+		return nil, err
 	}
-	return list(items, next, err)
+	condition, err := r.clusters.Conditions.Of(ctx, in.Cluster)
+	view.AddFindings(&condition, items)
+	return list(items, next, cmp.Or(err, r.addHolds(ctx, in.Cluster, items)))
 }
 
 // maxCompared limits how many nodes of a cluster are searched to find a hint, such as a similar name.
@@ -130,6 +134,12 @@ func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[recor
 	}
 	if err == nil && !node.Present && node.JournalID != "" {
 		node.RenamedTo, err = r.newName(ctx, &node)
+	}
+	if err == nil {
+		var condition record.Condition
+		condition, err = r.clusters.Conditions.Of(ctx, in.Cluster)
+		condition.Findings = slices.DeleteFunc(condition.Findings, func(f record.ClusterFinding) bool { return !f.Concerns(in.Node) })
+		node.Findings = text.ForCondition(condition, record.Now()).Findings
 	}
 	shown := []record.Node{node}
 	if err == nil {

@@ -84,9 +84,14 @@ func (r *pictureRoutes) picture(ctx context.Context, in *pictureInput) (*oneOutp
 	if err := errors.Join(r.clusters.AddFreezes(ctx, cluster, now), r.addHolds(ctx, in.Cluster, nodes)); err != nil {
 		return nil, err
 	}
+	condition, err := r.clusters.Conditions.Of(ctx, in.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	view.AddFindings(&condition, nodes)
 	sees := r.rights.Sees(ctx)
 	picture := view.Draw(nodes, silent, survey.Newest(func(cluster string) bool { return sees(cluster, "") }), asked.Node, now)
-	picture.Freezes, picture.Splits = cluster[0].Freezes, text.Splits(nodes)
+	picture.Freezes, picture.Splits, picture.Condition = cluster[0].Freezes, text.Splits(nodes), text.ForCondition(condition, now)
 	for i := range picture.Nodes {
 		n := &picture.Nodes[i].Node
 		n.Kinds, n.Effects = record.ActionKinds(n.Kinds), nil
@@ -98,13 +103,10 @@ func (r *pictureRoutes) picture(ctx context.Context, in *pictureInput) (*oneOutp
 	return &oneOutput[view.Picture]{Body: picture}, nil
 }
 
-// underWay lists the states of runs that have started but not ended.
-var underWay = []record.RunState{record.RunRunning, record.RunPausing, record.RunPaused, record.RunCancelling, record.RunRollingBack}
-
 // mark adds a run's progress to the nodes of the picture. It does nothing if the cluster has no matching run that the caller may
 // see.
 func (r *pictureRoutes) mark(ctx context.Context, picture *view.Picture, cluster, runID string) error {
-	filter := store.RunFilter{Cluster: cluster, States: underWay}
+	filter := store.RunFilter{Cluster: cluster, States: view.UnderWay}
 	if runID != "" {
 		filter.IDs, filter.States = []string{runID}, nil
 	}

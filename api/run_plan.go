@@ -17,7 +17,6 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/problem"
 	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 const (
@@ -65,7 +64,9 @@ func (s *server) planRun(ctx context.Context, in *runPlanInput) (*oneOutput[reco
 	if err != nil {
 		return nil, problem.NoRun(in.ID, fmt.Errorf("plan run %s: %w", in.ID, err))
 	}
-	plan = text.ForPlan(s.rights.VisiblePlan(ctx, plan)) // needs the steps of all nodes
+	if plan, err = s.clusters.Conditions.ShowPlan(ctx, plan); err != nil { // needs the steps of all nodes
+		return nil, err
+	}
 	if in.Body != nil && in.Body.Brief {
 		plan.Stages = briefStages(plan.Stages)
 	}

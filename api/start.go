@@ -18,7 +18,6 @@ import (
 	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // maxPlans limits the number of concurrent plans, because each can keep a CPU busy for several seconds.
@@ -144,7 +143,7 @@ func (r *startRoutes) planStart(ctx context.Context, start record.RunRequest, dr
 	if err != nil {
 		return record.Plan{}, fmt.Errorf("plan playbook %s on cluster %s: %w", start.Playbook, start.Cluster, r.withHints(ctx, err))
 	}
-	return text.ForPlan(r.rights.VisiblePlan(ctx, plan)), nil
+	return r.clusters.Conditions.ShowPlan(ctx, plan)
 }
 
 // withHints adds a hint to a rejected start: the number of the newest revision, or the name of a similar cluster.

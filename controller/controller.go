@@ -93,6 +93,10 @@ type Config struct {
 	Witness Witness
 	// Concurrency limits the short requests to agents that are in flight. Zero selects the default.
 	Concurrency int
+	// Version is that of this replica. An agent with another version is a finding.
+	Version string
+	// ShownCertificate returns the expired certificate with which a node that is gone has tried to connect, or nil. It may be nil.
+	ShownCertificate func(*record.Node) *record.Certificate
 	// SetAside lists the nodes whose agents have already forced a higher term. The leader does not step down for them a second time.
 	SetAside []record.NodeKey
 }

@@ -77,6 +77,7 @@ func (t *term) forget(ctx context.Context, actor string, node record.NodeKey, wr
 	if err := t.shared.Inventory.Forget(ctx, node, disabled, about); err != nil {
 		return fmt.Errorf("forget node %s of cluster %s: %w", node.Node, node.Cluster, err)
 	}
+	_ = t.conditions.Update(ctx) // the caller sees the node's findings gone at once; after an error, the next tick tries again
 	return nil
 }
 

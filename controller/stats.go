@@ -21,6 +21,7 @@ type Stats struct {
 	Clusters map[string]cluster.Stats // node counts, by cluster
 	// WritesDown holds the start of the longest outage for which an unfinished run has an alarm, by cluster.
 	WritesDown map[string]time.Time
+	Conditions map[string]*record.Condition // by cluster
 	// Unsettled counts the actions of all runs whose outcome is unknown and that may still be running.
 	Unsettled int
 	// DelayedRuns counts the runs whose next commit waits for the store. DelayReason is the store's error for one of those runs.
@@ -66,7 +67,7 @@ func (c *Controller) Stats() (Stats, bool) {
 		stats.Runners.Actions += of.Actions
 		stats.Runners.FactRequests += of.FactRequests
 	}
-	stats.Clusters = t.shared.Inventory.Stats(t.shared.Capacity)
+	stats.Clusters, stats.Conditions = t.shared.Inventory.Stats(t.shared.Capacity), t.conditions.All()
 	return stats, true
 }
 

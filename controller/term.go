@@ -11,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/children"
+	"github.com/replicante-io/playbooks/controller/internal/conditions"
 	"github.com/replicante-io/playbooks/controller/internal/exec"
 	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/controller/internal/holds"
@@ -32,18 +33,19 @@ type term struct {
 	wall   func() time.Time // the wall clock, which schedules and freezes follow
 	watch  func(ctx context.Context) error
 
-	rules     *rules.Cache
-	runners   *runners.Pool
-	witness   *runners.Witness
-	starter   *start.Starter
-	planner   *plan.Planner
-	history   *history.Recorder
-	executor  *exec.Executor
-	holds     *holds.Manager
-	children  *children.Manager
-	scheduler *scheduler.Scheduler
-	notifier  *notify.Notifier
-	statuses  *cluster.StatusCache
+	rules      *rules.Cache
+	runners    *runners.Pool
+	witness    *runners.Witness
+	starter    *start.Starter
+	planner    *plan.Planner
+	history    *history.Recorder
+	conditions *conditions.Keeper
+	executor   *exec.Executor
+	holds      *holds.Manager
+	children   *children.Manager
+	scheduler  *scheduler.Scheduler
+	notifier   *notify.Notifier
+	statuses   *cluster.StatusCache
 
 	keys store.OpenKeys // idempotency keys of the requests in progress
 	// changing is a lock that serializes writes of documents, so that the caches change in the same order as the store.
@@ -88,10 +90,15 @@ func newTerm(config Config, of record.Term) *term {
 		Limiter: cluster.NewLimiter(config.Concurrency), Capacity: capacity,
 		Inventory: cluster.NewInventory(cluster.InventoryConfig{
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
-			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged, History: t.history,
+			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged, History: t.history, WritesChanged: t.runners.WritesChanged,
 		}),
 		HigherTerm: t.higherTerm, Rules: t.rules.For, ChildCommitted: t.runners.ChildCommitted,
 	}
+	t.conditions = conditions.New(conditions.Config{
+		Store: config.Store, Term: of.Term, Clock: clock, Version: config.Version, Inventory: t.shared.Inventory, History: t.history,
+		Notifier: t.notifier, Work: t.runners.Work, ShownCertificate: config.ShownCertificate, Log: t.log,
+	})
+	t.shared.Inventory.Conditions = t.conditions
 	t.addServices(config)
 	t.shared.Children = t.children
 	t.shared.Capacity.Left = func(cluster string) {
@@ -159,9 +166,11 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 	defer t.fail(nil)
 	defer t.shared.Limiter.Finish()
 	inventory := t.shared.Inventory
-	if err := store.RetryUnavailable(ctx, func() error { return inventory.Load(ctx) }); err != nil {
-		close(t.over)
-		return t.reason(ctx, err)
+	for _, load := range []func(context.Context) error{inventory.Load, t.conditions.Load} {
+		if err := store.RetryUnavailable(ctx, func() error { return load(ctx) }); err != nil {
+			close(t.over)
+			return t.reason(ctx, err)
+		}
 	}
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.Go(func() error { return t.watch(groupCtx) })
@@ -175,6 +184,7 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 			return err
 		}
 		group.Go(func() error { return t.history.Run(groupCtx) })
+		group.Go(func() error { return t.conditions.Run(groupCtx) })
 		group.Go(func() error { return t.scheduler.Run(groupCtx) })
 		group.Go(func() error { t.holds.WatchStranded(groupCtx); return nil })
 		return inventory.Expire(groupCtx, t.shared.Capacity)

@@ -23,6 +23,7 @@ const (
 	TableBindings   Table = "bindings"
 	TableDisabled   Table = "disabled_nodes"
 	TableEnrolments Table = "enrolments"
+	TableConditions Table = "conditions"
 	TableNodes      Table = "nodes" // inserted and replaced only by SaveNodes
 )
 

@@ -1,12 +1,12 @@
 package text
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/condition"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -26,6 +26,7 @@ const (
 		"ca_file everywhere, replace the certificates, and remove the old one."
 )
 
+// findings has the findings about the control plane and schedules. See clusterFindings for the others.
 var findings = map[record.FindingCode]finding{
 	record.FindingServerUnreachable: {record.SeverityError, "a server does not answer", "%d servers do not answer",
 		"Check the address, and run systemctl status replicore on that machine. If the replica is gone for good, remove it from --server or the context."},
@@ -65,41 +66,6 @@ var findings = map[record.FindingCode]finding{
 		"%d certificates of the control plane expire soon", renewOwn},
 	record.FindingCertificateEnded: {record.SeverityError, "a certificate of the control plane has expired",
 		"%d certificates of the control plane have expired", renewOwn},
-	record.FindingNodeCertEnds: {record.SeverityWarning, "the certificate of a node expires soon", "the certificates of %d nodes expire soon",
-		"The agent should have renewed it. Check that it runs, reaches a replica and may write tls.cert_file; its log says why it fails."},
-	record.FindingNodeCertEnded: {record.SeverityError, "the certificate of a node has expired", "the certificates of %d nodes have expired",
-		"To replace it, " + replaceCertificate + ". If the node is gone for good: replictl node forget NODE -c CLUSTER"},
-	record.FindingAgentVersion: {record.SeverityWarning, "an agent has another version than this replica", "%d agents have another version than this replica",
-		"Upgrade the replicas first. Then upgrade the package replicante-agent, and run systemctl restart repliagent."},
-	record.FindingNodeUnreachable: {record.SeverityError, "a node is unreachable", "%d nodes are unreachable",
-		"Run systemctl status repliagent on the node. If it is gone for good: replictl node forget NODE -c CLUSTER"},
-	record.FindingNodeUnhealthy: {record.SeverityWarning, "a node is not healthy", "%d nodes are not healthy",
-		"Unless a run is at work there, run repliagent check on the node. It shows whether to repair the datastore or the agent's login."},
-	record.FindingNodeWithoutHealth: {record.SeverityWarning, "a node has neither a driver nor a probe, so runs cannot tell whether it is healthy",
-		"%d nodes have neither a driver nor a probe, so runs cannot tell whether they are healthy",
-		"Add datastore or probe to the agent's file, and restart the agent."},
-	record.FindingNodeDisabled: {record.SeverityWarning, "a node is disabled, so runs leave it out", "%d nodes are disabled, so runs leave them out",
-		"If its key may have been copied, join it again with replictl node invite -c CLUSTER --node NODE. Otherwise run replictl node enable NODE -c CLUSTER. " +
-			"If it does not belong there, stop its agent and run replictl node forget NODE -c CLUSTER."},
-	record.FindingHoldOverdue: {record.SeverityError, "a hold is overdue, and blocks its cluster", "%d holds are overdue, and block their clusters",
-		"Look at the node, and do what the hold says. Nothing frees it by itself."},
-	record.FindingNodeWarns: {record.SeverityWarning, "a healthy node reports a problem", "%d healthy nodes report problems",
-		"Do what it says. The log of its agent has more."},
-	record.FindingUnfinishedPackages: {record.SeverityWarning, "a node has an unfinished installation of packages", "%d nodes have unfinished installations of packages",
-		"Run dpkg --configure -a and apt-get -f install there. With dnf, reinstall the package or run dnf remove --duplicates. " +
-			"That can restart the datastore, so take one node at a time."},
-	record.FindingNodeTwice: {record.SeverityWarning, "two agents want to be one node", "%d nodes are each claimed by two agents",
-		"Stop the agent that is refused, or give it another node id. Its machine may be a clone."},
-	record.FindingShardSplit: {record.SeverityError, "a shard is split, so its copies diverge", "%d shards are split, so their copies diverge",
-		"Send all clients to one side. To see the repair: replictl node list -c CLUSTER"},
-	record.FindingNodeForeign: {record.SeverityWarning, "a node is a member of another datastore than the rest of its cluster",
-		"%d nodes are members of other datastores than the rest of their clusters",
-		"Check datastore.address and node.cluster in the agent's file. To keep runs away from it meanwhile: replictl node disable NODE -c CLUSTER"},
-	record.FindingSeveralDatastores: {record.SeverityNote, "a cluster has several datastores", "%d clusters each have several datastores",
-		"If that is not intended, give each datastore its own cluster."},
-	record.FindingMemberWithoutAgent: {record.SeverityWarning, "a datastore has members without an agent, which runs leave out",
-		"%d datastores have members without an agent, which runs leave out",
-		"Run replictl node invite -c CLUSTER, and then the repliagent join that it prints on each member. Remove members that are gone from the datastore."},
 	record.FindingScheduleBroken: {record.SeverityError, "a schedule cannot start its run", "%d schedules cannot start their runs",
 		"Correct the schedule or its playbook, and apply it. If it is not needed: replictl schedule delete NAME"},
 	record.FindingScheduleRejected: {record.SeverityWarning, "the last start of a schedule was rejected", "the last starts of %d schedules were rejected",
@@ -114,6 +80,9 @@ func ForCheckup(c record.Checkup) record.Checkup {
 	c.Findings = append(record.Findings{}, c.Findings...)
 	for i := range c.Findings {
 		f, about := &c.Findings[i], findings[c.Findings[i].Code]
+		if ofCluster, is := clusterFindings[f.Code]; is {
+			about = finding{condition.Severity(f.Code), ofCluster.one, ofCluster.many, ofCluster.advice}
+		}
 		if f.Message != "" || len(f.Cases) == 0 {
 			continue
 		}
@@ -128,10 +97,7 @@ func ForCheckup(c record.Checkup) record.Checkup {
 			f.Message = fmt.Sprintf(about.many, f.Count)
 		}
 	}
-	order := []record.Severity{record.SeverityError, record.SeverityWarning, record.SeverityNote}
-	slices.SortStableFunc(c.Findings, func(a, b record.Finding) int {
-		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
-	})
+	slices.SortStableFunc(c.Findings, func(a, b record.Finding) int { return a.Severity.Compare(b.Severity) })
 	return c
 }
 

@@ -11,21 +11,23 @@ import (
 
 // historyHeadlines has the templates for each kind of entry. The first complete template is used.
 var historyHeadlines = map[record.HistoryKind][]string{
-	record.HistoryJoined:      {"{nodes} joined"},
-	record.HistoryDisabled:    {"{nodes} {was} disabled"},
-	record.HistoryDown:        {"{nodes} became {to}", "{nodes} stopped being healthy"},
-	record.HistorySilent:      {"{nodes} stopped reporting"},
-	record.HistoryUp:          {"{nodes} {was} healthy again"},
-	record.HistoryPrimary:     {"{nodes} took over from {from} as primary", "{nodes} became primary"},
-	record.HistoryRole:        {"{nodes} changed from {from} to {to}", "{nodes} changed roles"},
-	record.HistoryWritesDown:  {"{nodes} reported that writes were down"},
-	record.HistoryWritesUp:    {"{nodes} no longer reported that writes were down"},
-	record.HistoryRestart:     {"{nodes} restarted"},
-	record.HistoryReboot:      {"{nodes} rebooted"},
-	record.HistoryVersion:     {"{nodes} changed from version {from} to {to}", "{nodes} changed to version {to}", "{nodes} changed versions"},
-	record.HistoryInterrupted: {"{nodes} {was} {each} out of service during a run or a hold", "{nodes} {was} out of service during a run or a hold"},
-	record.HistoryBegun:       {"the history of nodes begins here"},
-	record.HistoryGap:         {"gap: the control plane was not watching for up to {length}"},
+	record.HistoryJoined:       {"{nodes} joined"},
+	record.HistoryDisabled:     {"{nodes} {was} disabled"},
+	record.HistoryDown:         {"{nodes} became {to}", "{nodes} stopped being healthy"},
+	record.HistorySilent:       {"{nodes} stopped reporting"},
+	record.HistoryUp:           {"{nodes} {was} healthy again"},
+	record.HistoryPrimary:      {"{nodes} took over from {from} as primary", "{nodes} became primary"},
+	record.HistoryRole:         {"{nodes} changed from {from} to {to}", "{nodes} changed roles"},
+	record.HistoryWritesDown:   {"{writes} went down", "{nodes} reported that writes were down"},
+	record.HistoryWritesUp:     {"{writes} {outcome}", "{nodes} no longer reported that writes were down"},
+	record.HistoryFinding:      {"found: {finding}"},
+	record.HistoryFindingEnded: {"no longer found: {finding}"},
+	record.HistoryRestart:      {"{nodes} restarted"},
+	record.HistoryReboot:       {"{nodes} rebooted"},
+	record.HistoryVersion:      {"{nodes} changed from version {from} to {to}", "{nodes} changed to version {to}", "{nodes} changed versions"},
+	record.HistoryInterrupted:  {"{nodes} {was} {each} out of service during a run or a hold", "{nodes} {was} out of service during a run or a hold"},
+	record.HistoryBegun:        {"the history of nodes begins here"},
+	record.HistoryGap:          {"gap: the control plane was not watching for up to {length}"},
 }
 
 // ForHistory returns a stored entry of a cluster's history with its explanation.
@@ -34,6 +36,9 @@ func ForHistory(e record.HistoryEntry) record.HistoryEntry {
 		"times": int64(e.Times), "last": Time(e.LastTS), "length": lengthOf(e.TS, e.LastTS)}
 	if e.NodeCount > 1 {
 		v["nodes"], v["was"], v["each"] = "nodes "+listOf(slices.SortedFunc(slices.Values(e.Nodes), record.CompareIDs), e.NodeCount), "were", "each"
+	}
+	if e.To != "" {
+		addConditionValues(v, &e)
 	}
 	d := v.headline(historyHeadlines[e.Kind]...)
 	d.Headline = cmp.Or(d.Headline, string(e.Kind)) // a later version has stored it
@@ -56,6 +61,21 @@ func ForHistory(e record.HistoryEntry) record.HistoryEntry {
 	e.Explanation = d.cause(when(repeated, "This happened {times} times, until {last}."),
 		when(e.Late, "This may have happened earlier, while the control plane could not see the node.")).done()
 	return e
+}
+
+// addConditionValues adds the values for an entry about an outage or a finding.
+func addConditionValues(v values, e *record.HistoryEntry) {
+	switch e.Kind {
+	case record.HistoryFinding, record.HistoryFindingEnded:
+		f := record.ClusterFinding{Code: record.FindingCode(e.To), Shard: e.Shard, Nodes: e.Nodes, MoreNodes: e.NodeCount - len(e.Nodes)}
+		v["finding"] = explainFinding(e.Cluster, &f, e.TS).Headline
+	case record.HistoryWritesDown, record.HistoryWritesUp:
+		pause := when(e.Times > 1, "up to ") + pauseText(e.PauseMS)
+		v["writes"], v["outcome"] = "writes"+inShard(e.Shard), "were up again after "+pause
+		if e.To == string(record.WritesUnknown) {
+			v["outcome"] = "were down for " + pause + ", and then no node could tell"
+		}
+	}
 }
 
 // lengthOf returns the time between two moments, rounded up to seconds.

@@ -63,6 +63,8 @@ type Cluster struct {
 	Unhealthy      int    `json:"unhealthy,omitempty"`
 	FirstUnhealthy string `json:"first_unhealthy,omitempty"`
 	Disabled       int    `json:"disabled,omitempty"`
+	// Condition has only the summaries of its findings. It is nil if the cluster has no nodes, or the replica is older.
+	Condition *record.Condition `json:"condition,omitempty"`
 	// Labels, Description and Revision come from the cluster's document. Revision is 0 if there is no document.
 	Labels      map[string]string `json:"labels,omitempty"`
 	Description string            `json:"description,omitempty"`

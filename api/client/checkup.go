@@ -12,9 +12,21 @@ import (
 )
 
 // Checkup asks a replica to examine the installation, which can take half a minute.
-func (c *Client) Checkup(ctx context.Context) (checkup record.Checkup, err error) {
-	err = c.call(ctx, request{method: http.MethodGet, path: "/checkup", timeout: 35 * time.Second, want: []string{"findings"}}, &checkup)
+func (c *Client) Checkup(ctx context.Context) (record.Checkup, error) { return c.CheckupOf(ctx, "") }
+
+// CheckupOf is like Checkup. If a cluster is named, it leaves out the other clusters.
+func (c *Client) CheckupOf(ctx context.Context, cluster string) (checkup record.Checkup, err error) {
+	path := "/checkup"
+	if cluster != "" {
+		path = join("clusters", cluster, "checkup")
+	}
+	err = c.call(ctx, request{method: http.MethodGet, path: path, timeout: 35 * time.Second, want: []string{"findings"}}, &checkup)
 	return checkup, err
+}
+
+// Condition reads the findings of a cluster.
+func (c *Client) Condition(ctx context.Context, cluster string) (record.Condition, error) {
+	return get[record.Condition](ctx, c, join("clusters", cluster, "condition"), nil, "cluster")
 }
 
 // Readiness is the result of a server's readiness check, which needs no login.

@@ -105,7 +105,9 @@ func TestEveryOperationIsCalled(t *testing.T) {
 	must(err)
 	node, err := c.Node(ctx, "demo", "node-2")
 	must(err)
-	if fmt.Sprint(clusters) != "[{demo 3 3 0  0 map[]  0}]" || len(known) != 3 || node.AgentURL != "http://node-2" {
+	condition, err := c.Condition(ctx, "demo")
+	must(err)
+	if !reflect.DeepEqual(clusters, []client.Cluster{{ClusterID: "demo", Nodes: 3, Present: 3, Condition: &condition}}) || len(known) != 3 || node.AgentURL != "http://node-2" {
 		t.Fatalf("want cluster demo with three nodes; got %+v %+v %+v", clusters, known, node)
 	}
 	must(c.Forget(ctx, "demo", "node-2"))

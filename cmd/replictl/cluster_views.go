@@ -1,6 +1,9 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,6 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // aboutCluster completes a command that takes its cluster from an argument, from --cluster, or from the context.
@@ -30,6 +35,34 @@ func aboutCluster(t *tool, cmd *cobra.Command, show func(c *client.Client, clust
 		return show(c, cluster)
 	}
 	cmd.Flags().StringP("cluster", "c", "", "the `cluster`, instead of the argument")
+	return t.complete.Args(cmd, lookup.Clusters)
+}
+
+func clusterGet(t *tool) *cobra.Command {
+	cmd := &cobra.Command{Use: "get CLUSTER", Short: "Show the condition of a cluster, and its document with labels and rules", Args: usage.Needs("CLUSTER"),
+		Long: `Show the condition of a cluster, and its document with labels and rules. The output of -o yaml has only the document,
+and can be applied again. If the cluster has no document, the command shows the condition, and then fails.`,
+		RunE: t.calling(func(ctx context.Context, c *client.Client, args []string) error {
+			document, err := c.ClusterDocument(ctx, args[0])
+			answer, _ := errors.AsType[*client.Error](err)
+			switch {
+			case err != nil && (!t.ForPeople() || answer == nil || answer.Code != render.NotFound):
+				return err
+			case !t.ForPeople() && t.Format != "json":
+				return t.PrintDocument(document.Manifest(), "")
+			}
+			condition, shown := conditionOf(ctx, c, args[0]), ""
+			if err == nil {
+				shown = render.Cluster(&document)
+			}
+			if condition != nil {
+				shown += render.Condition(condition, t.Width(0))
+			}
+			return cmp.Or(t.Show(struct {
+				record.Cluster
+				Condition *record.Condition `json:"condition,omitempty"`
+			}{document, condition}, shown), err)
+		})}
 	return t.complete.Args(cmd, lookup.Clusters)
 }
 

@@ -22,8 +22,11 @@ import (
 )
 
 func doctor(t *tool) *cobra.Command {
-	return &cobra.Command{Use: "doctor", Short: "Check the installation, and say what to do about each problem", Args: usage.Needs(),
-		Long: `Check replicas, etcd, the store, clocks, certificates, and the nodes and schedules that you may read. Nothing is changed.
+	var cluster string // unlike other commands, doctor ignores the context's cluster
+	cmd := &cobra.Command{Use: "doctor [--cluster C]", Short: "Check the installation and its clusters, and say what to do about each problem", Args: usage.Needs(),
+		Long: `Check replicas, etcd, the store, clocks, certificates, and the clusters and schedules that you may read. For each cluster,
+doctor says whether writes are down, and whether its servers would survive a restart. Nothing is changed.
+
 
 The exit code is 1 if doctor reports an error or a warning, or if no server answers. The output of -o json contains no
 secrets, so you can attach it to a bug report.`,
@@ -32,7 +35,7 @@ secrets, so you can attach it to a bug report.`,
 				Replictl string `json:"replictl"`
 				Platform string `json:"platform"`
 				record.Checkup
-			}{version.Text(), runtime.GOOS + "/" + runtime.GOARCH, text.ForCheckup(examine(ctx, c))}
+			}{version.Text(), runtime.GOOS + "/" + runtime.GOARCH, text.ForCheckup(examine(ctx, c, cluster))}
 			if err := ctx.Err(); err != nil {
 				return err
 			}
@@ -47,6 +50,9 @@ secrets, so you can attach it to a bug report.`,
 			}
 			return nil
 		})}
+	cmd.Flags().StringVarP(&cluster, "cluster", "c", "", "check only the control plane and this `cluster`")
+	t.complete.Cluster(cmd)
+	return cmd
 }
 
 // serverStatus is one server's response to a readiness request, which needs no login.
@@ -58,7 +64,7 @@ type serverStatus struct {
 
 // examine requests a checkup from a replica, and adds problems that only the client can see, such as an unreachable server.
 // If no replica returns a checkup, the result is built from the servers' readiness responses.
-func examine(ctx context.Context, c *client.Client) record.Checkup {
+func examine(ctx context.Context, c *client.Client, cluster string) record.Checkup {
 	servers := make([]serverStatus, len(c.Servers))
 	var asking sync.WaitGroup
 	for i, url := range c.Servers {
@@ -69,7 +75,7 @@ func examine(ctx context.Context, c *client.Client) record.Checkup {
 	}
 	asking.Wait()
 
-	checkup, err := askForCheckup(ctx, c.Config, servers)
+	checkup, err := askForCheckup(ctx, c.Config, servers, cluster)
 	if checkup.TS.IsZero() {
 		checkup.TS = record.Now()
 	}
@@ -97,7 +103,7 @@ func examine(ctx context.Context, c *client.Client) record.Checkup {
 	case err == nil:
 	case answer.Status == http.StatusUnauthorized, answer.Status == http.StatusTooManyRequests:
 		checkup.Findings.Add(record.FindingLoginRefused, record.Case{Detail: answer.Message})
-	case answer.Status == http.StatusNotFound:
+	case answer.Status == http.StatusNotFound && cluster == "":
 		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: "the replica is too old to check its installation; upgrade it"})
 	default:
 		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: err.Error()})
@@ -107,7 +113,7 @@ func examine(ctx context.Context, c *client.Client) record.Checkup {
 
 // askForCheckup requests a checkup from the reachable servers, trying ready servers first. If no server is reachable, it
 // returns an empty checkup and no error.
-func askForCheckup(ctx context.Context, config client.Config, servers []serverStatus) (record.Checkup, error) {
+func askForCheckup(ctx context.Context, config client.Config, servers []serverStatus, cluster string) (record.Checkup, error) {
 	config.Servers, config.Patience, config.Delayed = nil, time.Nanosecond, nil // try each server only once
 	for _, s := range slices.SortedStableFunc(slices.Values(servers), func(a, b serverStatus) int { return cmp.Compare(a.NotReady, b.NotReady) }) {
 		if s.err == nil {
@@ -121,5 +127,18 @@ func askForCheckup(ctx context.Context, config client.Config, servers []serverSt
 	if err != nil {
 		return record.Checkup{}, err
 	}
-	return c.Checkup(ctx)
+	return c.CheckupOf(ctx, cluster)
+}
+
+// conditionOf returns the condition of a cluster for another command's output. It returns nil if the cluster has no nodes, or the replica
+// is too old or too slow, because that command has to work all the same.
+func conditionOf(ctx context.Context, c *client.Client, cluster string) *record.Condition {
+	const timeout = 3 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	condition, err := c.Condition(ctx, cluster)
+	if err != nil {
+		return nil
+	}
+	return &condition
 }

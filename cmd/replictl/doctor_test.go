@@ -194,7 +194,7 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 				p.t.Errorf("want node get to name the certificate; got:\n%s", shown)
 			}
 		}},
-		{"many nodes are gone", "node_unreachable", 1, "- and 1490 more", func(p *installation) { p.nodes(slices.Repeat([]func(*record.Node){gone}, 1500)...) }},
+		{"many nodes are gone", "node_unreachable", 1, "db-10 and 1490 more", func(p *installation) { p.nodes(slices.Repeat([]func(*record.Node){gone}, 1500)...) }},
 		{"nodes are unhealthy", "node_unhealthy node_without_health agent_version node_disabled node_claimed_twice", 1, "node enable db-4 -c orders", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.Status = record.StatusUnavailable }, func(n *record.Node) { n.NoProbe = true },
 				func(n *record.Node) { n.AgentVersion = "0.9" }, func(n *record.Node) { gone(n); n.Disabled = true },
@@ -203,19 +203,19 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 		{"a reload has failed", "node_warns", 1, "the last reload has failed", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.StatusReason = "the last reload has failed" })
 		}},
-		{"dpkg has not finished", "unfinished_packages", 1, "orders/db-1: package a is not configured", func(p *installation) {
+		{"dpkg has not finished", "unfinished_packages", 1, "Cause: package a is not configured", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.Upkeep = &record.Upkeep{UnfinishedPackages: "package a is not configured"} })
 		}},
-		{"a node is in another datastore", "node_foreign", 1, "orders/db-1: it is not in the datastore of db-2", func(p *installation) {
+		{"a node is in another datastore", "node_foreign", 1, "It is not in the datastore of db-2", func(p *installation) {
 			p.nodes(memberOf("y", "x", "z"), memberOf("m", "a", "b"), memberOf("m", "b", "a"))
 		}},
-		{"a node has another driver", "node_foreign", 1, "its driver is mongodb", func(p *installation) {
+		{"a node has another driver", "node_foreign", 1, "Its driver is mongodb", func(p *installation) {
 			p.nodes(memberOf("m", "a"), func(n *record.Node) { n.Upkeep = &record.Upkeep{Driver: "mongodb"} })
 		}},
 		{"a cluster has two datastores", "several_datastores", 0, "db-1 and db-3", func(p *installation) {
 			p.nodes(memberOf("m", "a", "b"), memberOf("m", "b", "a"), memberOf("n", "c", "d"), memberOf("n", "d", "c"))
 		}},
-		{"a member has no agent", "member_without_agent", 1, "orders: 1 of 3 members: c:6379", func(p *installation) {
+		{"a member has no agent", "member_without_agent", 1, "1 of 3 members: c:6379", func(p *installation) {
 			p.nodes(memberOf("m", "a", "b", "c"), memberOf("m", "b", "a", "c"))
 		}},
 		{"a node that is gone is still a member's", "node_unreachable", 1, "node forget db-2 -c orders", func(p *installation) {

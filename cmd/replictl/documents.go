@@ -181,7 +181,6 @@ func (t *tool) cluster() *cobra.Command {
 		list: func(c *client.Client, ctx context.Context) ([]client.Cluster, error) {
 			return c.SelectClusters(ctx, strings.Join(selector, ","))
 		},
-		getHelp: "Show the document of a cluster: its labels and rules", get: (*client.Client).ClusterDocument, show: render.Cluster, manifest: (*record.Cluster).Manifest,
 		deleteHelp: "Delete the document of a cluster, with its labels and rules; its nodes stay", deleted: "the document of cluster",
 		delete: func(c *client.Client, ctx context.Context, name string) error {
 			if err := confirmClusterDelete(ctx, t, c, name, yes); err != nil {
@@ -193,7 +192,7 @@ func (t *tool) cluster() *cobra.Command {
 	list, remove := k.listCommand(t), k.deleteCommand(t)
 	yesFlag(remove, &yes)
 	list.Flags().StringArrayVarP(&selector, "selector", "l", nil, "only clusters with these `labels`, such as engine=redis,env!=staging; repeatable")
-	return group("cluster", "Show clusters, and delete their documents", list, k.getCommand(t), clusterBehind(t), clusterHistory(t), clusterCompare(t), remove)
+	return group("cluster", "Show clusters, and delete their documents", list, clusterGet(t), clusterBehind(t), clusterHistory(t), clusterCompare(t), remove)
 }
 
 // confirmClusterDelete prints the consequences of deleting a cluster's document. On a terminal, it then asks for confirmation,
@@ -216,7 +215,9 @@ func clusterTable(items []client.Cluster) layout.Listing {
 	if slices.ContainsFunc(items, func(c client.Cluster) bool { return c.Revision > 0 }) {
 		as, columns = layout.Table{Columns: as.Columns + "\tLABELS\tDESCRIPTION", Text: "DESCRIPTION"}, 5
 	}
+	as.Columns, as.Text = as.Columns+"\tCONDITION", cmp.Or(as.Text, "CONDITION")
 	return layout.List(as, items, func(c *client.Cluster) []string {
-		return []string{c.ClusterID, strconv.Itoa(c.Nodes), strconv.Itoa(c.Present), layout.Dash(render.Labels(c.Labels)), layout.Dash(layout.OneLine(c.Description))}[:columns]
+		cells := []string{c.ClusterID, strconv.Itoa(c.Nodes), strconv.Itoa(c.Present), layout.Dash(render.Labels(c.Labels)), layout.Dash(layout.OneLine(c.Description))}
+		return append(cells[:columns], render.ConditionCell(c.Condition))
 	})
 }

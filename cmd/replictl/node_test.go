@@ -15,7 +15,7 @@ func TestNodesAreListedInNaturalOrderWithTheReasonsOfTheirStatuses(t *testing.T)
 		t.Fatal(err)
 	}
 	lines := strings.Split(d.ok("node", "list", "--cluster", "demo"), "\n")
-	if len(lines) != 6 || !strings.HasPrefix(lines[2], "node-2 ") || !strings.HasPrefix(lines[4], "node-10 ") || !strings.HasSuffix(lines[4], "the replication link is down") {
+	if len(lines) != 6 || !strings.HasPrefix(lines[2], "node-2 ") || !strings.HasPrefix(lines[4], "node-10 ") || !strings.HasSuffix(lines[4], "the replication link is down  not healthy") {
 		t.Errorf("want six lines in natural order, with the reason of node-10; got %s", strings.Join(lines, "\n"))
 	}
 }

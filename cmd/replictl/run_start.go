@@ -118,7 +118,10 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 		return withOverrideHint(err, start)
 	}
 	t.Warn(run.Warnings)
-	if t.ForPeople() && (!t.Asks || flags.yes) { // otherwise the confirmation has shown the forecast
+	if t.ForPeople() && (!t.Asks || flags.yes) { // otherwise the confirmation has shown all this
+		if run.Campaign == nil {
+			t.NoteLines(render.Problems(conditionOf(ctx, c, run.Cluster)))
+		}
 		t.NoteLines(render.Forecast(run.Forecast))
 	}
 	if !waits {
@@ -171,6 +174,7 @@ func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Pl
 			return err
 		}
 		t.NoteLines(start.OfPlaybook(applied, nodes, plan.Stages, open))
+		t.NoteLines(render.Problems(plan.Condition))
 		t.NoteLines(render.OtherWork(plan.OtherWork, nil))
 		t.NoteLines(render.PlanForecast(&plan))
 		if plan.Refused() && start.At.IsZero() {

@@ -202,6 +202,9 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 			n.StatusReason = record.CleanText(strings.TrimSuffix(unreadable+"; "+n.StatusReason, "; "), record.MaxReason)
 			continue
 		}
+		if known != nil && v.tracks(n) {
+			v.tracker(cluster).Answer(n, *n.ObservedTS)
+		}
 		if known == nil || known.ObservedTS != nil && n.ObservedTS.Before(*known.ObservedTS) {
 			delete(v.took, n.Key()) // later status checks should wait for this agent again
 			continue
@@ -230,6 +233,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	if changed {
 		v.wakeSaver()
 	}
+	v.judgeWrites(cluster, changed)
 	v.tell(cluster, v.noteSplits(cluster, news, proven))
 	for _, n := range answers {
 		if known := v.nodes[cluster][n.NodeID]; known != nil {

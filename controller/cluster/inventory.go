@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -46,6 +47,9 @@ type InventoryConfig struct {
 	Changed func(cluster string, complete bool, present []record.Node, gone []string)
 	// History is told of every change of a node. It may be nil.
 	History recorder
+	// WritesChanged is called like Changed when the writes of a cluster's shards change. Conditions is told of all changes. Both may be nil.
+	WritesChanged func(cluster string, shards map[string]outage.Shard)
+	Conditions    conditions
 }
 
 // Inventory is the leader's only source of node records. It builds them from the nodes' keys in etcd and from the responses of
@@ -64,6 +68,8 @@ type Inventory struct {
 	due        map[record.NodeKey]time.Time       // when Refresh polls an agent next; zero during the query
 	split      map[string]bool                    // the clusters that have a split shard
 	confirming map[record.NodeKey]bool            // the nodes that confirmSide is asking
+	writes     map[string]*outage.Tracker         // by cluster
+	witnesses  map[record.NodeKey]bool            // the nodes that askWitness is asking
 	dirty      map[record.NodeKey]struct{}
 	save       chan struct{} // buffers one signal
 	refresh    chan struct{} // wakes Refresh; buffers one signal
@@ -82,6 +88,7 @@ func NewInventory(config InventoryConfig) *Inventory {
 		InventoryConfig: config, limiter: NewLimiter(config.Concurrency),
 		nodes: map[string]map[string]*record.Node{}, unreadable: map[record.NodeKey]string{}, dirty: map[record.NodeKey]struct{}{}, took: map[record.NodeKey]time.Duration{},
 		due: map[record.NodeKey]time.Time{}, split: map[string]bool{}, confirming: map[record.NodeKey]bool{},
+		writes: map[string]*outage.Tracker{}, witnesses: map[record.NodeKey]bool{},
 		save: make(chan struct{}, 1), refresh: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
 	}
 }
@@ -101,6 +108,11 @@ func (v *Inventory) Load(ctx context.Context) error {
 		known[i].Effects = v.sharedEffects(known[i].Effects)
 		v.cluster(known[i].ClusterID)[known[i].NodeID] = &known[i]
 		v.History.Know(&known[i])
+	}
+	for i := range known {
+		if v.tracks(&known[i]) {
+			v.tracker(known[i].ClusterID)
+		}
 	}
 	return nil
 }
@@ -206,7 +218,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 			}
 		}
 		if n := v.nodes[key.Cluster][key.Node]; n != nil {
-			v.History.Observe(&before, n, late)
+			v.noteKey(&before, n, late, now)
 		}
 	}
 	if update.Complete {
@@ -218,7 +230,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 				if key := (record.NodeKey{Cluster: cluster, Node: id}); !seen[key] {
 					before := *n
 					v.vanish(key, now)
-					v.History.Observe(&before, n, late)
+					v.noteKey(&before, n, late, now)
 				}
 			}
 		}
@@ -233,6 +245,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 		clusters[cluster] = true
 	}
 	for cluster := range clusters {
+		v.judgeWrites(cluster, true)
 		v.Changed(cluster, update.Complete, v.noteSplits(cluster, present[cluster], newSides[cluster]), gone[cluster])
 	}
 	if update.Complete {
@@ -268,7 +281,12 @@ func (v *Inventory) drop(key record.NodeKey) {
 		return
 	}
 	delete(v.nodes[key.Cluster], key.Node)
+	if t := v.writes[key.Cluster]; t != nil {
+		t.Forget(key.Node)
+	}
+	v.judgeWrites(key.Cluster, true)
 	if len(v.nodes[key.Cluster]) == 0 {
+		delete(v.writes, key.Cluster)
 		delete(v.nodes, key.Cluster)
 	}
 	delete(v.dirty, key)

@@ -299,6 +299,22 @@ func (c *Capacity) InBatch(node record.NodeKey) bool {
 	return runID != ""
 }
 
+// TakenOut returns the nodes of a cluster that open batches may have taken out of service, and whether any batch is open.
+func (c *Capacity) TakenOut(cluster string) (out map[string]bool, busy bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	out = map[string]bool{}
+	if state := c.clusters[cluster]; state != nil {
+		for node, held := range state.locks {
+			busy = busy || !held.unsettled
+			if !held.unsettled && !held.idle {
+				out[node] = true
+			}
+		}
+	}
+	return out, busy
+}
+
 // WorkOn returns the run that has locked a node for an open batch, or "". It also reports whether the batch takes nodes out of service.
 func (c *Capacity) WorkOn(node record.NodeKey) (runID string, takesOut bool) {
 	c.mu.Lock()

@@ -82,6 +82,12 @@ func (v *Inventory) saveSome(ctx context.Context) (int, error) {
 		return 0, nil
 	}
 	err := v.History.Save(ctx)
+	if err == nil && v.Conditions != nil { // a reader that sees a node's change then also sees its finding
+		for i := range batch {
+			v.Conditions.Touch(batch[i].ClusterID, nil)
+		}
+		err = v.Conditions.Update(ctx)
+	}
 	if err == nil {
 		err = v.saveBatch(ctx, batch)
 	}

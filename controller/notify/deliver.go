@@ -180,3 +180,33 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 	}
 	return time.Now().Add(e.backoff.Next()), nil
 }
+
+// tell makes one attempt to send an event that belongs to no run. The kind, such as "schedule", and the name in "about" are for the log.
+// It returns true if no retry is needed.
+func (n *Notifier) tell(ctx context.Context, name, kind, about string, at time.Time, build func(*hook, *receiver) (message, error)) bool {
+	q, old := n.queue(name), n.clock.Now().Sub(at) >= giveUpAfter
+	if q == nil {
+		return old
+	}
+	select {
+	case n.telling <- struct{}{}:
+		defer func() { <-n.telling }()
+	case <-ctx.Done():
+		return false
+	}
+	failed := q.hook.try(ctx, func(to *receiver) (message, error) { return build(q.hook, to) })
+	if ctx.Err() != nil {
+		return false
+	}
+	n.config.Result(name, failed == nil)
+	if failed == nil {
+		return true
+	}
+	refused := failed.status == http.StatusGone || failed.status == http.StatusBadRequest && q.hook.Format == FormatSlack
+	if refused || old {
+		q.hook.log.Error("gave up delivering a "+kind+" notification to the hook", kind, about, "at", at, "reason", failed.text)
+	} else {
+		q.hook.log.Warn("cannot deliver a "+kind+" notification to the hook; retrying for up to a day", kind, about, "reason", failed.text)
+	}
+	return refused || old
+}

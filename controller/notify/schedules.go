@@ -3,7 +3,6 @@ package notify
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"time"
@@ -42,34 +41,10 @@ func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.Schedule
 // TellSchedule makes one attempt to send a schedule's result to a hook. It returns true if no retry is needed: the hook has accepted
 // the message, has rejected it permanently, or has been failing for a day.
 func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *record.Schedule, result *record.ScheduleResult) bool {
-	q, old := n.queue(name), n.clock.Now().Sub(result.TS) >= giveUpAfter
-	if q == nil {
-		return old
-	}
-	select {
-	case n.schedules <- struct{}{}:
-		defer func() { <-n.schedules }()
-	case <-ctx.Done():
-		return false
-	}
 	e := text.ForEvent(scheduleEvent(schedule, result))
-	failed := q.hook.try(ctx, func(to *receiver) (message, error) {
-		return q.hook.scheduleMessage(to, schedule, e, n.term.Installation, n.config.URL)
+	return n.tell(ctx, name, "schedule", schedule.Name, e.TS, func(h *hook, to *receiver) (message, error) {
+		return h.scheduleMessage(to, schedule, e, n.term.Installation, n.config.URL)
 	})
-	if ctx.Err() != nil {
-		return false
-	}
-	n.config.Result(name, failed == nil)
-	if failed == nil {
-		return true
-	}
-	refused := failed.status == http.StatusGone || failed.status == http.StatusBadRequest && q.hook.Format == FormatSlack
-	if refused || old {
-		q.hook.log.Error("gave up delivering a schedule notification to the hook", "schedule", schedule.Name, "due", result.DueTS, "reason", failed.text)
-	} else {
-		q.hook.log.Warn("cannot deliver a schedule notification to the hook; retrying for up to a day", "schedule", schedule.Name, "reason", failed.text)
-	}
-	return refused || old
 }
 
 // scheduleEvent converts a schedule's result to an event.

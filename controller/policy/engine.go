@@ -118,6 +118,9 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 	return e, nil
 }
 
+// RestoreWrites tells a new engine the writes of its shards. Call it before Resume.
+func (e *Engine) RestoreWrites(shards Writes) { e.onWrites(shards) }
+
 // Run returns the run as of the last Apply. The caller must not change what it points to.
 func (e *Engine) Run() record.Run { return e.ledger.Run }
 
@@ -158,7 +161,6 @@ func (e *Engine) watchNode(n *ledger.Node) {
 	e.agenda.add(n)
 	e.checkGone(n)
 	e.ledger.TrackHealth(n)
-	e.noteWrites(n, &n.Fact)
 }
 
 // Apply takes inputs in order. It returns one commit, and the effects to carry out once it is stored. The map contains the rejected

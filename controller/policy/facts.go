@@ -190,10 +190,7 @@ func (e *Engine) onFacts(in Facts) {
 	if !e.facts.awaits(in.Key, in.ID) {
 		return
 	}
-	if in.Key.Purpose == ForWrites { // a slow answer must not replace newer facts that decisions depend on
-		for i := range in.Nodes {
-			e.noteWrites(e.ledger.Node(in.Nodes[i].NodeID), &in.Nodes[i])
-		}
+	if in.Key.Purpose == ForWrites { // the leader has weighed the answer; a slow one must not replace newer facts that decisions depend on
 		return
 	}
 	seen := e.observe(in)

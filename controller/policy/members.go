@@ -49,9 +49,6 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 		e.ledger.SetDisabledDead(n, slices.Contains(e.view.DeadPrimaries(), n))
 	}
 	e.ledger.SetFact(n, fact)
-	if !e.onlyPollsCount(n) {
-		e.noteWrites(n, fact)
-	}
 	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
 	if !e.ledger.Run.HasPrimaries && !e.ledger.Ended() && len(choose.LedShards(fact)) > 0 {
 		e.ledger.SetHasPrimaries()

@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/controller/reservation"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -23,6 +24,9 @@ type Tick struct{}
 // Stalled reports that this leader has just been unable to communicate with agents for some time. It takes effect before
 // all other inputs of its Apply.
 type Stalled struct{ For time.Duration }
+
+// Writes has the writes of all shards of the cluster, by ID. It is nil if no node has a driver.
+type Writes map[string]outage.Shard
 
 // Admit lets a queued run begin.
 type Admit struct{}
@@ -131,6 +135,7 @@ type Command struct {
 
 func (Tick) input()         {}
 func (Stalled) input()      {}
+func (Writes) input()       {}
 func (Admit) input()        {}
 func (Queue) input()        {}
 func (Freezes) input()      {}
@@ -162,6 +167,8 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.onAdmit()
 	case Queue:
 		e.queue.behind = choose.Queue(in)
+	case Writes:
+		e.onWrites(in)
 	case Freezes:
 		e.view.SetFreezes(choose.Freezes(in))
 	case Cluster:

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/controller/run"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -38,6 +39,7 @@ type world struct {
 	facts  map[string]record.Node // the facts that the engine has received
 	forgot []string               // nodes forgotten under this leader; their late answers are dropped
 	engine *watchedEngine
+	writes *outage.Tracker // the leader's; nil until a node has a driver
 	checks checkLevel
 	bytes  int // the size limit of a commit, or 0 for the default
 
@@ -231,6 +233,8 @@ func (w *world) load(claim bool) {
 		w.readBack()
 	}
 	w.behind = max(0, w.run.UpdateTS.Sub(w.now))
+	w.writes = nil
+	w.trackWrites()
 	engine := watch(w.t, w.fresh(claim))
 	// The sharing check is too slow to run in every test.
 	engine.checksSharing = w.checks == basicChecks || w.checks == allChecks && tracing != nil
@@ -274,6 +278,7 @@ func (w *world) fresh(claim bool) *policy.Engine {
 	if err != nil {
 		w.t.Fatalf("load: %v", err)
 	}
+	engine.RestoreWrites(w.writes.Shards())
 	return engine
 }
 
@@ -413,7 +418,7 @@ func (w *world) apply(inputs ...policy.Input) {
 		w.note(input)
 	}
 	check := w.checkOffer(inputs)
-	commit, effects, rejected := w.engine.Apply(w.now, inputs)
+	commit, effects, rejected := w.engine.Apply(w.now, slices.Concat(inputs, w.trackWrites(inputs...)))
 	check(rejected[0])
 	for _, r := range rejected {
 		w.rejected = r

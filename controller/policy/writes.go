@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -10,9 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The run watches whether its shards take writes. choose/outage.go decides what follows from that. The run polls the
-// shards that it works on, and those that are down. Each node has its own request, so that a hung node delays no other. The other
-// shards are known from their etcd keys.
+// The leader tells a run whether its shards take writes, and choose/outage.go decides what follows from that. The run polls the shards
+// that it works on, so that the leader sees even a short pause. Each node has its own request, so that a hung node delays no other.
 
 const (
 	writesEvery = time.Second
@@ -24,9 +24,8 @@ const (
 
 // writesWatch is the engine's in-memory state about writes. It stays empty if no node has a driver.
 type writesWatch struct {
-	evidence map[*ledger.Node]choose.WritesEvidence
-	lastUp   map[string]time.Time // by shard
-	polled   []*ledger.Node
+	shards Writes
+	polled []*ledger.Node
 	// The shards are judged again when something has changed, and otherwise at most once per writesEvery.
 	changed  bool
 	judgedAt time.Time
@@ -35,35 +34,29 @@ type writesWatch struct {
 	settled *time.Time
 }
 
-// noteWrites takes a node's report from new facts.
-func (e *stepper) noteWrites(n *ledger.Node, fact *record.Node) {
-	w := &e.writes
-	if n == nil || !fact.Upkeep.KnowsDatastore() || e.view.Simulated {
-		return
-	}
-	if w.evidence == nil {
-		w.evidence, w.lastUp = map[*ledger.Node]choose.WritesEvidence{}, map[string]time.Time{}
-	}
-	at := e.ledger.Now
-	if observed := shifted(fact.ObservedTS, e.ledger.Offset); observed != nil && observed.Before(at) {
-		at = *observed
-	}
-	old := w.evidence[n]
-	next := old.With(fact, at)
-	w.evidence[n] = next
-	w.changed = w.changed || next.Report.Is(record.WritesDown) || next.Report.Is(record.WritesUp) != old.Report.Is(record.WritesUp) ||
-		len(e.ledger.Run.Writes.Down()) > 0
-}
+func (e *stepper) onWrites(shards Writes) { e.writes.shards, e.writes.changed = shards, true }
 
-// onlyPollsCount reports whether a polled node has lost its etcd key. A frozen agent registers again with its last report, and the key
-// does not say how old that report is. An old "up" would end an alarm.
-func (e *stepper) onlyPollsCount(n *ledger.Node) bool {
-	return (n.Absent || n.GoneTS != nil) && slices.Contains(e.writes.polled, n)
+// shardWrites returns the leader's state of a shard, on the run's clock. If the outage in the run's record is over, it adds its end to ends.
+func (e *stepper) shardWrites(id string, ends map[string]time.Time) record.ShardWrites {
+	old, shard := e.ledger.ShardWrites(id), e.writes.shards[id]
+	now := shard.ShardWrites
+	now.Shard, now.State, now.Since = id, cmp.Or(now.State, record.WritesUnknown), shifted(now.Since, e.ledger.Offset)
+	switch end := shard.EndedAt.Add(e.ledger.Offset); {
+	case old.State != record.WritesDown:
+	case end.After(*old.Since):
+		ends[id] = end
+		if now.State == record.WritesDown { // another outage has begun already, and gets the next commit
+			now, e.writes.changed, e.cycle.effects.Continue = record.ShardWrites{Shard: id, State: record.WritesUp}, true, true
+		}
+	case now.State == record.WritesDown:
+		now.Since = old.Since
+	}
+	return now
 }
 
 // noteActionEnd keeps the shard of a node polled for a moment after the node's action has ended.
 func (e *stepper) noteActionEnd(n *ledger.Node) {
-	if n.Fact.Postpones() && e.writes.evidence != nil {
+	if n.Fact.Postpones() && e.writes.shards != nil {
 		e.writes.acted, e.writes.settled = n, e.ledger.After(writesSettle)
 	}
 }
@@ -91,7 +84,7 @@ func (e *stepper) watchWrites() {
 
 func (e *stepper) judgeWrites() {
 	w := &e.writes
-	if w.evidence == nil || !e.ledger.Begun() || e.ledger.Ended() {
+	if w.shards == nil || !e.ledger.Begun() || e.ledger.Ended() {
 		return
 	}
 	w.changed, w.judgedAt = false, e.ledger.Now
@@ -99,18 +92,18 @@ func (e *stepper) judgeWrites() {
 	shards := choose.WriteShards(e.Records())
 	var states []record.ShardWrites
 	var down, worked []*ledger.Node
+	ends := map[string]time.Time{}
 	for _, id := range slices.Sorted(maps.Keys(shards)) {
-		state, lastUp := choose.ShardWrites(e.Records(), e.ledger.ShardWrites(id), w.lastUp[id], shards[id], w.evidence)
-		states, w.lastUp[id] = append(states, state), lastUp
-		// Also poll a shard with a refuted report, to keep the refutation fresh.
-		if state.State == record.WritesDown || slices.ContainsFunc(shards[id], func(n *ledger.Node) bool { return w.evidence[n].Report.Is(record.WritesDown) }) {
+		state := choose.RunWrites(e.Records(), e.ledger.ShardWrites(id), e.shardWrites(id, ends), shards[id])
+		states = append(states, state)
+		if state.State == record.WritesDown {
 			down = append(down, shards[id]...)
 		} else if slices.ContainsFunc(shards[id], inWork) {
 			worked = append(worked, shards[id]...)
 		}
 	}
 	alarms := e.ledger.Run.Writes.Alarms()
-	e.ledger.SetWrites(states)
+	e.ledger.SetWritesWithEnds(states, ends)
 	if e.ledger.Run.Writes.Alarms() < alarms { // a batch may have waited for this
 		e.retryRefused()
 		e.cycle.effects.Continue = true
@@ -127,7 +120,7 @@ func (e *stepper) judgeWrites() {
 
 // writesDeadlines returns the times at which the run has to judge its writes again. Each may be nil.
 func (e *stepper) writesDeadlines() (deadlines []*time.Time) {
-	if e.writes.evidence == nil || e.ledger.Ended() {
+	if e.writes.shards == nil || e.ledger.Ended() {
 		return nil
 	}
 	for _, shard := range e.ledger.Run.Writes.Down() {

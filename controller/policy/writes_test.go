@@ -1,10 +1,13 @@
 package policy_test
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -36,6 +39,38 @@ func withDrivers(t *testing.T, change func(*record.Upkeep)) *world {
 	w.members(true)
 	w.admit()
 	return w
+}
+
+// trackWrites passes the facts of inputs to the leader's tracker, as the inventory does. It returns the input for the run, if there is one.
+func (w *world) trackWrites(inputs ...policy.Input) []policy.Input {
+	if w.writes == nil {
+		if !slices.ContainsFunc(sorted(w.facts), func(id string) bool { return w.facts[id].Upkeep.KnowsDatastore() }) && len(w.run.Writes.Down()) == 0 {
+			return nil
+		}
+		var stored []*record.Node
+		for _, n := range w.facts {
+			stored = append(stored, &n)
+		}
+		w.writes = outage.NewTracker(stored, w.now)
+		w.writes.Adopt(w.run.Writes.Down(), w.now)
+	}
+	for _, input := range inputs {
+		switch in := input.(type) {
+		case policy.Members:
+			for _, id := range slices.Concat(in.Gone, sorted(in.Disabled)) {
+				w.writes.Key(new(w.facts[id]), w.now)
+			}
+			for _, n := range in.Present {
+				w.writes.Key(&n, w.now)
+			}
+		case policy.Facts:
+			for _, n := range in.Nodes {
+				w.writes.Answer(&n, *cmp.Or(n.ObservedTS, &w.now))
+			}
+		}
+	}
+	w.writes.Judge(w.now)
+	return []policy.Input{policy.Writes(w.writes.Shards())}
 }
 
 func (w *world) upkeep(node string, change func(*record.Upkeep)) {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/condition"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -75,6 +76,13 @@ func (r *Runner) Writes() *record.RunWrites {
 	r.committed.mu.Lock()
 	defer r.committed.mu.Unlock()
 	return r.committed.run.Writes
+}
+
+// AddWork adds what the committed run is doing to the work in its cluster.
+func (r *Runner) AddWork(work *condition.Work) {
+	r.committed.mu.Lock()
+	defer r.committed.mu.Unlock()
+	work.Add(&r.committed.run)
 }
 
 // Nodes returns the committed node records, sorted by name. The caller must not change them.

@@ -49,6 +49,7 @@ type merged struct {
 	unlocked map[string]struct{}
 	rules    *choose.Rules
 	holds    *policy.Holds
+	writes   policy.Writes
 	blocks   *policy.Blocks
 	children map[string]record.Run // updates of a campaign's child runs
 	wake     bool
@@ -139,6 +140,11 @@ func (m *mailbox) Holds(holds []*record.Hold) {
 	m.merge(func(w *merged) { w.holds = new(policy.Holds(holds)) })
 }
 
+// WritesChanged tells the run the writes of its cluster's shards.
+func (r *Runner) WritesChanged(shards policy.Writes) {
+	r.mailbox.merge(func(w *merged) { w.writes = shards })
+}
+
 // Blocks tells a hold which run's rollback waits for it.
 func (m *mailbox) Blocks(runID string) {
 	m.merge(func(w *merged) { w.blocks = &policy.Blocks{Rollback: runID} })
@@ -159,6 +165,9 @@ func (w *merged) take() []post {
 			members.Gone = append(members.Gone, name)
 		}
 		posts = append(posts, post{input: members})
+	}
+	if w.writes != nil {
+		posts = append(posts, post{input: w.writes})
 	}
 	if w.holds != nil {
 		posts = append(posts, post{input: *w.holds})

@@ -23,6 +23,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -147,6 +148,14 @@ func (r *Runner) Run(ctx context.Context) error {
 	}
 	r.Capacity.Attach(r.cluster, r.id, r.mailbox)
 	r.engine.RestoreHolds(r.Capacity.Holds(r.cluster, r.id))
+	var outages []record.ShardWrites
+	if !run.State.Final() { // the earlier leader may have stored an outage only in the run
+		outages = run.Writes.Down()
+	}
+	r.Inventory.ContinueWrites(r.cluster, outages, func(shards map[string]outage.Shard) {
+		r.engine.RestoreWrites(shards)
+		r.WritesChanged(shards) // replaces an older state in the mailbox
+	})
 	r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) })
 	return r.loop(ctx)
 }

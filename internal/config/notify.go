@@ -110,10 +110,16 @@ func (h *Hook) check(s *source, key string) {
 		}
 	}
 	for _, event := range h.Events {
-		if event != string(record.EventScheduleNotStarted) && !slices.Contains(record.EventTypes, record.EventType(event)) {
+		switch kind := record.EventType(event); {
+		case kind == record.EventScheduleNotStarted, kind == record.EventClusterWritesDown:
+		case kind == record.EventClusterWritesUp:
+			if !slices.Contains(h.Events, string(record.EventClusterWritesDown)) {
+				s.invalid(key+".events", "%s only ends an outage; add %s, which sends both events", event, record.EventClusterWritesDown)
+			}
+		case !slices.Contains(record.EventTypes, kind):
 			s.invalid(key+".events", "%q is not an event type; use a type from docs/reference/events.md, such as run.finished", event)
-		} else if h.Format == formatPagerDuty && !slices.Contains(defaultEvents, event) {
-			s.invalid(key+".events", "%s cannot open or resolve an incident; use run.finished, run.waiting or schedule.not_started", event)
+		case h.Format == formatPagerDuty && !slices.Contains(defaultEvents, event):
+			s.invalid(key+".events", "%s cannot open or resolve an incident; use run.finished, run.waiting, schedule.not_started or cluster.writes_down", event)
 		}
 	}
 	switch {

@@ -70,6 +70,7 @@ var tables = []table{
 	{name: "schedules", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Schedule](), options: "WITHOUT ROWID"},
 	{name: "freezes", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Freeze](), options: "WITHOUT ROWID"},
 	{name: "clusters", keys: "name TEXT", primary: "name", fields: store.FieldNames[record.Cluster](), options: "WITHOUT ROWID"},
+	{name: "conditions", keys: "cluster TEXT", primary: "cluster", fields: store.FieldNames[record.ConditionRecord]()},
 	{name: "bindings", keys: "id TEXT", primary: "id", fields: store.FieldNames[record.Binding](), options: "WITHOUT ROWID"},
 	{name: "disabled_nodes", keys: "cluster_id TEXT, node_id TEXT", primary: "cluster_id, node_id", fields: store.FieldNames[record.DisabledNode](), options: "WITHOUT ROWID"},
 	{name: "enrolments", keys: "id TEXT", primary: "id", fields: store.FieldNames[record.Enrolment](), options: "WITHOUT ROWID"},

@@ -29,8 +29,8 @@ func (s *Store) List(ctx context.Context, query store.Query, each func(store.Dec
 	err := s.read(ctx, "query", statement, append(where.args, cmp.Or(query.Limit, -1)), func(row *sql.Rows) error {
 		return each(func(into any) error { return scanJSON(row, into) })
 	})
-	// The table may not exist yet, because an upgraded replica authenticates callers before Init has run.
-	if query.Table == store.TableEnrolments && lacksTable(err) {
+	// The table may not exist yet, because an upgraded replica serves callers before Init has run.
+	if (query.Table == store.TableEnrolments || query.Table == store.TableConditions) && lacksTable(err) {
 		return nil
 	}
 	return err

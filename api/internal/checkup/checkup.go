@@ -14,7 +14,6 @@ import (
 
 	"github.com/replicante-io/playbooks/api/internal/auth"
 	"github.com/replicante-io/playbooks/api/internal/view"
-	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -30,8 +29,6 @@ type Examiner struct {
 	Rights    *auth.Rights
 	Clusters  *view.Clusters
 	Etcd      func(context.Context) record.EtcdState
-	TLS       *transport.Credentials
-	Version   string
 }
 
 // Replica is a replica to examine: a member of the election, with a function that fetches its state.
@@ -43,6 +40,7 @@ type Replica struct {
 // exam is a checkup in progress.
 type exam struct {
 	with *Examiner
+	only string // the only cluster to examine, or ""
 	record.Checkup
 }
 
@@ -54,9 +52,9 @@ type answer struct {
 }
 
 // Examine checks the parts of the installation that the caller may read, and stops early if ctx ends. replicas[0] must be this
-// replica. The last argument is the leader's name, or "" if there is no leader.
-func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader string) record.Checkup {
-	x := &exam{e, record.Checkup{TS: record.Now(), Replica: replicas[0].Name, Store: &record.StoreState{Kind: e.StoreKind}}}
+// replica. The leader's name is "" if there is no leader. If a cluster is named, other clusters and their schedules are left out.
+func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader, cluster string) record.Checkup {
+	x := &exam{e, cluster, record.Checkup{TS: record.Now(), Replica: replicas[0].Name, Store: &record.StoreState{Kind: e.StoreKind}}}
 	answers := make([]answer, len(replicas))
 	var problems []string
 	var ofStore error
@@ -80,7 +78,7 @@ func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader strin
 	x.judgeReplicas(answers, leader)
 	if ofStore == nil {
 		x.Fleet = &record.FleetState{Statuses: record.Counts{}, Agents: record.Counts{}, Datastores: record.Counts{}}
-		x.incomplete("nodes", x.judgeNodes(ctx))
+		x.incomplete("nodes", x.addClusters(ctx))
 		x.incomplete("schedules", x.judgeSchedules(ctx))
 	}
 	return x.Checkup
@@ -211,22 +209,14 @@ func (x *exam) isKnown(reason string) bool {
 		strings.HasPrefix(reason, "etcd: read ") && x.Findings.Has(record.FindingEtcdUnreachable)
 }
 
-// judgeCertificate adds a finding if a certificate has expired or expires soon, and reports whether it has expired. The warning
-// starts in the last quarter of the lifetime, because renewal is due when a third is left. However, there is no warning until the
-// last 30 days. For a certificate authority, which takes longer to replace, that limit is 180 days.
-func (x *exam) judgeCertificate(c *record.Certificate, about record.Case, ends, ended record.FindingCode) bool {
-	soon := 30 * 24 * time.Hour
-	if c.Authority {
-		soon *= 6
-	}
-	left := c.NotAfter.Sub(x.TS)
+// judgeCertificate adds a finding if a certificate has expired or expires soon.
+func (x *exam) judgeCertificate(c *record.Certificate, about record.Case, ends, ended record.FindingCode) {
 	switch {
-	case left < 0:
+	case c.Expired(x.TS):
 		about.Detail = "expired at " + text.Time(c.NotAfter)
 		x.Findings.Add(ended, about)
-	case left < min(soon, c.NotAfter.Sub(c.NotBefore)/4):
+	case c.ExpiresSoon(x.TS):
 		about.Detail = "expires at " + text.Time(c.NotAfter)
 		x.Findings.Add(ends, about)
 	}
-	return left < 0
 }

@@ -40,7 +40,7 @@ func (x *exam) judgeSchedules(ctx context.Context) error {
 	sees, revisions := x.with.Rights.Sees(ctx), map[revision]loaded{}
 	for i := range schedules {
 		s := &schedules[i]
-		if !sees(s.Spec.Cluster, s.Spec.Playbook) {
+		if !sees(s.Spec.Cluster, s.Spec.Playbook) || x.only != "" && !record.MatchesCluster([]string{s.Spec.Cluster}, x.only) {
 			continue
 		}
 		x.Fleet.Schedules++

@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // Cluster is a cluster that has known nodes, a document, or both.
@@ -21,6 +22,7 @@ type Cluster struct {
 	Revision    int64             `json:"revision,omitempty" doc:"The revision of the cluster's document. Absent if there is no document."`
 	Freezes     []ClusterFreeze   `json:"freezes,omitempty" doc:"At most 10 freezes that are in effect now, starting with the freeze that ends last."`
 	Held        *HeldNodes        `json:"held,omitempty" doc:"Set only on request, and only if a node is held."`
+	Condition   *record.Condition `json:"condition,omitempty" doc:"The findings have only their summaries. Absent if the cluster has no nodes."`
 }
 
 // HeldNodes summarizes the holds of a cluster.
@@ -66,8 +68,9 @@ func (c *Clusters) AddHolds(ctx context.Context, clusters []Cluster) error {
 
 // Clusters lists the clusters that a caller may see.
 type Clusters struct {
-	Store  store.Store
-	Rights *auth.Rights
+	Store      store.Store
+	Rights     *auth.Rights
+	Conditions *Conditions
 }
 
 // List returns the clusters that the caller may see, sorted by name.
@@ -95,6 +98,23 @@ func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
 	slices.SortFunc(clusters, func(a, b Cluster) int { return cmp.Compare(a.ClusterID, b.ClusterID) })
 	sees := c.Rights.Sees(ctx)
 	return slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") }), nil
+}
+
+// AddConditions adds the condition of each cluster that has nodes.
+func (c *Clusters) AddConditions(ctx context.Context, clusters []Cluster) error {
+	var ids []string
+	for i := range clusters {
+		if clusters[i].Nodes > 0 {
+			ids = append(ids, clusters[i].ClusterID)
+		}
+	}
+	conditions, err := c.Conditions.OfEach(ctx, ids)
+	for i := range clusters {
+		if found := conditions[clusters[i].ClusterID]; found != nil {
+			clusters[i].Condition = text.BriefCondition(*found)
+		}
+	}
+	return err
 }
 
 // ForDocuments returns the clusters that the caller may see, in the form that document validation needs.

@@ -36,22 +36,23 @@ const (
 
 // Picture is an overview of a cluster's topology and health.
 type Picture struct {
-	Shape      Shape           `json:"shape" enum:"trees,matrix,nodes,summary"`
-	Total      int             `json:"total" doc:"The number of nodes in the cluster."`
-	ShardCount int             `json:"shard_count"`
-	Nodes      []PictureNode   `json:"nodes" doc:"The nodes, sorted by name. A cluster of more than 200 nodes lists only the exceptions and the requested node."`
-	Shards     []PictureShard  `json:"shards,omitempty" doc:"All shards for the shape trees. A matrix has at most 24, and prefers shards with a lagging or unhealthy copy."`
-	Exceptions []string        `json:"exceptions,omitempty" doc:"At most 12 nodes that need attention, worst first. Only for the shape summary."`
-	Unusual    int             `json:"unusual,omitempty" doc:"The total number of nodes that need attention. Only for the shape summary."`
-	Datastores []Tally         `json:"datastores,omitempty"`
-	Versions   []Tally         `json:"versions,omitempty"`
-	Zones      []Tally         `json:"zones,omitempty"`
-	Roles      []Tally         `json:"roles,omitempty"`
-	Needs      map[string]int  `json:"needs,omitempty" doc:"How many nodes are behind, held, overdue, unsafe to stop or silent, or need a restart or a reboot."`
-	ObservedTS *time.Time      `json:"observed_ts,omitempty" doc:"When the oldest facts among the present nodes were observed."`
-	Freezes    []ClusterFreeze `json:"freezes,omitempty"`
-	Splits     []record.Error  `json:"splits,omitempty" doc:"A warning for each shard that takes writes on several sides; at most 10."`
-	RunID      string          `json:"run_id,omitempty" doc:"The run whose progress is shown on the nodes."`
+	Shape      Shape             `json:"shape" enum:"trees,matrix,nodes,summary"`
+	Total      int               `json:"total" doc:"The number of nodes in the cluster."`
+	ShardCount int               `json:"shard_count"`
+	Nodes      []PictureNode     `json:"nodes" doc:"The nodes, sorted by name. A cluster of more than 200 nodes lists only the exceptions and the requested node."`
+	Shards     []PictureShard    `json:"shards,omitempty" doc:"All shards for the shape trees. A matrix has at most 24, and prefers shards with a lagging or unhealthy copy."`
+	Exceptions []string          `json:"exceptions,omitempty" doc:"At most 12 nodes that need attention, worst first. Only for the shape summary."`
+	Unusual    int               `json:"unusual,omitempty" doc:"The total number of nodes that need attention. Only for the shape summary."`
+	Datastores []Tally           `json:"datastores,omitempty"`
+	Versions   []Tally           `json:"versions,omitempty"`
+	Zones      []Tally           `json:"zones,omitempty"`
+	Roles      []Tally           `json:"roles,omitempty"`
+	Needs      map[string]int    `json:"needs,omitempty" doc:"How many nodes are behind, held, overdue, unsafe to stop or silent, or need a restart or a reboot."`
+	ObservedTS *time.Time        `json:"observed_ts,omitempty" doc:"When the oldest facts among the present nodes were observed."`
+	Freezes    []ClusterFreeze   `json:"freezes,omitempty"`
+	Condition  *record.Condition `json:"condition,omitempty"`
+	Splits     []record.Error    `json:"splits,omitempty" doc:"A warning for each shard that takes writes on several sides; at most 10."`
+	RunID      string            `json:"run_id,omitempty" doc:"The run whose progress is shown on the nodes."`
 }
 
 // Tally counts the nodes that share one value of a fact. If a fact has more than 8 values, the rarest are merged into one Tally with
@@ -184,11 +185,11 @@ func (n *PictureNode) severity() int {
 		return 3
 	case n.Status != record.StatusHealthy && !n.Disabled, n.Hold != nil:
 		return 5
-	case n.Behind, n.Silent != "":
+	case n.Behind, n.Silent != "", !n.Disabled && len(n.Findings) > 0 && n.Findings[0].Severity == record.SeverityError:
 		return 4
 	case n.Disabled:
 		return 3
-	case n.UnsafeToStop != "":
+	case n.UnsafeToStop != "", len(n.Findings) > 0 && n.Findings[0].Severity == record.SeverityWarning:
 		return 2
 	case n.Older, len(n.needs()) > 0:
 		return 1

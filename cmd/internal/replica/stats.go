@@ -30,6 +30,10 @@ var (
 		"The longest current wait of a run, by reason for waiting. Leader only.", []string{"for"}, nil)
 	writesDownDesc = prometheus.NewDesc("replicante_writes_down_seconds",
 		"How long a shard of the cluster has taken no writes, while a run has an alarm for that shard; otherwise 0. Leader only.", []string{"cluster"}, nil)
+	clusterWritesDownDesc = prometheus.NewDesc("replicante_cluster_writes_down_seconds",
+		"How long a shard of the cluster has taken no writes, once that is a finding, with or without a run; otherwise 0. Leader only.", []string{"cluster"}, nil)
+	findingsDesc = prometheus.NewDesc("replicante_cluster_findings", "The current findings of the cluster, as replictl doctor shows them. Leader only.",
+		[]string{"cluster", "code", "severity"}, nil)
 	unsettledDesc = prometheus.NewDesc("replicante_unsettled_actions",
 		"Actions whose result is unknown and that may still be running, including those of ended runs. Leader only.", nil, nil)
 	nodesDesc = prometheus.NewDesc("replicante_nodes", "Known nodes; OTHER stands for every status that is not a standard one. Leader only.",
@@ -58,7 +62,7 @@ var statuses = []record.Status{record.StatusHealthy, record.StatusUnhealthy, rec
 
 func (c statsCollector) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{runsDesc, oldestWaitDesc, unsettledDesc, nodesDesc, presentDesc, outOfServiceDesc, mailboxDesc, dispatcherDesc, effectsDesc,
-		notifyLagDesc, undeliveredDesc, campaignsDesc, childrenDesc, writesDownDesc} {
+		notifyLagDesc, undeliveredDesc, campaignsDesc, childrenDesc, writesDownDesc, clusterWritesDownDesc, findingsDesc} {
 		descs <- desc
 	}
 }
@@ -99,6 +103,9 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		gauge(presentDesc, counted.Present, cluster)
 		gauge(outOfServiceDesc, counted.OutOfService, cluster)
 	}
+	for _, condition := range stats.Conditions {
+		collectCondition(condition, gauge)
+	}
 	gauge(mailboxDesc, stats.Runners.MailboxInputs)
 	gauge(dispatcherDesc, stats.DispatcherQueue)
 	gauge(effectsDesc, stats.Runners.Actions, "action")
@@ -107,4 +114,18 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(notifyLagDesc, prometheus.GaugeValue, of.Lag.Seconds(), hook)
 		gauge(undeliveredDesc, of.Undelivered, hook)
 	}
+}
+
+func collectCondition(c *record.Condition, gauge func(*prometheus.Desc, int, ...string)) {
+	counts, down := map[[2]string]int{}, 0
+	for _, f := range c.Findings {
+		counts[[2]string{string(f.Code), string(f.Severity)}]++
+		if f.Code == record.FindingWritesDown {
+			down = max(down, 1, int(time.Since(f.Since).Seconds()))
+		}
+	}
+	for labels, count := range counts {
+		gauge(findingsDesc, count, c.Cluster, labels[0], labels[1])
+	}
+	gauge(clusterWritesDownDesc, down, c.Cluster)
 }

@@ -13,6 +13,10 @@ type change struct {
 	kind record.HistoryKind
 	node record.NodeKey
 	at   time.Time
+	// rival is true for a new primary if the node in From still reports that role. The entry names that node only once it has lost the role.
+	rival bool
+	// alone is true if the change must not be counted in an entry about an earlier occurrence.
+	alone bool
 	record.HistoryDetails
 }
 
@@ -67,21 +71,7 @@ func changesOf(before, now *record.Node) (changes []change) {
 	case before.Status == record.StatusHealthy || isSilent(before) || now.Status == record.StatusUnavailable: // not each step of a recovery
 		add(record.HistoryDown, roleOf(before), string(now.Status), now.StatusReason)
 	}
-	switch was, is := writesOf(before).Is(record.WritesDown), writesOf(now).Is(record.WritesDown); {
-	case is && !was:
-		add(record.HistoryWritesDown, "", "", writesOf(now).Cause)
-	case was && !is && (now.Role != "" || writesOf(now) != nil): // a server that is down reports nothing
-		add(record.HistoryWritesUp, "", "", "")
-	}
 	return changes
-}
-
-// writesOf ignores the report about a dead server, because its agent does not learn that another node has taken over.
-func writesOf(n *record.Node) *record.WritesReport {
-	if n.Upkeep == nil || n.Status == record.StatusUnavailable {
-		return nil
-	}
-	return n.Upkeep.Writes
 }
 
 // primaries tracks the primary of each shard, so that a failover can name the former primary. That node may report the loss of its
@@ -157,7 +147,7 @@ func (all primaries) update(before, now *record.Node) (changes []change) {
 			c := newChange(record.HistoryPrimary, "", "", "")
 			c.Shard = record.CleanText(shard, maxDetail)
 			if other && (former.lost || !former.shared) {
-				c.From = former.node
+				c.From, c.rival = former.node, !former.lost
 			}
 			changes = append(changes, c)
 		case other && !former.lost && last[shard] == role: // a former primary has returned, and has yet to learn of its successor

@@ -32,11 +32,14 @@ type entries struct {
 type topic struct {
 	cluster string
 	kind    record.HistoryKind
+	finding string // the code, if the entries are about a finding
 }
 
 type entry struct {
 	record.HistoryEntry
 	nodes map[string]bool
+	// rivalIn is set while the former primary in From still reports its role. It names the shard.
+	rivalIn *string
 }
 
 func newEntries(term int64) entries {
@@ -44,12 +47,15 @@ func newEntries(term int64) entries {
 }
 
 func (all *entries) add(c change) *entry {
-	about := topic{c.node.Cluster, c.kind}
+	about := topic{cluster: c.node.Cluster, kind: c.kind}
+	if c.kind == record.HistoryFinding || c.kind == record.HistoryFindingEnded {
+		about.finding = c.To
+	}
 	e := entryFor(&c, all.recent[about])
 	if e == nil {
 		all.count++
 		e = &entry{record.HistoryEntry{ID: fmt.Sprintf("%d-%012d", all.term, all.count), Cluster: about.cluster, Kind: c.kind, TS: c.at,
-			HistoryDetails: c.HistoryDetails}, map[string]bool{}}
+			HistoryDetails: c.HistoryDetails}, map[string]bool{}, nil}
 		all.recent[about] = append(all.recent[about], e)
 	}
 	if !e.nodes[c.node.Node] && c.node.Node != "" {
@@ -58,10 +64,14 @@ func (all *entries) add(c change) *entry {
 			e.Nodes = append(e.Nodes, c.node.Node)
 		}
 	}
-	e.nodes[c.node.Node], e.LastTS = true, c.at
+	e.nodes[c.node.Node], e.LastTS = true, slices.MaxFunc([]time.Time{e.LastTS, c.at}, time.Time.Compare)
 	e.Times++
+	if c.rival {
+		e.rivalIn = &c.Shard
+	}
 	e.HistoryDetails = record.HistoryDetails{From: agreed(e.From, c.From), To: agreed(e.To, c.To), Shard: agreed(e.Shard, c.Shard),
-		Reason: agreed(e.Reason, c.Reason), RunID: agreed(e.RunID, c.RunID), Unplanned: e.Unplanned && c.Unplanned, Late: e.Late && c.Late}
+		Reason: agreed(e.Reason, c.Reason), RunID: agreed(e.RunID, c.RunID), Unplanned: e.Unplanned && c.Unplanned, Late: e.Late && c.Late,
+		PauseMS: max(e.PauseMS, c.PauseMS)}
 	all.unsaved[e.ID] = e
 	return e
 }
@@ -90,6 +100,7 @@ func entryFor(c *change, recent []*entry) *entry {
 		}
 	}
 	switch {
+	case c.alone:
 	case len(ofNode) >= maxOfNode, len(ofNode) > 0 && ofNode[0].flaps():
 		return ofNode[0]
 	case len(recent) >= maxRecent:
@@ -104,10 +115,41 @@ func (e *entry) takes(c *change) bool {
 	switch c.kind {
 	case record.HistoryInterrupted, record.HistoryVersion:
 		return equal && (soon || c.RunID != "")
+	case record.HistoryWritesDown, record.HistoryWritesUp:
+		return false
 	case record.HistoryPrimary: // one node can lose many shards at once
 		return soon && e.From == c.From && e.RunID == c.RunID && (e.Shard != c.Shard || !e.nodes[c.node.Node])
 	}
 	return equal && soon && !e.nodes[c.node.Node]
+}
+
+// stored returns the entry as it is stored. Nobody has taken over from a node that is still a primary.
+func (e *entry) stored() record.HistoryEntry {
+	stored := e.HistoryEntry
+	if e.rivalIn != nil {
+		stored.From = ""
+	}
+	return stored
+}
+
+// rivalries returns the recent entries about a new primary beside the given node.
+func (all *entries) rivalries(node record.NodeKey) (found []*entry) {
+	for _, e := range all.recent[topic{cluster: node.Cluster, kind: record.HistoryPrimary}] {
+		if e.rivalIn != nil && e.From == node.Node {
+			found = append(found, e)
+		}
+	}
+	return found
+}
+
+// confirmTakeovers names a node as the former primary, if it has lost its role soon after another node got it.
+func (all *entries) confirmTakeovers(n *record.Node, now time.Time) {
+	const soon = time.Minute // the key of a dead machine has expired by then
+	for _, e := range all.rivalries(n.Key()) {
+		if rolesOf(n)[*e.rivalIn] != record.RolePrimary && now.Sub(e.LastTS) < soon {
+			e.rivalIn, all.unsaved[e.ID] = nil, e
+		}
+	}
 }
 
 func (e *entry) flaps() bool { return e.Times > len(e.nodes) && e.LastTS.Sub(e.TS) >= burst }
@@ -125,7 +167,7 @@ func (all *entries) forget(now time.Time) {
 // toSave returns copies of the unsaved entries, oldest first.
 func (all *entries) toSave() (list []record.HistoryEntry) {
 	for _, e := range all.unsaved {
-		list = append(list, e.HistoryEntry)
+		list = append(list, e.stored())
 	}
 	slices.SortFunc(list, func(a, b record.HistoryEntry) int { return cmp.Or(a.TS.Compare(b.TS), cmp.Compare(a.ID, b.ID)) })
 	return list
@@ -134,7 +176,7 @@ func (all *entries) toSave() (list []record.HistoryEntry) {
 // saved marks entries as stored, unless they have taken another change meanwhile.
 func (all *entries) saved(list []record.HistoryEntry) {
 	for i := range list {
-		if e := all.unsaved[list[i].ID]; e != nil && e.Times == list[i].Times {
+		if e := all.unsaved[list[i].ID]; e != nil && e.Times == list[i].Times && e.stored().From == list[i].From {
 			delete(all.unsaved, e.ID)
 		}
 	}

@@ -52,14 +52,15 @@ type Recorder struct {
 	Config
 	saving chan struct{} // a lock that keeps the writes in order; it is taken before mu
 
-	mu        sync.Mutex // it is taken after the inventory's lock, and before the lock of WorkOn
-	primaries primaries
-	entries   entries
-	failed    map[record.NodeKey]bool // the nodes whose current outage has an entry of its own
-	watching  time.Time               // when this leader first saw all nodes
-	running   bool                    // true once WorkOn knows the runs of the previous leader
-	early     []change                // the changes from before that
-	watched   time.Time               // the time for the next mark; zero until the previous leader's mark has been read
+	mu          sync.Mutex // it is taken after the inventory's lock, and before the lock of WorkOn
+	primaries   primaries
+	entries     entries
+	failed      map[record.NodeKey]bool  // the nodes whose current outage has an entry of its own
+	watching    time.Time                // when this leader first saw all nodes
+	running     bool                     // true once WorkOn knows the runs of the previous leader
+	early       []change                 // the changes from before that
+	earlyRivals map[record.NodeKey][]int // the indexes in early of the changes in which a node is the rival
+	watched     time.Time                // the time for the next mark; zero until the previous leader's mark has been read
 
 	// Agents need some time to connect again after a gap. Until then, their silence is no change, and awaited has their last states.
 	reconnected time.Time
@@ -69,7 +70,7 @@ type Recorder struct {
 // New returns a Recorder.
 func New(config Config) *Recorder {
 	return &Recorder{Config: config, saving: make(chan struct{}, 1), primaries: primaries{}, entries: newEntries(config.Term),
-		failed: map[record.NodeKey]bool{}, awaited: map[record.NodeKey]*record.Node{}}
+		earlyRivals: map[record.NodeKey][]int{}, failed: map[record.NodeKey]bool{}, awaited: map[record.NodeKey]*record.Node{}}
 }
 
 // Know takes note of a node that an earlier leader has stored.
@@ -89,6 +90,10 @@ func (r *Recorder) Observe(before, now *record.Node, late bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	promotions := r.primaries.update(before, now)
+	r.entries.confirmTakeovers(now, r.Clock.Now())
+	for _, at := range r.earlyRivals[now.Key()] {
+		r.early[at].rival = r.early[at].rival && rolesOf(now)[r.early[at].Shard] == record.RolePrimary
+	}
 	known, awaited := r.awaited[now.Key()]
 	switch silent := isSilent(now) && !now.Disabled; {
 	case awaited && silent:
@@ -113,6 +118,9 @@ func (r *Recorder) record(changes []change, before, now *record.Node, late bool)
 		case r.running:
 			r.add(c)
 		default:
+			if former := (record.NodeKey{Cluster: c.node.Cluster, Node: c.From}); c.rival {
+				r.earlyRivals[former] = append(r.earlyRivals[former], len(r.early))
+			}
 			r.early = append(r.early, c)
 		}
 	}
@@ -150,9 +158,6 @@ func (r *Recorder) add(c change) {
 		case c.kind == record.HistoryDown || c.kind == record.HistorySilent:
 			r.failed[c.node] = true
 		}
-	case record.HistoryWritesDown, record.HistoryWritesUp: // the node is only a witness, so the cause is unknown
-		r.entries.add(c)
-		return
 	case record.HistoryVersion:
 		c.Late = c.Late && !takesOut
 	case record.HistoryRole:
@@ -171,7 +176,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 	for _, c := range r.early {
 		r.add(c)
 	}
-	r.running, r.early = true, nil
+	r.running, r.early, r.earlyRivals = true, nil, nil
 	r.mu.Unlock()
 	r.addFirstGap(ctx)
 

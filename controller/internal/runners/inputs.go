@@ -8,6 +8,8 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/run"
+	"github.com/replicante-io/playbooks/internal/condition"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -98,6 +100,31 @@ func (p *Pool) Members(cluster string, complete bool, present []record.Node, gon
 			r.Members(complete, present, gone)
 		}
 	}
+}
+
+// WritesChanged tells the runs of a cluster the writes of its shards.
+func (p *Pool) WritesChanged(cluster string, shards map[string]outage.Shard) {
+	for _, r := range p.All() {
+		if r.Cluster() == cluster && !r.IsCampaign() {
+			r.WritesChanged(shards)
+		}
+	}
+}
+
+// Work returns what runs and holds are doing, for each cluster that has any.
+func (p *Pool) Work() map[string]*condition.Work {
+	all := map[string]*condition.Work{}
+	for _, r := range p.All() {
+		if r.IsCampaign() {
+			continue
+		}
+		if all[r.Cluster()] == nil {
+			out, busy := p.shared.Capacity.TakenOut(r.Cluster())
+			all[r.Cluster()] = &condition.Work{Out: out, Busy: busy}
+		}
+		r.AddWork(all[r.Cluster()])
+	}
+	return all
 }
 
 // RulesChanged sends each open run the current rules of its cluster.

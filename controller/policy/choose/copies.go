@@ -171,6 +171,6 @@ func copiesData(v *View, id string, locked map[string]reservation.Holder) record
 		named = append(named, item)
 	}
 	c := newCopies(v, locked)
-	return record.Document{"code": record.CauseCopies, "shard": id, "copies": int64(c.shard(id).copies), "healthy": int64(c.shard(id).healthy),
-		"needed": int64(c.needed(id)), "named": named}
+	return record.WaitData(record.Document{"shard": id, "copies": int64(c.shard(id).copies), "healthy": int64(c.shard(id).healthy),
+		"needed": int64(c.needed(id))}, record.KeyCause.Is(record.CauseCopies), record.KeyNamed.Is(named))
 }

@@ -50,6 +50,7 @@ func (v *View) awaitsWrites(n *ledger.Node) *shortage {
 
 func outageData(s *record.ShardWrites) record.Document {
 	data := s.Data()
-	data["code"], data["witness"] = record.CauseWritesDown, s.Node
+	data["witness"] = s.Node
+	record.KeyCause.Set(data, record.CauseWritesDown)
 	return data
 }

@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
 
 // SetWrites records the state of all the run's shards, and keeps track of the longest pause. It adds an event when an alarm begins or ends.
-func (l *runWriter) SetWrites(shards []record.ShardWrites) {
+func (l *runWriter) SetWrites(shards []record.ShardWrites) { l.SetWritesWithEnds(shards, nil) }
+
+// SetWritesWithEnds is SetWrites with the times at which outages have ended, by shard. Any other outage that is over ends now.
+func (l *runWriter) SetWritesWithEnds(shards []record.ShardWrites, ends map[string]time.Time) {
 	old := l.Run.Writes
 	if old == nil && len(shards) == 0 {
 		return
@@ -20,10 +24,11 @@ func (l *runWriter) SetWrites(shards []record.ShardWrites) {
 	}
 	for _, was := range old.Down() {
 		if is := findShard(shards, was.Shard); is.State != record.WritesDown {
-			next.LongestPause = l.longerPause(next.LongestPause, &was)
+			end := cmp.Or(ends[was.Shard], l.Now)
+			next.LongestPause = longerPause(next.LongestPause, &was, end)
 			if was.Alarm {
 				l.AddEvent(record.Event{Type: record.EventWritesUp, Data: record.Document{"shard": was.Shard, "writes": string(is.State),
-					"pause_ms": l.Now.Sub(*was.Since).Milliseconds()}})
+					"pause_ms": end.Sub(*was.Since).Milliseconds()}})
 			}
 		}
 	}
@@ -60,9 +65,9 @@ func byUrgency(a, b record.ShardWrites) int {
 	return cmp.Or(cmp.Compare(rank(&a), rank(&b)), cmp.Compare(a.Shard, b.Shard))
 }
 
-// longerPause returns the outage of a shard until now, if that is longer than the given pause.
-func (r *Records) longerPause(longest *record.WritePause, down *record.ShardWrites) *record.WritePause {
-	if ms := r.Now.Sub(*down.Since).Milliseconds(); longest == nil || ms > longest.MS {
+// longerPause returns the outage of a shard until the given end, if that is longer than the given pause.
+func longerPause(longest *record.WritePause, down *record.ShardWrites, end time.Time) *record.WritePause {
+	if ms := end.Sub(*down.Since).Milliseconds(); longest == nil || ms > longest.MS {
 		return &record.WritePause{Shard: down.Shard, Since: *down.Since, MS: ms}
 	}
 	return longest
@@ -72,7 +77,7 @@ func (r *Records) longerPause(longest *record.WritePause, down *record.ShardWrit
 func (l *runWriter) endWrites(data record.Document) record.Document {
 	if down := l.Run.Writes.Down(); len(down) > 0 {
 		ended := *l.Run.Writes
-		ended.LongestPause = l.longerPause(ended.LongestPause, &down[0])
+		ended.LongestPause = longerPause(ended.LongestPause, &down[0], l.Now)
 		l.change().Writes, data["writes_down"] = &ended, map[string]any(down[0].Data())
 		if !slices.ContainsFunc(down, func(s record.ShardWrites) bool { return !s.Announced }) {
 			data["announced"] = true

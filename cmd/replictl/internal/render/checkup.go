@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Checkup shows what was checked, and then each finding with its cases and what to do. A width of 0 means that lines may have any length.
+// Checkup shows what was checked, the findings about the control plane, and those of each cluster. A width of 0 means that lines may have any length.
 func Checkup(c *record.Checkup, width int) string {
 	var out strings.Builder
 	paragraph := func(first, content string) {
@@ -26,7 +26,12 @@ func Checkup(c *record.Checkup, width int) string {
 		}
 		out.WriteString("\n")
 	}
+	problems := 0
 	for _, f := range c.Findings {
+		if len(c.Conditions) > 0 && len(f.Cases) > 0 && f.Cases[0].Cluster != "" { // it is shown with its cluster
+			continue
+		}
+		problems += record.Findings{f}.Problems()
 		paragraph(string(f.Severity)+": ", f.Message+" ("+string(f.Code)+")")
 		for _, one := range f.Cases {
 			if line := joinGiven(": ", joinGiven("/", one.Cluster, one.Name), one.Detail); line != "" {
@@ -39,7 +44,14 @@ func Checkup(c *record.Checkup, width int) string {
 		paragraph("  ", f.Advice)
 		out.WriteString("\n")
 	}
-	if problems := c.Findings.Problems(); problems > 0 {
+	out.WriteString(fleetConditions(c, width))
+	for i := range c.Conditions {
+		problems += len(c.Conditions[i].Problems())
+	}
+	if listed := len(c.Conditions); listed > 0 && c.Fleet != nil && listed+c.Fleet.WithoutFindings < c.Fleet.Clusters && len(c.Conditions[listed-1].Problems()) > 0 {
+		out.WriteString("at least ")
+	}
+	if problems > 0 {
 		return out.String() + text.Plural(problems, "problem") + " found\n"
 	}
 	return out.String() + "no problems found\n"

@@ -15,14 +15,15 @@ import (
 
 // Nodes lists the nodes of one cluster, or of all.
 func Nodes(items []record.Node, allClusters bool) layout.Listing {
-	as := layout.Table{Columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON\tCLUSTER\tAGENT VERSION\tMACHINE", Text: "REASON",
+	as := layout.Table{Columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON\tCLUSTER\tAGENT VERSION\tMACHINE\tFINDINGS", Text: "REASON",
 		Spare: []string{"OBSERVED", "AGENT", "VERSION"}, Wide: []string{"AGENT VERSION", "MACHINE"}}
 	if !allClusters {
 		as.Wide = append(as.Wide, "CLUSTER")
 	}
 	return layout.List(as, items, func(n *record.Node) []string {
 		return []string{n.NodeID, string(n.Status), layout.Dash(n.Role), presence(*n), layout.Dash(n.StoreVersion), layout.When(n.ObservedTS), agentPlace(n.AgentURL),
-			layout.Dash(layout.OneLine(text.Plain(holderAndReason(n)))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine)}
+			layout.Dash(layout.OneLine(text.Plain(holderAndReason(n)))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine),
+			layout.Dash(worstProblem(n.Findings))}
 	})
 }
 
@@ -50,6 +51,12 @@ func Node(n record.Node) string {
 	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
 		{"Role:", layout.Dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
 		{"Store:", layout.Dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", attributes}, {"Observed:", layout.When(n.ObservedTS)}}
+	for i := range n.Findings {
+		label := "Finding:"
+		for _, line := range finding(&n.Findings[i], time.Now()) {
+			lines, label = append(lines, []string{label, line}), ""
+		}
+	}
 	if n.Hold != nil {
 		lines = append(lines, []string{"Hold:", layout.OneLine(text.Hold(n.Hold))})
 	}

@@ -81,6 +81,7 @@ func planLines(plan *record.Plan, width int) []string {
 	if len(plan.Only) > 0 {
 		add("only: %s", text.List(plan.Only))
 	}
+	lines = append(lines, Problems(plan.Condition)...)
 	if plan.Behind != "" {
 		add("queue: the run would wait behind run %s", plan.Behind)
 	}

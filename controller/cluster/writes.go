@@ -1,0 +1,106 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/outage"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// The inventory sees every report of a node, whoever has asked for it. So it follows the writes of each shard, and runs and conditions
+// take them from here.
+
+// conditions keeps the conditions of clusters. See conditions.Keeper for its methods.
+type conditions interface {
+	Touch(cluster string, ended []outage.Ended)
+	Update(ctx context.Context) error
+}
+
+// noteKey passes a change of a node's key on. A cluster without a driver has no tracker. The caller holds mu.
+func (v *Inventory) noteKey(before, n *record.Node, late bool, now time.Time) {
+	v.History.Observe(before, n, late)
+	if v.tracks(n) {
+		v.tracker(n.ClusterID).Key(n, now)
+	}
+}
+
+func (v *Inventory) tracks(n *record.Node) bool {
+	return n.Upkeep.KnowsDatastore() || v.writes[n.ClusterID] != nil
+}
+
+// tracker returns the tracker of a cluster, and creates it if necessary. The caller holds mu.
+func (v *Inventory) tracker(cluster string) *outage.Tracker {
+	if v.writes[cluster] == nil {
+		v.writes[cluster] = outage.NewTracker(slices.Collect(maps.Values(v.nodes[cluster])), v.Clock.Now())
+	}
+	return v.writes[cluster]
+}
+
+// judgeWrites follows new reports of a cluster's nodes. The argument changed is true if a node's record has changed. The caller holds mu.
+func (v *Inventory) judgeWrites(cluster string, changed bool) {
+	var ended []outage.Ended
+	if t := v.writes[cluster]; t != nil {
+		var news bool
+		news, ended = t.Judge(v.Clock.Now())
+		if news && v.WritesChanged != nil {
+			v.WritesChanged(cluster, t.Shards())
+		}
+		changed = changed || news
+	}
+	if changed && v.Conditions != nil {
+		v.Conditions.Touch(cluster, ended)
+	}
+}
+
+// ContinueWrites takes over the outages that an earlier leader has stored, and then calls do(), which may be nil, with the cluster's
+// shards. The WritesChanged callback is delayed until do() returns, so the caller misses no change.
+func (v *Inventory) ContinueWrites(cluster string, outages []record.ShardWrites, do func(map[string]outage.Shard)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if len(outages) > 0 {
+		v.tracker(cluster).Adopt(outages, v.Clock.Now())
+		v.judgeWrites(cluster, true)
+	}
+	if do != nil {
+		do(v.writes[cluster].Shards())
+	}
+}
+
+// Inspect calls do() with the nodes of a cluster, in any order, and with its shards. It runs under the inventory's lock, so do() must
+// be quick, and must neither change nor keep a node.
+func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]outage.Shard)) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	do(slices.AppendSeq(make([]*record.Node, 0, len(v.nodes[cluster])), maps.Values(v.nodes[cluster])), v.writes[cluster].Shards())
+}
+
+// takeWitnesses returns the nodes to ask about the writes of their shards. A node is not returned again until askWitness() has asked it.
+func (v *Inventory) takeWitnesses() (nodes []record.Node) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	now := v.Clock.Now()
+	for cluster, t := range v.writes {
+		for _, id := range t.TakeDue(now) {
+			if n := v.nodes[cluster][id]; n != nil && n.Present && !v.witnesses[n.Key()] {
+				v.witnesses[n.Key()] = true
+				nodes = append(nodes, *n)
+			}
+		}
+	}
+	return nodes
+}
+
+// askWitness asks a node for its status. Without an answer, its key keeps counting: the agent may only be out of the leader's reach.
+func (v *Inventory) askWitness(ctx context.Context, n *record.Node) {
+	v.askNode(ctx, n, new(atomic.Pointer[time.Time]))
+	if ctx.Err() == nil && n.Status != record.StatusUnreachable {
+		v.keep(n.ClusterID, []*record.Node{n})
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(v.witnesses, n.Key())
+}

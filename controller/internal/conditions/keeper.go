@@ -1,0 +1,278 @@
+// Package conditions keeps the stored condition of each cluster current during one term. It passes the changes on to the history and to hooks.
+package conditions
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/controller/cluster"
+	"github.com/replicante-io/playbooks/controller/internal/history"
+	"github.com/replicante-io/playbooks/controller/notify"
+	"github.com/replicante-io/playbooks/internal/condition"
+	"github.com/replicante-io/playbooks/internal/outage"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/store"
+)
+
+const (
+	// A cluster is judged after each change. Time alone can make a finding too, so it is also judged once per tick while a problem is
+	// pending or work is under way, and otherwise after one of the longer intervals.
+	tick, withProblems, withoutProblems = time.Second, 5 * time.Second, time.Minute
+	// A cluster with more than largeCluster nodes rests after it was judged, so that judging takes a small share of the leader's time.
+	largeCluster, restPerNode = 500, 200 * time.Microsecond
+	// saveMax limits the conditions in one write.
+	saveMax = 100
+)
+
+// Config holds the dependencies of a Keeper.
+type Config struct {
+	Store     store.Store
+	Term      int64
+	Clock     record.Clock
+	Version   string
+	Inventory *cluster.Inventory
+	History   *history.Recorder
+	Notifier  *notify.Notifier
+	Work      func() map[string]*condition.Work
+	// ShownCertificate returns the expired certificate with which a node that is gone has tried to connect, or nil. It may be nil.
+	ShownCertificate func(*record.Node) *record.Certificate
+	Log              hclog.Logger
+}
+
+// Keeper keeps the conditions. It is safe for concurrent use.
+type Keeper struct {
+	Config
+	saving chan struct{} // a lock that keeps the writes in order; it is taken first
+	marked bool          // true once the store says that this term keeps the conditions; guarded by saving
+
+	mu       sync.Mutex // it is taken before the inventory's lock
+	running  bool       // true once Work knows the runs of the previous leader
+	clusters map[string]*kept
+
+	touching sync.Mutex // it is taken after the inventory's lock
+	touched  map[string][]outage.Ended
+}
+
+// kept is the state of one cluster.
+type kept struct {
+	// latest is nil if the cluster needs no record. It is the same pointer as saved once the store has it.
+	latest, saved  *record.ConditionRecord
+	gone           bool // true if the cluster has no nodes
+	due, restUntil time.Time
+	workedAt       time.Time // when a run or a hold last had a node
+}
+
+// New returns a Keeper.
+func New(config Config) *Keeper {
+	return &Keeper{Config: config, saving: make(chan struct{}, 1), clusters: map[string]*kept{}, touched: map[string][]outage.Ended{}}
+}
+
+// Load reads the conditions that earlier leaders have stored. Call it after the inventory has loaded, and before it gets any update.
+func (k *Keeper) Load(ctx context.Context) error {
+	stored, _, err := store.Conditions(ctx, k.Store, "")
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, c := range stored {
+		k.clusters[id] = &kept{latest: c, saved: c}
+		k.Inventory.ContinueWrites(id, c.Outages, nil)
+	}
+	return err
+}
+
+// Touch notes that the facts of a cluster have changed, and which outages have ended. It does not block.
+func (k *Keeper) Touch(cluster string, ended []outage.Ended) {
+	k.touching.Lock()
+	defer k.touching.Unlock()
+	k.touched[cluster] = append(k.touched[cluster], ended...)
+}
+
+// Run keeps the conditions current, and sends their events, until ctx ends. Call it after the takeover. It fails only if a later term
+// has begun.
+func (k *Keeper) Run(ctx context.Context) error {
+	k.mu.Lock()
+	k.running = true
+	k.mu.Unlock()
+
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, hook := range k.Notifier.OutageHooks(record.AllClusters) {
+		beside.Go(func() { k.send(ctx, hook) })
+	}
+	beside.Go(func() { // apart from the writes, because the metrics stay current while the store hangs
+		for retry.Sleep(ctx, tick) {
+			k.judgeDue()
+		}
+	})
+	for ctx.Err() == nil {
+		if err := k.Update(ctx); errors.Is(err, store.ErrStaleTerm) {
+			return err
+		}
+		retry.Sleep(ctx, tick)
+	}
+	return nil
+}
+
+// Update judges the clusters that are due, and stores what has changed. It fails only if the store is unavailable or a later term has begun.
+func (k *Keeper) Update(ctx context.Context) error {
+	select {
+	case k.saving <- struct{}{}:
+		defer func() { <-k.saving }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	unsaved := k.judgeDue()
+	if unsaved == nil {
+		return nil
+	}
+	ids := slices.Collect(maps.Keys(unsaved))
+	if !k.marked { // the mark comes last, because it claims that all conditions are current
+		ids = append(ids, record.AllClusters)
+		unsaved[record.AllClusters] = &record.ConditionRecord{Condition: record.Condition{Cluster: record.AllClusters}, Term: k.Term}
+	}
+	if err := k.History.Save(ctx); err != nil { // comes first, so that a crash loses no entry
+		return err
+	}
+	for chunk := range slices.Chunk(ids, saveMax) {
+		if err := k.save(ctx, chunk, unsaved); err != nil {
+			return err
+		}
+	}
+	k.marked = true
+	return nil
+}
+
+func (k *Keeper) save(ctx context.Context, ids []string, unsaved map[string]*record.ConditionRecord) error {
+	batch := map[string]*record.ConditionRecord{}
+	for _, id := range ids {
+		batch[id] = unsaved[id]
+	}
+	switch err := store.SaveConditions(ctx, k.Store, k.Term, batch); {
+	case err == nil:
+	case !errors.Is(err, store.ErrNotStorable):
+		return err
+	case len(ids) > 1:
+		return errors.Join(k.save(ctx, ids[:len(ids)/2], unsaved), k.save(ctx, ids[len(ids)/2:], unsaved))
+	default: // without a record, the views judge the stored nodes, and so show nothing outdated
+		k.Log.Error("cannot store the condition of a cluster", "cluster", ids[0], "error", err)
+		if err := store.SaveConditions(ctx, k.Store, k.Term, map[string]*record.ConditionRecord{ids[0]: nil}); err != nil {
+			return err
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for id, saved := range batch {
+		if c := k.clusters[id]; c != nil {
+			c.saved = saved
+			if c.latest == nil && saved == nil {
+				delete(k.clusters, id)
+			}
+		}
+	}
+	return nil
+}
+
+// judgeDue judges the clusters that are due, and returns all conditions that the store lacks. It returns nil before the takeover.
+func (k *Keeper) judgeDue() map[string]*record.ConditionRecord {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.running {
+		return nil
+	}
+	k.touching.Lock()
+	for id := range k.touched {
+		k.clusters[id] = cmp.Or(k.clusters[id], &kept{})
+		k.clusters[id].due = time.Time{}
+	}
+	k.touching.Unlock()
+
+	now, work, unsaved := k.Clock.Now(), k.Work(), map[string]*record.ConditionRecord{}
+	for id, c := range k.clusters {
+		if work[id] != nil && c.due.Sub(now) > tick {
+			c.due = now
+		}
+		if !now.Before(c.due) && !now.Before(c.restUntil) {
+			k.judge(id, c, work[id])
+		}
+		if c.gone && c.latest != nil && len(c.latest.Unsent) == 0 {
+			c.latest = nil
+		}
+		if c.latest != c.saved || c.latest == nil {
+			unsaved[id] = c.latest
+		}
+	}
+	return unsaved
+}
+
+// judge updates the condition of one cluster. The work is nil if the cluster has no run. The caller holds mu.
+func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
+	previous := cmp.Or(c.latest, &record.ConditionRecord{})
+	facts := condition.Facts{Cluster: id, Work: *cmp.Or(work, &condition.Work{}), Version: k.Version}
+	var next record.ConditionRecord
+	var ended []outage.Ended
+	k.Inventory.Inspect(id, func(nodes []*record.Node, shards map[string]outage.Shard) {
+		k.touching.Lock()
+		ended = k.touched[id]
+		delete(k.touched, id)
+		k.touching.Unlock()
+		facts.Nodes, facts.Shards, facts.Now = k.withShownCertificates(nodes), shards, k.Clock.Now()
+		next = condition.Judge(&facts, previous)
+	})
+	if work != nil && work.Busy {
+		c.workedAt = facts.Now
+	}
+	k.History.ObserveCondition(&previous.Condition, &next.Condition)
+	k.reportOutages(previous, &next, ended, c.workedAt)
+	if !reflect.DeepEqual(previous, &next) {
+		c.latest = &next
+	}
+
+	c.gone = len(facts.Nodes) == 0
+	switch {
+	case work != nil || len(next.Pending)+len(next.Outages) > 0:
+		c.due = facts.Now.Add(tick / 2) // not later than the next tick
+	case len(next.Problems()) > 0:
+		c.due = facts.Now.Add(withProblems)
+	default:
+		c.due = facts.Now.Add(withoutProblems)
+	}
+	if len(facts.Nodes) > largeCluster {
+		c.restUntil = facts.Now.Add(time.Duration(len(facts.Nodes)) * restPerNode)
+	}
+}
+
+func (k *Keeper) withShownCertificates(nodes []*record.Node) []*record.Node {
+	for i, n := range nodes {
+		if k.ShownCertificate == nil || n.Present {
+			continue
+		}
+		if shown := k.ShownCertificate(n); shown != nil {
+			nodes[i] = new(*n)
+			nodes[i].Certificate = shown
+		}
+	}
+	return nodes
+}
+
+// All returns the current condition of each cluster, even if it is not stored yet.
+func (k *Keeper) All() map[string]*record.Condition {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	all := make(map[string]*record.Condition, len(k.clusters))
+	for id, c := range k.clusters {
+		if c.latest != nil && !c.gone {
+			all[id] = &c.latest.Condition
+		}
+	}
+	return all
+}

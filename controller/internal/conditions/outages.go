@@ -1,0 +1,116 @@
+package conditions
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/outage"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// shortestPause is the shortest outage in the history. The leader may need that long to hear that one node's report is wrong.
+	shortestPause = 2 * time.Second
+	// afterWork is how long after work on a node a pause may still be due to that work, because its report can be one status check late.
+	afterWork = 6 * time.Second
+	// maxUnsent limits the events that wait in one condition. The oldest are dropped, so a hook still learns the latest state.
+	maxUnsent = 1000
+	// maxSendDelay is the longest delay before a hook that has failed is tried again.
+	maxSendDelay = time.Minute
+)
+
+// reportOutages gives each outage with an alarm one beginning and one end, in the history and in next.Unsent. The history also gets the
+// shorter outages that no work explains, such as that of a failover.
+func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []outage.Ended, workedAt time.Time) {
+	alarmed := map[string]bool{}
+	for _, o := range previous.Outages {
+		alarmed[o.Shard] = o.Alarm
+	}
+	// A hook that has left the configuration gets nothing more.
+	hooks := k.Notifier.OutageHooks(next.Cluster)
+	for _, unsent := range previous.Unsent[max(0, len(previous.Unsent)-maxUnsent):] {
+		if slices.Contains(hooks, unsent.Hook) {
+			next.Unsent = append(next.Unsent, unsent)
+		}
+	}
+	notify := func(e record.Event) {
+		for _, hook := range hooks {
+			next.Unsent = append(next.Unsent, record.UnsentEvent{Hook: hook, Event: e})
+		}
+	}
+	for _, o := range ended {
+		switch pause := o.At.Sub(*o.Since); {
+		case alarmed[o.Shard]:
+			delete(alarmed, o.Shard)
+			k.Log.Info("an outage of writes has ended", "cluster", next.Cluster, "shard", o.Shard, "writes", string(o.Writes), "after", pause)
+			k.History.OutageEnded(next.Cluster, &o, true)
+			notify(record.Event{Type: record.EventClusterWritesUp, TS: k.Clock.Now(),
+				Data: record.Document{"shard": o.Shard, "since": o.Since.Format(time.RFC3339Nano), "writes": string(o.Writes), "pause_ms": pause.Milliseconds()}})
+		case pause >= shortestPause && o.Since.Sub(workedAt) > afterWork:
+			k.History.OutageBegan(next.Cluster, &o.ShardWrites)
+			k.History.OutageEnded(next.Cluster, &o, false)
+		}
+	}
+	for _, o := range next.Outages {
+		if o.Alarm && !alarmed[o.Shard] {
+			k.Log.Warn("a shard takes no writes", "cluster", next.Cluster, "shard", o.Shard, "cause", o.Cause)
+			k.History.OutageBegan(next.Cluster, &o)
+			notify(record.Event{Type: record.EventClusterWritesDown, TS: k.Clock.Now(), Node: o.Node, Data: o.Data()})
+		}
+	}
+}
+
+// send delivers the events for one hook until ctx ends, those of each cluster in order. An event is sent only once it is stored, so the
+// next leader knows of each incident that it has to resolve. That leader may repeat an event.
+func (k *Keeper) send(ctx context.Context, hook string) {
+	for backoff := retry.New(tick, maxSendDelay); retry.Sleep(ctx, tick); {
+		failed := false
+		for due := k.oldestUnsent(hook); len(due) > 0 && !failed; due = k.oldestUnsent(hook) {
+			for cluster, unsent := range due {
+				if k.Notifier.TellOutage(ctx, hook, cluster, unsent.Event) {
+					k.sent(cluster, unsent)
+				} else {
+					failed = true
+				}
+			}
+		}
+		if failed {
+			backoff.Wait(ctx)
+		} else {
+			backoff.Reset()
+		}
+	}
+}
+
+// oldestUnsent returns the next event of each cluster for a hook.
+func (k *Keeper) oldestUnsent(hook string) map[string]record.UnsentEvent {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	oldest := map[string]record.UnsentEvent{}
+	for id, c := range k.clusters {
+		if c.latest == nil || c.saved == nil {
+			continue
+		}
+		at := slices.IndexFunc(c.latest.Unsent, func(e record.UnsentEvent) bool { return e.Hook == hook })
+		if at >= 0 && slices.ContainsFunc(c.saved.Unsent, sameAs(c.latest.Unsent[at])) {
+			oldest[id] = c.latest.Unsent[at]
+		}
+	}
+	return oldest
+}
+
+func (k *Keeper) sent(cluster string, event record.UnsentEvent) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if c := k.clusters[cluster]; c != nil && c.latest != nil {
+		c.latest = new(*c.latest)
+		c.latest.Unsent = slices.DeleteFunc(slices.Clone(c.latest.Unsent), sameAs(event))
+	}
+}
+
+func sameAs(event record.UnsentEvent) func(record.UnsentEvent) bool {
+	return func(other record.UnsentEvent) bool { return reflect.DeepEqual(event, other) }
+}

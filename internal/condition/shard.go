@@ -1,0 +1,62 @@
+package condition
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// judgeWrites continues the outages of the previous result. An outage becomes a finding by the rule of a run's alarm, so a hand-over and
+// announced downtime do not.
+func (j *judge) judgeWrites(previous []record.ShardWrites) {
+	before, alarmed := map[string]record.ShardWrites{}, map[string]record.ShardWrites{}
+	for _, o := range previous {
+		before[o.Shard] = o
+	}
+	j.result.WritesUnknown = len(j.Shards) == 0
+	for _, id := range slices.Sorted(maps.Keys(j.Shards)) {
+		s, old := j.Shards[id], before[id]
+		j.result.WritesUnknown = j.result.WritesUnknown || s.State == record.WritesUnknown
+		if s.State != record.WritesDown {
+			continue
+		}
+		if old.Since != nil && s.EndedAt.After(*old.Since) { // that was another outage
+			old = record.ShardWrites{}
+		}
+		s.Continue(&old, j.Announced[id], j.Now)
+		j.result.Outages = append(j.result.Outages, s.ShardWrites)
+		if s.Alarm {
+			alarmed[id] = s.ShardWrites
+		}
+	}
+	if len(alarmed) == 0 {
+		return
+	}
+	for _, n := range j.Nodes {
+		if s, down := alarmed[n.WriteShard()]; down && n.InWriteShard() {
+			data := because(s.Cause, s.Advice)
+			data["node"] = s.Node
+			j.findings.add(subject{record.FindingWritesDown, s.Shard, n.NodeID}, *s.Since, data)
+		}
+	}
+}
+
+// judgeSplits adds a finding for each split that cannot be a hand-over.
+func (j *judge) judgeSplits() {
+	sides := map[string]*record.Side{}
+	for _, n := range j.Nodes {
+		if side := n.Side(); side != nil {
+			sides[n.NodeID] = side
+		}
+	}
+	for _, split := range record.FindSplits(sides) {
+		if !split.Settled {
+			continue
+		}
+		for _, node := range slices.Concat(split.Sides...) {
+			about := subject{record.FindingShardSplit, split.Shard, node}
+			j.findings.add(about, j.since(about), split.Data())
+		}
+	}
+}
