@@ -64,7 +64,7 @@ func (s *slowStore) Nodes(ctx context.Context, cluster string, page store.Page) 
 }
 
 func TestConcurrentReadsAreLimited(t *testing.T) {
-	slow := &slowStore{arrived: make(chan struct{}, 100), release: make(chan struct{})}
+	slow := &slowStore{arrived: make(chan struct{}, 200), release: make(chan struct{})}
 	p := apitest.New(t)
 	h := p.Replica("core-1", func(c *api.Config) {
 		slow.Store = c.Store

@@ -34,12 +34,15 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 			t.Errorf("want revision 1 of a Cluster, without warnings; got %+v", got)
 		}
 	}
-	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1 [] <nil>}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1 [] <nil>}", "{{plain 1 1 0  0} map[]  0 [] <nil>}"
+	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1 [] <nil> <nil>}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1 [] <nil> <nil>}", "{{plain 1 1 0  0} map[]  0 [] <nil> <nil>}"
 	for selector, want := range map[string][]string{
 		"": {coming, demo, plain}, "engine=redis": {coming, demo}, "engine==redis, env = production": {demo},
 		"env!=production": {coming, plain}, "engine=": {plain}, "env=a,env=production": nil,
 	} {
 		got := into[items[api.Cluster]](t, ok(t, call(t, h, "GET", "/api/v1/clusters?selector="+url.QueryEscape(selector), ""), 200)).Items
+		for i := range got {
+			got[i].Condition = nil
+		}
 		if fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%q selects %v", selector, got)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -265,5 +266,36 @@ func TestTheDoctorSaysWhatToDoIfNoServerAnswers(t *testing.T) {
 	got := d.run("doctor", "--server", server.URL)
 	if got.code != 1 || !strings.Contains(got.out, "connection refused") || !strings.Contains(got.out, "systemctl status replicore") {
 		t.Errorf("want exit 1, the reason and the cure; got %+v", got)
+	}
+}
+
+// No leader keeps the conditions here, as during an upgrade.
+func TestEachViewShowsTheSameFindings(t *testing.T) {
+	p := &installation{operator: newOperator(t)}
+	reports := func(u record.Upkeep) func(*record.Node) {
+		return func(n *record.Node) { u.Driver, n.Upkeep, n.ObservedTS = "redis", &u, new(record.Now().Add(-3*day)) }
+	}
+	p.nodes(reports(record.Upkeep{Writes: &record.WritesReport{State: record.WritesDown, Cause: "Commits hang.", Advice: "Start the standby."}}),
+		reports(record.Upkeep{NextStart: &record.NextStart{Harms: []record.Harm{{Kind: record.HarmFileError, Cause: "Line 41 is wrong."}}}}),
+		reports(record.Upkeep{Certificates: []record.Certificate{*lasting(365*day, 9*day+time.Hour)}, Lasting: []record.Obstacle{{Kind: record.ObstacleUnsafe, Cause: "failover is paused"}}}))
+	const all = `writes are down \(writes_down, for 3 days\).*Commits hang.*Start the standby.*db-2 would not start again.*Line 41.*db-3 expires in 9 days.*would wait.*failover is paused`
+	for command, want := range map[string]string{
+		"doctor":                  `orders +error: ` + all + `.*1 other cluster has no findings. There, settings are not checked.*4 problems found\nexit 1`,
+		"doctor -c orders":        `3 nodes in 1 cluster.*` + all + `.*exit 1`,
+		"doctor -c demo":          `no problems found\nexit 0`,
+		"doctor -c ordres":        `did you mean orders.*exit 1`,
+		"cluster get orders":      all,
+		"cluster list":            `orders +3 +3 +writes are down \(\+3\)\n`,
+		"node list -c orders":     `db-2 +HEALTHY [^\n]* writes are down \(\+1\)\n`,
+		"node get db-2 -c orders": `Finding: +error: node db-2 would not start again`,
+	} {
+		args, run := strings.Fields(command), p.run
+		if args[0] == "doctor" {
+			args, run = args[1:], p.examine
+		}
+		got := run(args...)
+		if printed := fmt.Sprint(got.out, "exit ", got.code); !regexp.MustCompile("(?s)" + want).MatchString(printed) {
+			t.Errorf("%s: want %s; got\n%s", command, want, printed)
+		}
 	}
 }

@@ -18,8 +18,8 @@ type Facts struct {
 	Nodes   []*record.Node // Judge sorts them by ID
 	Shards  map[string]outage.Shard
 	Work
-	Version string // of the replica that judges
-	Now     time.Time
+	Version string    // of the replica that judges
+	At      time.Time // the current time
 	// Unwatched is true if nobody stores the result. A new problem is then as old as the report of its node, or it would never last.
 	Unwatched bool
 }
@@ -173,15 +173,15 @@ func nodesOrCluster(f *record.ClusterFinding) []string {
 }
 
 func (j *judge) since(about subject) time.Time {
-	if e := j.before[about]; e != nil && e.since.Before(j.Now) {
+	if e := j.before[about]; e != nil && e.since.Before(j.At) {
 		return e.since
 	}
 	if j.Unwatched {
 		if at, known := slices.BinarySearchFunc(j.Nodes, about.node, func(n *record.Node, id string) int { return record.CompareIDs(n.NodeID, id) }); known {
-			return *cmp.Or(j.Nodes[at].ObservedTS, &j.Now)
+			return *cmp.Or(j.Nodes[at].ObservedTS, &j.At)
 		}
 	}
-	return j.Now
+	return j.At
 }
 
 func (j *judge) wasFound(about subject) bool {
@@ -198,7 +198,7 @@ func (j *judge) add(code record.FindingCode, node string, data record.Document) 
 // is expected. Work excuses no problem that was found before the work began.
 func (j *judge) addIfLasting(about subject, data record.Document, lasts time.Duration, expected bool) bool {
 	since := j.since(about)
-	found := j.wasFound(about) || !expected && j.Now.Sub(since) >= lasts
+	found := j.wasFound(about) || !expected && j.At.Sub(since) >= lasts
 	if found {
 		j.findings.add(about, since, data)
 	} else if !expected {

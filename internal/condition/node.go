@@ -39,7 +39,7 @@ func (j *judge) judgeNode(n *record.Node) {
 	}
 	j.judgeRestart(n)
 	j.judgeCertificate(n.NodeID, n.Certificate, record.FindingNodeCertEnds, record.FindingNodeCertEnded)
-	if n.Certificate.Expired(j.Now) { // that explains why the node is unreachable
+	if n.Certificate.Expired(j.At) { // that explains why the node is unreachable
 		return
 	}
 	if !j.judgeStatus(n) && n.Status != record.StatusHealthy {
@@ -100,11 +100,11 @@ func mayRecover(n *record.Node) bool {
 
 // judgeCertificate adds a finding if a certificate, which may be nil, has expired or expires soon.
 func (j *judge) judgeCertificate(node string, c *record.Certificate, ends, ended record.FindingCode) {
-	if !c.ExpiresSoon(j.Now) {
+	if !c.ExpiresSoon(j.At) {
 		return
 	}
 	data := record.Document{"not_after": c.NotAfter.UTC().Format(time.RFC3339), "name": c.Name, "renewed": c.Renewed}
-	if c.Expired(j.Now) {
+	if c.Expired(j.At) {
 		j.findings.add(subject{code: ended, node: node}, c.NotAfter, data)
 	} else {
 		j.add(ends, node, data)

@@ -79,7 +79,7 @@ func (j *judge) judgeObstacles(n *record.Node) {
 		}):
 			// The released field repeats a lasting obstacle.
 		case o.Kind == record.ObstacleWork:
-			if age := j.Now.Sub(o.Since); !o.Since.IsZero() && (age > workAfter || age > consumerAfter && o.Work == record.WorkConsumer) {
+			if age := j.At.Sub(o.Since); !o.Since.IsZero() && (age > workAfter || age > consumerAfter && o.Work == record.WorkConsumer) {
 				j.findings.add(waits, o.Since, because(o.Cause, o.Advice))
 			}
 		case o.Kind == record.ObstacleUnsafe:

@@ -24,7 +24,7 @@ func (j *judge) judgeWrites(previous []record.ShardWrites) {
 		if old.Since != nil && s.EndedAt.After(*old.Since) { // that was another outage
 			old = record.ShardWrites{}
 		}
-		s.Continue(&old, j.Announced[id], j.Now)
+		s.Continue(&old, j.Announced[id], j.At)
 		j.result.Outages = append(j.result.Outages, s.ShardWrites)
 		if s.Alarm {
 			alarmed[id] = s.ShardWrites

@@ -207,6 +207,9 @@ func (d *driftTrial) runToDone() (run record.Run) {
 	if d.Apply == nil {
 		f.wantNoChange(run)
 		d.checkPlan() // the run has caused a failover, if the datastore has one
+		f.judgeControl()
+	} else {
+		f.JudgeRepair()
 	}
 	return run
 }
@@ -245,6 +248,11 @@ func (d *driftTrial) checkRefusal() {
 	}
 	if d.Harm != record.HarmReplicaLimit && !slices.ContainsFunc(f.Lab.Servers, d.showsHarm) {
 		f.T.Error("want the harm shown by node get and repliagent check; got it for no node")
+	}
+	if d.Harm == record.HarmReplicaLimit { // only a plan compares the files of all nodes
+		f.JudgeViews()
+	} else {
+		f.JudgeViewsAcrossLeaders(record.FindingBadStart)
 	}
 	if d.AlsoOverride != nil {
 		return // those rules may refuse the plan itself, so runIntoHarm checks the kind of harm

@@ -111,6 +111,7 @@ func (tr *FaultTrial) run() {
 		tr.runControl(refusal)
 	} else {
 		tr.endure(refusal)
+		tr.judgeViewsOfFault()
 	}
 	if len(tr.fault.Advice) > 0 {
 		tr.followAdvice(refusal)
@@ -129,6 +130,29 @@ func (tr *FaultTrial) run() {
 		tr.T.Errorf("want no acknowledged write lost; the following client lost %d, and the staying client %d", len(lost), len(stayed))
 	}
 	tr.judgeAlarms(follower, stayer)
+	tr.changeLeader()
+	if tr.fault.Control {
+		tr.judgeControl()
+	} else {
+		tr.JudgeRepair()
+	}
+}
+
+// judgeViewsOfFault demands that the views agree under two leaders. They must show the outage for as long as the run has an alarm,
+// which judgeAlarms compares with what the clients have measured.
+func (tr *FaultTrial) judgeViewsOfFault() {
+	tr.hurried = true
+	defer func() { tr.hurried = false }()
+	likeTheRun := func(shown problems) bool {
+		if tr.runID == "" {
+			return true
+		}
+		run := tr.Run(tr.runID)
+		return run.State.Final() || run.Writes.Alarmed() == shown[record.FindingWritesDown]
+	}
+	tr.awaitViews(likeTheRun, "all views agree with the run")
+	tr.changeLeader()
+	tr.awaitViews(likeTheRun, "all views agree with the run under the next leader")
 }
 
 // AwaitWrites waits until the client that follows the roles has made several more writes.

@@ -57,6 +57,8 @@ type Fleet struct {
 	manager *httptest.Server
 	timing  string // extra keys for each agent's datastore section, each preceded by a comma
 
+	// hurried keeps the judge of the views from asking for a plan, which waits for frozen members longer than a paused primary does.
+	hurried     bool
 	advisedArgs []string // see Arguments
 }
 

@@ -32,6 +32,7 @@ func (f *Fleet) judgeSplit(stray *Server, repair func(screen string), texts []st
 	f.awaitScreen([]string{"is split", stray.Name + " no longer reports"}, "node", "list")
 	f.Must(f.Agents[stray.Name].Start(f.T.Context()))
 	f.awaitScreen([]string{"is split", "Send all clients"}, "node", "list")
+	f.JudgeViewsAcrossLeaders(record.FindingShardSplit)
 	f.Do("run", "start", Quick, "--yes")
 	var run record.Run
 	f.Read(&run, "run", "get", "last")
@@ -43,6 +44,7 @@ func (f *Fleet) judgeSplit(stray *Server, repair func(screen string), texts []st
 	repair(screen)
 	f.Do("node", "release", stray.Name, "--timeout", "3m")
 	f.AwaitDone(run.ID)
+	f.JudgeRepair()
 }
 
 // awaitScreen waits until the output of a replictl command contains all the texts, and returns the output on one line.

@@ -136,6 +136,7 @@ var tests = []struct {
 	{"a token that enrols is used once", singleUseTokenIsUsedOnce},
 	{"a disabled node is enabled, or enrols with a newer token", disabledNodeComesBack},
 	{"a node that has joined has its name until it is forgotten", joinedNameIsTaken},
+	{"conditions are replaced, deleted and fenced", conditionsAreSaved},
 	{"a replaced machine cannot come back by its invitations", replacedMachineStaysOut},
 
 	{"only a stamped run expires, with all its records", stampedRunExpires},

@@ -93,11 +93,11 @@ func (c *Conditions) judge(ctx context.Context, only string, clusters []string, 
 			return err
 		}
 		previous := cmp.Or(stored[id], &record.ConditionRecord{})
-		facts := condition.Facts{Cluster: id, Version: c.Version, Now: record.Now(), Unwatched: true}
+		facts := condition.Facts{Cluster: id, Version: c.Version, At: record.Now(), Unwatched: true}
 		for i := range nodes {
 			facts.Nodes = append(facts.Nodes, &nodes[i])
 		}
-		facts.Out, facts.Shards = map[string]bool{}, outage.FromStore(facts.Nodes, previous.Outages, facts.Now)
+		facts.Out, facts.Shards = map[string]bool{}, outage.FromStore(facts.Nodes, previous.Outages, facts.At)
 		for i := range runs {
 			if runs[i].Cluster != id {
 				continue

@@ -225,11 +225,11 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 		ended = k.touched[id]
 		delete(k.touched, id)
 		k.touching.Unlock()
-		facts.Nodes, facts.Shards, facts.Now = k.withShownCertificates(nodes), shards, k.Clock.Now()
+		facts.Nodes, facts.Shards, facts.At = k.withShownCertificates(nodes), shards, k.Clock.Now()
 		next = condition.Judge(&facts, previous)
 	})
 	if work != nil && work.Busy {
-		c.workedAt = facts.Now
+		c.workedAt = facts.At
 	}
 	k.History.ObserveCondition(&previous.Condition, &next.Condition)
 	k.reportOutages(previous, &next, ended, c.workedAt)
@@ -240,14 +240,14 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 	c.gone = len(facts.Nodes) == 0
 	switch {
 	case work != nil || len(next.Pending)+len(next.Outages) > 0:
-		c.due = facts.Now.Add(tick / 2) // not later than the next tick
+		c.due = facts.At.Add(tick / 2) // not later than the next tick
 	case len(next.Problems()) > 0:
-		c.due = facts.Now.Add(withProblems)
+		c.due = facts.At.Add(withProblems)
 	default:
-		c.due = facts.Now.Add(withoutProblems)
+		c.due = facts.At.Add(withoutProblems)
 	}
 	if len(facts.Nodes) > largeCluster {
-		c.restUntil = facts.Now.Add(time.Duration(len(facts.Nodes)) * restPerNode)
+		c.restUntil = facts.At.Add(time.Duration(len(facts.Nodes)) * restPerNode)
 	}
 }
 

@@ -81,8 +81,9 @@ type primaries map[shardKey]primary
 type shardKey struct{ cluster, shard string }
 
 type primary struct {
-	node string
-	lost bool // the node no longer reports the role
+	node  string
+	rival string // the former primary, for as long as it reports the role too
+	lost  bool   // the node no longer reports the role
 	// shared is true if other nodes have been primaries at the same time, as unrelated servers are.
 	shared bool
 }
@@ -130,7 +131,13 @@ func (all primaries) update(before, now *record.Node) (changes []change) {
 	had, has, last := rolesOf(before), rolesOf(now), lastRolesOf(before)
 	for shard, role := range had {
 		key := shardKey{now.ClusterID, shard}
-		if p := all[key]; role == record.RolePrimary && has[shard] != role && (p.node == now.NodeID || p.shared) {
+		switch p := all[key]; {
+		case role != record.RolePrimary || has[shard] == role:
+		case p.rival == now.NodeID:
+			all[key] = primary{node: p.node}
+		case p.node == now.NodeID && p.rival != "": // a split has ended
+			all[key] = primary{node: p.rival}
+		case p.node == now.NodeID || p.shared:
 			all[key] = primary{node: now.NodeID, lost: true, shared: p.shared}
 		}
 	}
@@ -139,7 +146,7 @@ func (all primaries) update(before, now *record.Node) (changes []change) {
 			continue
 		}
 		key := shardKey{now.ClusterID, shard}
-		former := all[key]
+		former, rival := all[key], ""
 		other := differs(former.node, now.NodeID)
 		promoted := differs(cmp.Or(last[shard], roleOf(before)), role) || last[shard] == role && other && former.lost && !former.shared
 		switch {
@@ -149,13 +156,16 @@ func (all primaries) update(before, now *record.Node) (changes []change) {
 			if other && (former.lost || !former.shared) {
 				c.From, c.rival = former.node, !former.lost
 			}
+			if c.rival {
+				rival = c.From
+			}
 			changes = append(changes, c)
 		case other && !former.lost && last[shard] == role: // a former primary has returned, and has yet to learn of its successor
 			continue
 		case other && !former.lost:
 			former.shared = true
 		}
-		all[key] = primary{node: now.NodeID, shared: former.shared}
+		all[key] = primary{node: now.NodeID, rival: rival, shared: former.shared}
 	}
 	return changes
 }

@@ -288,3 +288,14 @@ func TestAFlappingNodeAndALostNetworkStayBoundedAndHideNoFailover(t *testing.T) 
 		wantSummary(22, 3*fleet)
 	})
 }
+
+func TestNobodyTakesOverFromAPrimaryThatKeepsItsRole(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("c PRIMARY 7.0 s1")
+		w.want("node c became primary")
+		w.report("c SECONDARY 7.0 s1")
+		w.want("node c changed from PRIMARY to SECONDARY")
+		w.report("a down refused", "b PRIMARY 7.0 s1")
+		w.want("node a became UNAVAILABLE", "failover: node b took over from a as primary")
+	})
+}

@@ -1,0 +1,157 @@
+package condition
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/outage"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const day = 24 * time.Hour
+
+var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// sound returns a healthy cluster. Its primary is n0.
+func sound(nodes int) *Facts {
+	f := &Facts{Cluster: "c", At: start, Shards: map[string]outage.Shard{"": {ShardWrites: record.ShardWrites{State: record.WritesUp}}}}
+	for i := range nodes {
+		f.Nodes = append(f.Nodes, &record.Node{NodeID: fmt.Sprint("n", i), Status: record.StatusHealthy, Role: "SECONDARY", Present: true,
+			Upkeep: &record.Upkeep{Driver: "redis", NextStart: &record.NextStart{}}})
+	}
+	f.Nodes[0].Role = record.RolePrimary
+	return f
+}
+
+// after judges the facts now, and again after a time.
+func after(f *Facts, previous record.ConditionRecord, d time.Duration) record.ConditionRecord {
+	previous = Judge(f, &previous)
+	f.At = f.At.Add(d)
+	return Judge(f, &previous)
+}
+
+func listed(c record.ConditionRecord) string {
+	var all []string
+	for _, f := range c.Findings {
+		all = append(all, fmt.Sprint(f.Severity, " ", f.Code, " ", f.Nodes))
+	}
+	return strings.Join(all, "; ")
+}
+
+func paused(f *Facts) {
+	for _, n := range f.Nodes {
+		n.UnsafeToStop, n.Upkeep.Lasting = "it is paused", []record.Obstacle{{Kind: record.ObstacleUnsafe, Cause: "failover is paused"}}
+	}
+}
+
+func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
+	type changes = []func(*Facts)
+	status := func(node int, s record.Status) func(*Facts) {
+		return func(f *Facts) { f.Nodes[node].Status, f.Nodes[node].StatusReason = s, "why" }
+	}
+	out := func(node string) func(*Facts) { return func(f *Facts) { f.Out = map[string]bool{node: true} } }
+	objects := func(node int) func(*Facts) { return func(f *Facts) { f.Nodes[node].UnsafeToStop = "why" } }
+	caveat := func(code string, actions ...string) changes {
+		return changes{func(f *Facts) { f.Nodes[0].Upkeep.Caveats = []record.Caveat{{Code: code, Actions: actions}} }}
+	}
+	run := func(r record.Run) func(*Facts) { return func(f *Facts) { r.State = record.RunRunning; f.Add(&r) } }
+	maintenance := func(state record.MaintenanceState) func(*Facts) {
+		return run(record.Run{Maintenance: &record.Maintenance{State: state}})
+	}
+	down := func(f *Facts) {
+		f.Shards[""] = outage.Shard{ShardWrites: record.ShardWrites{State: record.WritesDown, Since: &start}}
+	}
+	backup := func(f *Facts) {
+		f.Nodes[1].UnsafeToStop, f.Nodes[1].Upkeep.OtherWork = "a dump", []record.OtherWork{{Kind: record.WorkBackup, What: "a dump", Since: start}}
+	}
+	certificate := func(f *Facts) {
+		f.Nodes[1].Upkeep.Certificates = []record.Certificate{{NotBefore: start, NotAfter: start.Add(365 * day)}}
+	}
+	lags, dead := status(1, record.StatusUnhealthy), status(0, record.StatusUnavailable)
+	for name, c := range map[string]struct {
+		changes changes
+		lasts   time.Duration
+		want    string
+	}{
+		"a hand-over":                      {changes{down}, 14 * time.Second, ""},
+		"an outage":                        {changes{down, out("n0")}, 15 * time.Second, "error writes_down [n0 n1 n2]"},
+		"announced downtime":               {changes{down, run(record.Run{Writes: &record.RunWrites{Shards: []record.ShardWrites{{Announced: true}}}})}, day, ""},
+		"a moment of lag":                  {changes{lags}, 20 * time.Second, ""},
+		"lasting lag beside a run":         {changes{lags, out("n2")}, time.Minute, "warning node_unhealthy [n1]"},
+		"a dead server":                    {changes{dead}, 0, "warning node_unhealthy [n0]"},
+		"a primary that a run restarts":    {changes{dead, lags, objects(2), out("n0")}, day, ""},
+		"a held node":                      {changes{dead, run(record.Run{Hold: &record.Hold{Node: "n0", State: record.HoldGranted}})}, day, ""},
+		"a backup":                         {changes{backup}, 8 * time.Hour, ""},
+		"a backup that hangs":              {changes{backup}, day, "warning restart_waits [n1]"},
+		"a pause":                          {changes{paused}, time.Minute, "warning restart_waits [n0 n1 n2]"},
+		"a run's own pause":                {changes{paused, maintenance(record.MaintenanceOn)}, day, ""},
+		"a pause that a run has left":      {changes{paused, maintenance(record.MaintenanceLeftOn)}, time.Minute, "warning restart_waits [n0 n1 n2]"},
+		"an old agent's brief objection":   {changes{objects(1)}, time.Minute, ""},
+		"an old agent's lasting objection": {changes{objects(1)}, time.Hour, "warning restart_waits [n1]"},
+		"a primary that has to hand over":  {changes{objects(0)}, day, ""},
+		"a cache":                          {caveat(record.CodeDataLoss), day, "note restart_caveat [n0]"},
+		"a shared machine":                 {caveat(record.CodeSharedMachine, record.MachineActions...), day, ""},
+		"a slot that would be lost":        {caveat(record.CodeLostSlot), 0, "warning restart_refused [n0]"},
+		"a good certificate":               {changes{certificate}, 330 * day, ""},
+		"a certificate near its end":       {changes{certificate}, 340 * day, "warning datastore_certificate_expires [n1]"},
+		"the worst comes first":            {changes{certificate, dead, down}, 366 * day, "error writes_down [n0 n1 n2]; error datastore_certificate_expired [n1]; warning node_unhealthy [n0]"},
+	} {
+		f := sound(3)
+		for _, change := range c.changes {
+			change(f)
+		}
+		got := after(f, record.ConditionRecord{}, c.lasts)
+		if listed(got) != c.want {
+			t.Errorf("%s: want %q; got %q", name, c.want, listed(got))
+		}
+		if again := Judge(f, &got); !reflect.DeepEqual(again, got) {
+			t.Errorf("%s: want the same facts to need no further write; got %+v after %+v", name, again, got)
+		}
+	}
+}
+
+func TestWorkExcusesNothingThatWasFoundBefore(t *testing.T) {
+	f := sound(1)
+	paused(f)
+	found := after(f, record.ConditionRecord{}, time.Minute)
+	f.Maintenance = true
+	if got := after(f, found, day); len(got.Findings) != 1 || !got.Findings[0].Since.Equal(start) {
+		t.Errorf("want the pause with its first time; got %+v", got.Findings)
+	}
+}
+
+func TestEachNodeKeepsItsOwnBeginning(t *testing.T) {
+	f := sound(3)
+	f.Nodes[1].Status = record.StatusUnavailable
+	c := after(f, record.ConditionRecord{}, day)
+	f.Nodes[2].Status = record.StatusUnavailable
+	c = after(f, c, day)
+	f.Nodes[1].Status = record.StatusHealthy
+	if c = after(f, c, day); !c.Findings[0].Since.Equal(start.Add(day)) {
+		t.Errorf("want n2 down since the second day; got %+v", c.Findings)
+	}
+}
+
+func TestManyCausesMakeFewFindingsAndLoseNoNode(t *testing.T) {
+	f := sound(10_000)
+	for _, n := range f.Nodes {
+		n.Status, n.StatusReason = record.StatusUnknown, "redis://me:secret@"+n.NodeID
+	}
+	c, nodes := after(f, record.ConditionRecord{}, 0), 0
+	for _, found := range c.Findings {
+		nodes += len(found.Nodes)
+	}
+	if len(c.Findings) > 11 || nodes != 10_000 || c.Unchecked != 10_000 || strings.Contains(fmt.Sprint(c), "secret") {
+		t.Errorf("want 11 findings without a password, and all nodes named and unchecked; got %d, %d and %d", len(c.Findings), nodes, c.Unchecked)
+	}
+}
+
+func BenchmarkJudge(b *testing.B) {
+	f := sound(10_000)
+	for b.Loop() {
+		Judge(f, &record.ConditionRecord{})
+	}
+}
