@@ -159,6 +159,7 @@ func TestAnOutageEndsAsUnknownOnlyIfNoNodeCouldStillKnow(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withShard(t, slow, func(s *shard) {
+				s.wantFindings(time.Second, "")
 				s.publish("node-1", reportsWrites(record.WritesDown, "Commits hang."))
 				s.switchOff("node-1")
 				s.wantFindings(time.Hour, "writes_down node_unreachable")

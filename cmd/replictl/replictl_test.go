@@ -569,7 +569,7 @@ func TestNodesClustersAndTheLeaderAreShown(t *testing.T) {
 		StatusReason: "replication\nis broken", Present: true}}); err != nil {
 		t.Fatal(err)
 	}
-	if out := d.ok("node", "list"); !strings.Contains(out, "  REASON\n") || !strings.Contains(out, "  replication is broken  not healthy\n") {
+	if out := d.ok("node", "list"); !strings.Contains(out, "  REASON  ") || !strings.Contains(out, "  replication is broken  not healthy\n") {
 		t.Error(out)
 	}
 	if out := d.ok("node", "get", "node-2"); !strings.Contains(out, "UNHEALTHY: replication is broken\n") {

@@ -210,11 +210,21 @@ func (j *judge) addIfLasting(about subject, data record.Document, lasts time.Dur
 // keep repeats the earlier findings of a node that cannot report now, because silence proves nothing.
 func (j *judge) keep(node string, codes ...record.FindingCode) {
 	for _, code := range codes {
-		if e := j.before[subject{code: code, node: node}]; e != nil {
-			for _, data := range e.causes {
-				j.add(code, node, data)
-			}
+		about := subject{code: code, node: node}
+		if !j.wasFound(about) {
+			j.keepAge(about)
+			continue
 		}
+		for _, data := range j.before[about].causes {
+			j.add(code, node, data)
+		}
+	}
+}
+
+// keepAge remembers since when a silent node has had a problem, so that the problem does not have to last again when the node reports it.
+func (j *judge) keepAge(about subject) {
+	if j.before[about] != nil && !j.Out[about.node] {
+		j.pending.add(about, j.since(about), nil)
 	}
 }
 

@@ -123,6 +123,18 @@ func TestWorkExcusesNothingThatWasFoundBefore(t *testing.T) {
 	}
 }
 
+func TestAMomentOfSilenceDoesNotMakeAProblemNew(t *testing.T) {
+	f := sound(2)
+	var c record.ConditionRecord
+	for _, f.Nodes[1].Status = range []record.Status{record.StatusUnhealthy, record.StatusUnreachable} {
+		c = after(f, c, time.Minute)
+	}
+	f.Nodes[1].Status = record.StatusUnhealthy
+	if got := Judge(f, &c); len(got.Findings) != 1 || !got.Findings[0].Since.Equal(start) {
+		t.Errorf("want the node unhealthy since the start; got %+v", got)
+	}
+}
+
 func TestEachNodeKeepsItsOwnBeginning(t *testing.T) {
 	f := sound(3)
 	f.Nodes[1].Status = record.StatusUnavailable
@@ -130,7 +142,8 @@ func TestEachNodeKeepsItsOwnBeginning(t *testing.T) {
 	f.Nodes[2].Status = record.StatusUnavailable
 	c = after(f, c, day)
 	f.Nodes[1].Status = record.StatusHealthy
-	if c = after(f, c, day); !c.Findings[0].Since.Equal(start.Add(day)) {
+	c = after(f, c, day)
+	if !c.Findings[0].Since.Equal(start.Add(day)) {
 		t.Errorf("want n2 down since the second day; got %+v", c.Findings)
 	}
 }

@@ -39,6 +39,9 @@ func (j *judge) judgeNode(n *record.Node) {
 	}
 	j.judgeRestart(n)
 	j.judgeCertificate(n.NodeID, n.Certificate, record.FindingNodeCertEnds, record.FindingNodeCertEnded)
+	if n.Status == record.StatusUnreachable || n.Status == record.StatusUnknown && n.StatusReason == "" {
+		j.keep(n.NodeID, record.FindingNodeWarns, record.FindingNodeForeign, record.FindingUnfinishedPackages)
+	}
 	if n.Certificate.Expired(j.At) { // that explains why the node is unreachable
 		return
 	}
@@ -73,6 +76,7 @@ func (j *judge) judgeStatus(n *record.Node) bool {
 		j.add(record.FindingNodeWarns, n.NodeID, data)
 		return true
 	case record.StatusUnreachable:
+		j.keepAge(subject{code: record.FindingNodeUnhealthy, node: n.NodeID})
 		about := subject{code: record.FindingNodeUnreachable, node: n.NodeID}
 		j.findings.add(about, *cmp.Or(n.GoneTS, new(j.since(about))), data)
 		return true

@@ -16,7 +16,7 @@ import (
 
 // Conditions reads the conditions of clusters for all views.
 //
-// The leader keeps them in the store. A leader of an older version does not, and a new leader needs a moment. Meanwhile, this replica
+// The leader keeps them in the store. A leader of an older version does not. While such a replica leads, this one
 // applies the same function to the stored nodes.
 type Conditions struct {
 	Store   store.Store
@@ -57,13 +57,14 @@ func (c *Conditions) OfEach(ctx context.Context, clusters []string) (map[string]
 		return nil, err
 	}
 	leader, _ := c.Leader()
-	outdated := slices.DeleteFunc(slices.Clone(clusters), func(id string) bool { return stored[id] != nil && term >= leader.Term })
+	kept := term >= leader.Term || leader.Version == c.Version
+	outdated := slices.DeleteFunc(slices.Clone(clusters), func(id string) bool { return stored[id] != nil && kept })
 	if err := c.judge(ctx, only, outdated, stored); err != nil {
 		return nil, err
 	}
 	found, sees := make(map[string]*record.Condition, len(clusters)), c.Rights.Sees(ctx)
 	for _, id := range clusters {
-		found[id] = &stored[id].Condition
+		found[id] = &cmp.Or(stored[id], &record.ConditionRecord{Condition: record.Condition{Cluster: id}}).Condition
 		for i, f := range found[id].Findings {
 			if f.Code == record.FindingHoldOverdue && !sees(id, record.HoldPlaybook) {
 				found[id].Findings[i].Data = nil
@@ -73,8 +74,7 @@ func (c *Conditions) OfEach(ctx context.Context, clusters []string) (map[string]
 	return found, nil
 }
 
-// judge replaces the stored conditions of clusters with those that follow from their stored nodes. It holds the nodes of only one cluster
-// at a time.
+// judge replaces the stored conditions of clusters with those that follow from their stored nodes.
 func (c *Conditions) judge(ctx context.Context, only string, clusters []string, stored map[string]*record.ConditionRecord) error {
 	if len(clusters) == 0 {
 		return nil
@@ -87,16 +87,9 @@ func (c *Conditions) judge(ctx context.Context, only string, clusters []string, 
 		}
 		runs = append(runs, found...)
 	}
-	for _, id := range clusters {
-		nodes, _, err := c.Store.Nodes(ctx, id, store.Page{})
-		if err != nil {
-			return err
-		}
+	return c.withNodes(ctx, clusters, func(id string, nodes []*record.Node) {
 		previous := cmp.Or(stored[id], &record.ConditionRecord{})
-		facts := condition.Facts{Cluster: id, Version: c.Version, At: record.Now(), Unwatched: true}
-		for i := range nodes {
-			facts.Nodes = append(facts.Nodes, &nodes[i])
-		}
+		facts := condition.Facts{Cluster: id, Nodes: nodes, Version: c.Version, At: record.Now(), Unwatched: true}
 		facts.Out, facts.Shards = map[string]bool{}, outage.FromStore(facts.Nodes, previous.Outages, facts.At)
 		for i := range runs {
 			if runs[i].Cluster != id {
@@ -108,7 +101,42 @@ func (c *Conditions) judge(ctx context.Context, only string, clusters []string, 
 			}
 		}
 		stored[id] = new(condition.Judge(&facts, previous))
+	})
+}
+
+// withNodes calls do() once for each of the clusters that has nodes. It holds the nodes of only one cluster at a time.
+func (c *Conditions) withNodes(ctx context.Context, clusters []string, do func(cluster string, nodes []*record.Node)) (err error) {
+	const few = 20 // for more clusters, it is faster to read all nodes
+	slices.Sort(clusters)
+	queries := clusters
+	if len(clusters) > few {
+		queries = []string{""}
 	}
+	var held []*record.Node
+	flush := func() {
+		if len(held) > 0 {
+			do(held[0].ClusterID, held)
+		}
+		held = nil
+	}
+	for page := (store.Page{Limit: 1000}); len(queries) > 0; {
+		var nodes []record.Node
+		if nodes, page.Cursor, err = c.Store.Nodes(ctx, queries[0], page); err != nil {
+			return err
+		}
+		for i := range nodes {
+			if len(held) > 0 && held[0].ClusterID != nodes[i].ClusterID {
+				flush()
+			}
+			if _, wanted := slices.BinarySearch(clusters, nodes[i].ClusterID); wanted {
+				held = append(held, &nodes[i])
+			}
+		}
+		if page.Cursor == "" {
+			queries = queries[1:]
+		}
+	}
+	flush()
 	return nil
 }
 

@@ -51,8 +51,9 @@ type Config struct {
 // Keeper keeps the conditions. It is safe for concurrent use.
 type Keeper struct {
 	Config
-	saving chan struct{} // a lock that keeps the writes in order; it is taken first
-	marked bool          // true once the store says that this term keeps the conditions; guarded by saving
+	saving  chan struct{} // a lock that keeps the writes in order; it is taken first
+	marked  bool          // true once the store says that this term keeps the conditions; guarded by saving
+	failing bool          // true once a refusal of the store has been logged; guarded by saving
 
 	mu       sync.Mutex // it is taken before the inventory's lock
 	running  bool       // true once Work knows the runs of the previous leader
@@ -144,11 +145,19 @@ func (k *Keeper) Update(ctx context.Context) error {
 		return err
 	}
 	for chunk := range slices.Chunk(ids, saveMax) {
-		if err := k.save(ctx, chunk, unsaved); err != nil {
+		switch err := k.save(ctx, chunk, unsaved); {
+		case err == nil:
+		case ctx.Err() != nil, errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrStaleTerm):
 			return err
+		default: // a fault of this table must not keep the nodes from being saved
+			if !k.failing {
+				k.Log.Error("cannot store the conditions of clusters, so the views may be outdated; trying again until it works", "error", err)
+			}
+			k.failing = true
+			return nil
 		}
 	}
-	k.marked = true
+	k.marked, k.failing = true, false
 	return nil
 }
 
