@@ -11,7 +11,7 @@ if (process.argv.includes('--test')) {
 } else {
   const dist = process.env.WEB_DIST ?? 'dist'
   await mkdir(dist, {recursive: true})
-  const minified = {...options, outdir: dist, minify: true, legalComments: 'none', metafile: true}
+  const minified = {...options, outdir: dist, minify: true, legalComments: 'none', metafile: true, preserveSymlinks: true} // licenses() needs paths in node_modules, even if that is a link
   const results = await Promise.all([
     build({...minified, entryPoints: {app: 'src/main.tsx'}, splitting: true, chunkNames: '[name]', publicPath: '/assets'}), // also writes rare.js, and chunk.js with the shared code
     build({...minified, entryPoints: {editor: 'src/editor/codemirror.ts', style: 'src/style.css'}}),

@@ -73,7 +73,11 @@ func (n simulated) info() agent.Info {
 
 // agents runs the agents of simulated nodes. Unlike the nodes of replibench, these nodes can have any name and health.
 type agents struct {
-	t *testing.T
+	t     *testing.T
+	since time.Time
+	url   string
+	etcd  *clientv3.Client
+	lease clientv3.LeaseID
 
 	changing sync.Mutex // guards nodes; it is taken after mu
 	nodes    []simulated
@@ -87,7 +91,7 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	t.Helper()
 	endpoint := testenv.FreeAddress(t)
 	in := install(t, append(flags, "--etcd-listen", endpoint)...)
-	a := &agents{t: t, nodes: slices.Clone(nodes), running: map[string]*agent.Agent{}}
+	a := &agents{t: t, since: time.Now().UTC(), nodes: slices.Clone(nodes), running: map[string]*agent.Agent{}}
 	mux := http.NewServeMux()
 	agent.Mount(mux, "/{agent}", func(r *http.Request) *agent.Agent {
 		a.mu.Lock()
@@ -110,22 +114,16 @@ func installWith(t *testing.T, nodes []simulated, flags ...string) (*installatio
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer etcd.Close()
+	t.Cleanup(func() { _ = etcd.Close() })
 	lease, err := etcd.Grant(t.Context(), 3600)
 	if err != nil {
 		t.Fatal(err)
 	}
+	a.url, a.etcd, a.lease = server.URL, etcd, lease.ID
 	var puts []clientv3.Op
-	for i, node := range nodes {
-		started, info := a.start(i), node.info()
-		var shards []membership.Shard
-		for _, s := range info.Shards {
-			shards = append(shards, membership.Shard{ID: s.ID, Role: s.Role, Lag: (*membership.Lag)(s.Lag), MinHealthyCopies: s.MinHealthyCopies})
-		}
-		key, _ := json.Marshal(membership.Node{NodeID: node.name, ClusterID: node.cluster, AgentURL: server.URL + "/" + strconv.Itoa(i), // marshalling this type cannot fail
-			JournalID: started.JournalID(), Kinds: started.Kinds(), StartTS: time.Now().UTC(), Shards: shards, Attributes: info.Attributes, Upkeep: info.Upkeep,
-			Status: info.Status, StatusReason: info.Reason, Role: info.Role, StoreID: info.StoreID, StoreVersion: info.StoreVersion})
-		puts = append(puts, clientv3.OpPut("/replicante/clusters/"+node.cluster+"/nodes/"+node.name, string(key), clientv3.WithLease(lease.ID)))
+	for i := range nodes {
+		a.start(i)
+		puts = append(puts, a.registration(i))
 	}
 	for some := range slices.Chunk(puts, 100) {
 		if _, err := etcd.Txn(t.Context()).Then(some...).Commit(); err != nil {
@@ -163,6 +161,31 @@ func (a *agents) change(i int, change func(*simulated)) {
 	a.changing.Lock()
 	defer a.changing.Unlock()
 	change(&a.nodes[i])
+}
+
+// report is like change, but also updates the node's etcd key, as a real agent does for an urgent fact.
+func (a *agents) report(i int, change func(*simulated)) {
+	a.t.Helper()
+	a.change(i, change)
+	if _, err := a.etcd.Do(a.t.Context(), a.registration(i)); err != nil {
+		a.t.Fatal(err)
+	}
+}
+
+// registration returns the write of a node's etcd key.
+func (a *agents) registration(i int) clientv3.Op {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	node, started := a.node(i), a.running[strconv.Itoa(i)]
+	info := node.info()
+	var shards []membership.Shard
+	for _, s := range info.Shards {
+		shards = append(shards, membership.Shard{ID: s.ID, Role: s.Role, Lag: (*membership.Lag)(s.Lag), MinHealthyCopies: s.MinHealthyCopies})
+	}
+	key, _ := json.Marshal(membership.Node{NodeID: node.name, ClusterID: node.cluster, AgentURL: a.url + "/" + strconv.Itoa(i), // marshalling this type cannot fail
+		JournalID: started.JournalID(), Kinds: started.Kinds(), StartTS: a.since, Shards: shards, Attributes: info.Attributes, Upkeep: info.Upkeep,
+		Status: info.Status, StatusReason: info.Reason, Role: info.Role, StoreID: info.StoreID, StoreVersion: info.StoreVersion})
+	return clientv3.OpPut("/replicante/clusters/"+node.cluster+"/nodes/"+node.name, string(key), clientv3.WithLease(a.lease))
 }
 
 // start starts a node's agent. If the agent is already running, start first stops it and its actions.

@@ -94,7 +94,7 @@ func holdByKeyboard(in *installation, tab *tab) {
 	in.replictlAs(strings.TrimSpace(in.Do("auth", "token", "create", "bob", "--user", "bob")), "node", "hold", "catalog-3", "-c", "catalog", "--reason", "a new disk")
 	tab.move("/")
 	tab.awaitIn("#held", "node catalog-3 is held by")
-	tab.await("no fault and no progress", "!document.querySelector('#held .bar') && !"+found(".tile", "catalog")+".matches('.bad')")
+	tab.await("no fault and no progress", "!document.querySelector('#held .bar') && !"+found(".tile", "catalog")+".matches('.bad, .warn')")
 	tab.checkRunScreen("held-now")
 	var clusters []struct{ Unhealthy int }
 	if in.Read(&clusters, "cluster", "list", "-l", "engine=mongodb"); len(clusters) != 1 || clusters[0].Unhealthy != 1 {

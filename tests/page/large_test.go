@@ -54,7 +54,11 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/api/v1/clusters":
 		clusters := make([]any, max(1, l.clusters)) // without a cluster, the page would ask for the first node
 		for i := range clusters {
-			clusters[i] = map[string]any{"cluster_id": fmt.Sprintf("shop-%04d", i), "nodes": 5, "present": 5, "unhealthy": i % 250 / 249, "description": "orders of a web shop",
+			condition := record.Condition{Unchecked: 5, WritesUnknown: true}
+			if i%250 == 249 {
+				condition.Findings = []record.ClusterFinding{{Code: record.FindingNodeUnhealthy, Severity: record.SeverityWarning, Summary: "not healthy", Nodes: []string{"db-2"}}}
+			}
+			clusters[i] = map[string]any{"cluster_id": fmt.Sprintf("shop-%04d", i), "nodes": 5, "present": 5, "condition": condition, "description": "orders of a web shop",
 				"labels": map[string]string{"engine": []string{"redis", "postgres"}[i%2], "env": "production", "tier": fmt.Sprint(i % 5)}}
 		}
 		answer(map[string]any{"items": clusters, "next_cursor": ""})

@@ -113,7 +113,8 @@ func TestANightOnThePage(t *testing.T) {
 		tab.awaitPart("Needs a person", "compact search Look at 1 node with an unknown result: es-1")
 		tab.awaitPart("Running", "compact demo stage compact")
 		tab.awaitPart("Queued", "rolling-restart demo run compact of the same cluster has to end first.*failing-node demo")
-		tab.awaitPart("Clusters", "orders 2 nodes 1 unhealthy pg-2 demo 3 nodes all healthy compact running .* payments 1 node all healthy frozen peak")
+		tab.awaitPart("Clusters", "orders 2 nodes not healthy pg-2 demo 3 nodes all healthy settings not checked, writes unknown compact running .* "+
+			"payments 1 node all healthy settings not checked, writes unknown frozen peak")
 		tab.awaitPart("Next 12 hours", "in 2 h.* tonight starts compact on sessions .* Freeze peak ends")
 		tab.await("the data is called live", "document.querySelector('.freshness').innerText.endsWith('live')")
 		if headings := eval[string](tab, "[...document.querySelectorAll('h2')].filter((e) => e.parentNode.getBoundingClientRect().bottom < innerHeight).map((e) => e.firstChild.data.trim()).join()"); !strings.HasPrefix(headings, "Needs a person,Running,Queued,Clusters,Next 12 hours") {
@@ -124,7 +125,7 @@ func TestANightOnThePage(t *testing.T) {
 		tab.awaitPart("Running", ` ago`)
 		tab.size(1440, 900)
 		tab.click("Clusters")
-		tab.await("the unhealthy node counts", found("tr", "orders")+".innerText.includes('1 unhealthy')")
+		tab.await("the unhealthy node counts", found("tr", "orders")+".innerText.match(/not healthy\\s+pg-2/)")
 		tab.await("the focus has left the menu", "document.activeElement.id === 'main'")
 	})
 
@@ -204,8 +205,8 @@ func TestNowIsReadableWith1000Clusters(t *testing.T) {
 	tab := openTab(t, openBrowser(t), server.URL)
 	tab.size(1440, 900)
 	tiles := func(n int) string { return fmt.Sprintf("document.querySelectorAll('.tile').length === %d", n) }
-	tab.awaitPart("Clusters", "4 unhealthy .* 996 quiet shop-0249 5 nodes 1 unhealthy")
-	tab.await("all fits into the window", tiles(10)+" && document.documentElement.scrollHeight <= innerHeight")
+	tab.awaitPart("Clusters", "4 with problems .* 996 quiet shop-0249 5 nodes not healthy db-2")
+	tab.await("all fits into the window", tiles(8)+" && document.documentElement.scrollHeight <= innerHeight")
 	tab.click("Show all 1,000")
 	tab.await("each cluster has a tile", tiles(1000))
 	tab.clickOn("the count of unhealthy clusters", found("button", "4"))

@@ -54,7 +54,7 @@ func TestScreensForTheDocuments(t *testing.T) {
 	tab.size(1360, 860)
 	tab.click("Cancel")
 	shoot("cancel", "replictl run cancel "+running)
-	show("/", "now", "Approve or reject it", "tonight", "1 unhealthy", "Failed in the last")
+	show("/", "now", "Approve or reject it", "tonight", "not healthy", "Failed in the last")
 	tab.jump("re")
 	tab.await("the search has ended", "document.querySelector('[role=listbox][aria-busy=false]')?.innerText.includes('redis-1')")
 	shoot("jump")

@@ -95,7 +95,7 @@ func TestNoScreenIsWiderThanItsWindow(t *testing.T) {
 		{"/runs/" + campaign, "STAGE", "Approve", "replictl run approve"},
 		{"/start?playbook=PLAYBOOK&cluster=CLUSTER", "PARAM", "Plan", "Plan: 502 nodes", "Start this run", "replictl run start"},
 		{"/start?playbook=CAMPAIGN", "A pattern of their names", "Plan", "Start this campaign"},
-		{"/clusters", "1 unhealthy"},
+		{"/clusters", "not healthy"},
 		{"/clusters/CLUSTER", "NODE"},
 		{"/clusters/CLUSTER?node=NODE", "What was done to it", "Disable", "replictl node disable"},
 		{"/clusters/OTHER", "NODE"},

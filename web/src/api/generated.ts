@@ -739,6 +739,7 @@ export interface Certificate {
   name?: string
   not_after: string
   not_before: string
+  renewed?: boolean
 }
 
 export interface Change {
@@ -780,6 +781,7 @@ export interface DraftDocument {
 }
 
 export interface Checkup {
+  conditions?: Condition[]
   etcd?: EtcdState
   findings: Finding[]
   fleet?: FleetState
@@ -787,6 +789,28 @@ export interface Checkup {
   replicas?: ReplicaState[]
   store?: StoreState
   ts: string
+}
+
+export interface Condition {
+  cluster: string
+  excused?: string[]
+  findings?: ClusterFinding[]
+  unchecked?: number
+  writes_unknown?: boolean
+}
+
+export interface ClusterFinding {
+  code: string
+  data?: {
+    [k: string]: unknown
+  }
+  explanation?: Explanation
+  more_nodes?: number
+  nodes?: string[]
+  severity: string
+  shard?: string
+  since: string
+  summary?: string
 }
 
 export interface EtcdState {
@@ -827,6 +851,9 @@ export interface FleetState {
   statuses?: {
     [k: string]: number
   }
+  unchecked?: number
+  without_findings?: number
+  writes_unknown?: number
 }
 
 export interface ReplicaState {
@@ -877,6 +904,7 @@ export interface OmissionReason {
 
 export interface Cluster {
   cluster_id: string
+  condition?: Condition
   description?: string
   disabled?: number
   first_unhealthy?: string
@@ -1117,12 +1145,14 @@ export interface Guest {
 export interface Upkeep {
   boot_ts?: string
   caveats?: Caveat[]
+  certificates?: Certificate[]
   cluster_fault?: boolean
   driver?: string
   explained?: boolean
   goes_late?: boolean
   hand_over_blocked?: string
   individual?: string[]
+  lasting?: Obstacle[]
   left_for?: string
   marks?: string[]
   member_count?: number
@@ -1130,6 +1160,7 @@ export interface Upkeep {
   members?: Member[]
   needs_reboot?: string
   needs_restart?: string
+  next_start?: NextStart
   other_work?: OtherWork[]
   restart_cures?: boolean
   restart_unknown?: string
@@ -1145,9 +1176,25 @@ export interface Upkeep {
   writes?: WritesReport
 }
 
+export interface Obstacle {
+  actions?: string[]
+  advice?: string
+  cause: string
+  kind: string
+  since?: string
+  work?: string
+}
+
 export interface Member {
   address?: string
   id: string
+}
+
+export interface NextStart {
+  changes?: number
+  harms?: Harm[]
+  not_checked?: boolean
+  pending?: boolean
 }
 
 export interface OtherWork {
@@ -1365,6 +1412,7 @@ export interface HistoryEntry {
   late?: boolean
   node_count?: number
   nodes?: string[]
+  pause_ms?: number
   reason?: string
   run_id?: string
   shard?: string
@@ -1599,6 +1647,7 @@ export interface Node {
   effects?: {
     [k: string]: string
   }
+  findings?: ClusterFinding[]
   gone_ts?: string
   hangs?: boolean
   hold?: Hold
@@ -1992,6 +2041,7 @@ export interface Pause {
 }
 
 export interface Picture {
+  condition?: Condition
   datastores?: Tally[]
   /** At most 12 nodes that need attention, worst first. Only for the shape summary. */
   exceptions?: string[]
@@ -2044,6 +2094,7 @@ export interface PictureNode {
   effects?: {
     [k: string]: string
   }
+  findings?: ClusterFinding[]
   gone_ts?: string
   hangs?: boolean
   hold?: Hold
@@ -2133,6 +2184,7 @@ export interface Plan {
   cluster: string
   cluster_rules?: PlanRules
   conclusion?: Conclusion
+  condition?: Condition
   disabled?: DisabledNode[]
   error?: Error
   forecast?: Forecast

@@ -17,10 +17,12 @@ const periods = [['', 'Any time'], ['12h', 'Last 12 hours'], ['24h', '24 hours']
 const looks: Record<string, string> = {
   joined: 'ADDED', disabled: 'DISABLED', down: 'UNHEALTHY', silent: 'UNREACHABLE', up: 'HEALTHY', primary: 'NEW_ROLE', role: 'NEW_ROLE',
   writes_down: 'WRITES_DOWN', writes_up: 'HEALTHY', restart: 'RESTARTED', reboot: 'RESTARTED', version: 'NEW_VERSION', interrupted: 'RETRIED',
+  finding: 'WARNING', finding_ended: 'NO_LONGER_FOUND',
 }
 
-function lookOf({kind, state, unplanned}: HistoryEntry): string {
+function lookOf({kind, state, to, unplanned}: HistoryEntry): string {
   if (kind === 'primary' && unplanned) return 'FAILOVER'
+  if (kind === 'writes_up' && to !== 'up') return 'UNKNOWN'
   if (kind === 'hold' && state === 'DONE') return 'RELEASED'
   return state ? shownActivity(state) : (looks[kind] ?? 'GAP')
 }

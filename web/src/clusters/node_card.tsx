@@ -3,6 +3,8 @@ import type {PictureCopy, PictureNode} from '../api/types'
 import {count} from '../data/runs'
 import {styleOf, Sign, wordsOf} from '../ui/state'
 import {Ago} from '../ui/time'
+import {besideStatus, lookOf} from './condition'
+import {Worst} from './findings'
 import {lagOf, objectionOf, statusOf, whyOf} from './statuses'
 
 /** Cards is the state that all node cards of one picture share. */
@@ -53,7 +55,8 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
   const status = statusOf(node)
   const work = upkeep?.other_work?.[0]
   const chip = (need: string, why: string | undefined) => why && <span class={'chip ' + needs[need]![0]} title={why}>{needs[need]![1]}</span>
-  const tone = mark?.state === 'RUNNING' ? 'busy' : status === 'HEALTHY' ? '' : styleOf(status).tone
+  const problems = besideStatus(node)
+  const tone = mark?.state === 'RUNNING' ? 'busy' : status !== 'HEALTHY' ? styleOf(status).tone : problems[0] ? styleOf(lookOf(problems[0])).tone : ''
   const next = mark?.state === 'PENDING' && cards.next.includes(name)
   return (
     <button type="button" class={`node-card ${tone}${node.stale ? ' stale' : ''}`} aria-current={cards.selected === name || undefined} onClick={() => cards.open(name)}>
@@ -79,6 +82,7 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
           {whyOf(node)}
         </span>
       )}
+      <Worst of={problems} />
       <span class="line">
         {!linked && node.behind && <Lag of={node} />}
         {node.stale && (

@@ -2,7 +2,7 @@ import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {Missing} from '../access/missing'
 import {read} from '../api/client'
-import type {Node, PictureNode} from '../api/types'
+import type {Condition, Node, PictureNode} from '../api/types'
 import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
 import {PendingUpdates} from '../fleet/behind'
@@ -16,6 +16,8 @@ import {Panel} from '../ui/panel'
 import {State, wordsOf} from '../ui/state'
 import {Table} from '../ui/table'
 import {Ago, Time} from '../ui/time'
+import {findingsOf} from './condition'
+import {Findings} from './findings'
 import {NodeHold} from './hold'
 import {pathOf, pathOfNode} from './links'
 import {Lag, roleOf, Version} from './node_card'
@@ -23,12 +25,13 @@ import {lagOf, objectionOf, statusOf} from './statuses'
 
 interface Props {
   node: PictureNode
+  condition: Condition | undefined
   again: () => void
   close: () => void
 }
 
 /** NodePanel shows a node's facts, history and commands. */
-export function NodePanel({node, again, close}: Props): JSX.Element {
+export function NodePanel({node, condition, again, close}: Props): JSX.Element {
   const args = ['--cluster', node.cluster_id]
   const {upkeep, present} = node
   const current = node.silent || node.status === 'UNREACHABLE' ? undefined : upkeep
@@ -50,6 +53,7 @@ export function NodePanel({node, again, close}: Props): JSX.Element {
         <NodeHold node={node} again={again} />
         <Commands node={node} again={again} />
       </div>
+      <Findings of={findingsOf(node, condition)} />
       <Facts
         of={[
           ['observed', node.observed_ts && <Ago ts={node.observed_ts} />],

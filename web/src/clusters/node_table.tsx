@@ -9,8 +9,10 @@ import {Numbers} from '../ui/progress'
 import {State} from '../ui/state'
 import {isLong, Table, type Column} from '../ui/table'
 import {Ago} from '../ui/time'
+import {besideStatus, problemsOf} from './condition'
+import {Worst} from './findings'
 import {roleOf, Version} from './node_card'
-import {byName, byStatus} from './order'
+import {byName, byStatus, worstFirst} from './order'
 import {greatestLag, lagOf, statusOf, whyOf} from './statuses'
 
 interface Props {
@@ -29,13 +31,14 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
 
   const ordered = useMemo(() => byName(nodes), [nodes])
   const groups = useMemo(() => byStatus(ordered), [ordered])
-  const sorted = useMemo(() => (inOrderOfNames ? ordered : groups.flatMap(([, group]) => group)), [groups, inOrderOfNames])
+  const sorted = useMemo(() => (inOrderOfNames ? ordered : groups.flatMap(([, group]) => worstFirst(group))), [groups, inOrderOfNames])
   const rows = useMemo(() => {
     const wanted = text.toLowerCase().split(' ').filter(Boolean)
     return sorted.filter((node) => (chosen.length === 0 || chosen.includes(statusOf(node))) && wanted.every((word) => textOf(node).includes(word)))
   }, [sorted, text, chosen.join()])
   const counts: Counts = Object.fromEntries(groups.map(([status, group]) => [status, group.length]))
   const [hasRole, hasLag, hasVersion, hasWhy] = useMemo(() => [roleOf, greatestLag, (node: PictureNode) => node.store_version, whyOf].map((cell) => nodes.some(cell)), [nodes])
+  const hasProblems = useMemo(() => nodes.some((node) => besideStatus(node).length), [nodes])
   const isOlder = (node: PictureNode): boolean => versions.some(({value, older}) => older && value === node.store_version)
   const columns: (Column<PictureNode> | false | undefined)[] = [
     {name: 'Status', cell: (node) => <State of={statusOf(node)} />},
@@ -46,6 +49,7 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
     {name: 'Attributes', cell: (node) => pairs(node.attributes), wide: true, grows: !hasWhy},
     hasWhy && {name: 'Why', cell: (node) => whyOf(node) && (isLong(rows) ? whyOf(node) : <Fold>{whyOf(node)}</Fold>), wide: true, grows: true},
     {name: 'Observed', cell: (node) => <Ago ts={node.observed_ts} />, when: true, number: true},
+    hasProblems && {name: 'Findings', cell: (node) => <Worst of={besideStatus(node)} />, wide: isLong(rows)},
   ]
   return (
     <section class="node-table">
@@ -86,7 +90,7 @@ const texts = new WeakMap<PictureNode, string>()
 function textOf(node: PictureNode): string {
   let text = texts.get(node)
   if (text === undefined) {
-    text = [node.node_id, node.role, node.store_version, pairs(node.attributes), node.status_reason, node.hold && whyOf(node)].join(' ').toLowerCase()
+    text = [node.node_id, node.role, node.store_version, pairs(node.attributes), node.status_reason, node.hold && whyOf(node), ...problemsOf(node).map(({summary}) => summary)].join(' ').toLowerCase()
     texts.set(node, text)
   }
   return text

@@ -1,5 +1,6 @@
 import type {Node} from '../api/types'
 import {nodeStates} from '../data/runs'
+import {problemsOf} from './condition'
 import {statusOf} from './statuses'
 
 const natural = new Intl.Collator('en', {numeric: true})
@@ -13,6 +14,16 @@ export function byName(nodes: Node[]): Node[] {
     last = {names, places: names.map((_, i) => i).sort((a, b) => natural.compare(names[a]!, names[b]!))}
   }
   return last.places.map((place) => nodes[place]!)
+}
+
+/** worstFirst puts the nodes with an error first, and those with a warning next. Otherwise it keeps their order. */
+export function worstFirst(nodes: Node[]): Node[] {
+  const ranks: Node[][] = [[], [], []]
+  for (const node of nodes) {
+    const [worst] = problemsOf(node)
+    ranks[!worst ? 2 : worst.severity === 'error' ? 0 : 1]!.push(node)
+  }
+  return ranks.flat()
 }
 
 /** byStatus groups nodes by status, and keeps their order within a group. Unknown statuses and those that need attention come first. */

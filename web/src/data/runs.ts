@@ -96,3 +96,9 @@ function outcome(counts: Counts, unit: string): string {
   const all = total(counts)
   return done === all ? `${count(all, unit)} done` : `${done.toLocaleString('en')} of ${count(all, unit)} done`
 }
+
+/** namesOf lists the first few names, and counts the rest. */
+export function namesOf(names: string[]): string {
+  const shown = 5
+  return names.slice(0, shown).join(', ') + (names.length > shown ? ` and ${names.length - shown} more` : '')
+}

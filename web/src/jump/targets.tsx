@@ -2,7 +2,7 @@ import type {ComponentChildren} from 'preact'
 import {useEffect, useMemo, useState} from 'preact/hooks'
 import {pathWith, read} from '../api/client'
 import type {Behind, FoundNodes, List, Offer, Playbook, Run} from '../api/types'
-import {Health, readClusters} from '../clusters/health'
+import {readClusters, Verdict} from '../clusters/health'
 import {pathOf} from '../clusters/links'
 import {selectorText} from '../clusters/selector'
 import {holdState} from '../clusters/statuses'
@@ -120,7 +120,7 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
       'Clusters',
       typed ? (clusters.value.value?.items ?? []) : [],
       (one) => rankOf(words, one.cluster_id, `${selectorText(one.labels ?? {})} ${one.description ?? ''}`),
-      (one) => ({name: one.cluster_id, about: <Health of={one} />, to: pathOf(one.cluster_id)}),
+      (one) => ({name: one.cluster_id, about: <Verdict of={one} />, to: pathOf(one.cluster_id)}),
     ),
     group(
       'Versions',

@@ -1,4 +1,5 @@
-import type {Cluster, ClusterFreeze, Run} from '../api/types'
+import type {Cluster, ClusterFinding, ClusterFreeze, Run} from '../api/types'
+import {problemsOf, verdictOf} from '../clusters/condition'
 import {hasAlarm} from '../run/figures'
 
 // Selects and sorts the runs and clusters of the Now screen.
@@ -34,6 +35,8 @@ export function sorted(open: Run[], ended: Run[], since: number): Sorted {
 /** Tile is a cluster with its active freezes and open runs. */
 export interface Tile {
   cluster: Cluster
+  /** The cluster's worst error or warning. */
+  worst: ClusterFinding | undefined
   /** The freezes in effect now. */
   freezes: ClusterFreeze[]
   /** The cluster's open runs, with queued runs last. */
@@ -42,10 +45,10 @@ export interface Tile {
 
 /** The kinds of tiles, most urgent first. A tile can belong to several kinds. */
 export const kinds = {
-  unhealthy: (tile: Tile): boolean => Boolean(tile.cluster.unhealthy || tile.cluster.held?.overdue),
+  unhealthy: (tile: Tile): boolean => Boolean(tile.worst),
   busy: (tile: Tile): boolean => tile.runs.length > 0,
   frozen: (tile: Tile): boolean => tile.freezes.length > 0,
-  quiet: (tile: Tile): boolean => !tile.cluster.unhealthy && tile.runs.length + tile.freezes.length === 0,
+  quiet: (tile: Tile): boolean => verdictOf(tile.cluster)[0] === 'HEALTHY' && tile.runs.length + tile.freezes.length === 0,
 }
 
 /** tilesOf returns a tile for each cluster, most urgent first. Equally urgent clusters keep their order. */
@@ -54,8 +57,9 @@ export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
   for (const run of open.toSorted((a, b) => +isQueued(a) - +isQueued(b) || inLine(a, b))) {
     if (!run.campaign) runs.get(run.cluster)?.push(run) ?? runs.set(run.cluster, [run])
   }
-  const rank = (tile: Tile): number => (kinds.unhealthy(tile) ? 0 : tile.runs.some(needsPerson) ? 1 : kinds.busy(tile) ? 2 : kinds.frozen(tile) ? 3 : 4)
+  const rank = (tile: Tile): number =>
+    [tile.worst?.severity === 'error', tile.worst, tile.runs.some(needsPerson), kinds.busy(tile), tile.cluster.condition?.excused, kinds.frozen(tile), true].findIndex(Boolean)
   return clusters
-    .map((cluster) => ({cluster, freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
-    .sort((a, b) => rank(a) - rank(b) || (b.cluster.unhealthy ?? 0) - (a.cluster.unhealthy ?? 0))
+    .map((cluster) => ({cluster, worst: problemsOf(cluster.condition)[0], freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
+    .sort((a, b) => rank(a) - rank(b))
 }

@@ -1,14 +1,15 @@
 import type {JSX} from 'preact'
+import {lookOf} from '../clusters/condition'
 import {styleOf, Sign} from '../ui/state'
 import {kinds, type Sorted, type Tile} from './picture'
 
 /** Summary shows a count for each list on the screen, as a link to that list. Only counts of problems are coloured. */
 export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Element {
-  const unhealthy = tiles.reduce((sum, tile) => sum + (tile.cluster.unhealthy ?? 0), 0)
+  const worst = tiles[0]?.worst
   const numbers: [id: string, like: string, n: number, one: string, many?: string][] = [
     ['person', 'NEEDS_APPROVAL', lists.person.length, 'run needs a person', 'runs need a person'],
     ['failed', 'FAILED', lists.failed.length, 'failed run', 'failed runs'],
-    ['clusters', 'UNHEALTHY', unhealthy, 'unhealthy node', 'unhealthy nodes'],
+    ['clusters', worst ? lookOf(worst) : 'HEALTHY', tiles.filter(kinds.unhealthy).length, 'cluster with problems', 'clusters with problems'],
     ['waiting', 'WAITING', lists.waiting.length, 'waiting'],
     ['running', 'RUNNING', lists.running.length, 'running'],
     ['held', 'HELD', lists.held.length, 'held node', 'held nodes'],

@@ -1,18 +1,19 @@
 import type {JSX} from 'preact'
 import {pathWith} from '../api/client'
+import {lookOf} from '../clusters/condition'
 import {Health} from '../clusters/health'
 import {pathOf} from '../clusters/links'
 import {count, titleOf} from '../data/runs'
 import {query, setQuery} from '../router'
 import {listedState} from '../run/figures'
-import {Sign, State, wordsOf} from '../ui/state'
+import {Sign, State, styleOf, wordsOf} from '../ui/state'
 import {Time} from '../ui/time'
 import {More} from './part'
 import {kinds, needsPerson, type Tile} from './picture'
 import {StageBar} from './progress'
 
 /** shown is how many tiles there are until the user asks for all. */
-const shown = 10
+const shown = 8
 const shownRuns = 2
 
 const signs: Record<string, string> = {unhealthy: 'UNHEALTHY', busy: 'RUNNING', frozen: 'FROZEN', quiet: 'HEALTHY'}
@@ -36,7 +37,7 @@ export function Tiles({tiles}: {tiles: Tile[]}): JSX.Element {
           {Object.entries(kinds).map(([kind, is]) => (
             <button key={kind} type="button" class="plain" aria-pressed={kind === chosen?.[0]} onClick={() => setQuery({clusters: kind === chosen?.[0] ? '' : kind})}>
               <Sign state={signs[kind]!} />
-              <b>{tiles.filter(is).length.toLocaleString('en')}</b> {kind}
+              <b>{tiles.filter(is).length.toLocaleString('en')}</b> {kind === 'unhealthy' ? 'with problems' : kind}
             </button>
           ))}
         </p>
@@ -57,22 +58,15 @@ export function Tiles({tiles}: {tiles: Tile[]}): JSX.Element {
 }
 
 function ClusterTile({tile}: {tile: Tile}): JSX.Element {
-  const {cluster, freezes, runs} = tile
-  const path = pathOf(cluster.cluster_id)
-  const tone = kinds.unhealthy(tile) ? 'bad' : runs.some(needsPerson) ? 'warn' : ''
+  const {cluster, worst, freezes, runs} = tile
+  const tone = worst ? styleOf(lookOf(worst)).tone : runs.some(needsPerson) ? 'warn' : ''
   return (
     <li class={'tile ' + tone}>
       <h3>
-        <a href={path}>{cluster.cluster_id}</a> <span class="soft">{count(cluster.nodes, 'node')}</span>
+        <a href={pathOf(cluster.cluster_id)}>{cluster.cluster_id}</a> <span class="soft">{count(cluster.nodes, 'node')}</span>
       </h3>
       <div>
         <Health of={cluster} />
-        {cluster.first_unhealthy && (
-          <a href={pathWith(path, {node: cluster.first_unhealthy})} title={cluster.first_unhealthy}>
-            {cluster.first_unhealthy}
-            {cluster.unhealthy! > 1 && ', …'}
-          </a>
-        )}
       </div>
       {freezes.slice(0, 1).map(({name, reason, until_ts}) => (
         <div key={name} title={reason}>

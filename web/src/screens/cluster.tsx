@@ -1,8 +1,9 @@
 import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
 import {problemFrom, read} from '../api/client'
-import type {ClusterDocument, PictureNode} from '../api/types'
+import type {ClusterDocument, Condition, PictureNode} from '../api/types'
 import {ClusterDifferences} from '../clusters/differences'
+import {ClusterCondition} from '../clusters/findings'
 import {ClusterHistory} from '../clusters/history'
 import {LabelLinks, pathOf} from '../clusters/links'
 import {NodePanel} from '../clusters/node_panel'
@@ -17,7 +18,6 @@ import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
 import {OpenOutages} from '../run/writes'
 import {Banner} from '../ui/banner'
-import {Message} from '../ui/message'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {isLong} from '../ui/table'
@@ -36,6 +36,8 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
   const stored = all.value.value
   const large = isLong(stored ?? [])
   const [picture, drawn] = usePicture(cluster, large && open ? {node: open} : {}, large ? 10_000 : undefined)
+  // The picture has the condition too, but it needs a leader, and waits for agents.
+  const condition = useLoaded('condition of ' + cluster, () => readIfFound<Condition>(pathOf(cluster) + '/condition'), 2500)
   const [next, setNext] = useState<string[]>([])
   // Any replica can list the stored nodes, but only the leader has their current facts.
   const fresh = drawn.problem.value ? undefined : picture
@@ -43,12 +45,12 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
     const newer = new Map(fresh?.nodes.map((node) => [node.node_id, node]))
     return stored?.map((node) => newer.get(node.node_id) ?? node)
   }, [stored, fresh])
-  const again = (): void => [all, drawn].forEach((loaded) => loaded.again())
+  const again = (): void => [all, drawn, condition].forEach((loaded) => loaded.again())
 
   const view = viewOf(views)
   const shown = open === undefined ? undefined : nodes?.find((node) => node.node_id === open)
   return (
-    <WithPanel panel={shown && <NodePanel key={open} node={shown} again={again} close={() => setQuery({node: undefined})} />}>
+    <WithPanel panel={shown && <NodePanel key={open} node={shown} condition={condition.value.value} again={again} close={() => setQuery({node: undefined})} />}>
       <div class="title">
         <h1>
           <a href="/clusters">Clusters</a> <span class="soft">/</span> {cluster}
@@ -67,11 +69,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <LabelLinks of={labels} /> {spec.description}
         </p>
       )}
-      {picture?.splits?.map((split) => (
-        <Banner key={split.message} like="FAILED">
-          <Message of={split} />
-        </Banner>
-      ))}
+      <ClusterCondition of={condition} />
       {picture?.freezes?.map(({name, reason, until_ts}) => (
         <Banner key={name} like="FROZEN">
           <b>Frozen until {until_ts ? <Time ts={until_ts} /> : 'somebody lifts the freeze'}</b>
@@ -102,10 +100,14 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
 
 /** readDocument returns an empty document for a cluster that has none. */
 async function readDocument(cluster: string): Promise<Pick<ClusterDocument, 'labels' | 'spec'>> {
+  return (await readIfFound<ClusterDocument>(pathOf(cluster))) ?? {spec: {}}
+}
+
+async function readIfFound<T>(path: string): Promise<T | undefined> {
   try {
-    return await read<ClusterDocument>(pathOf(cluster))
+    return await read<T>(path)
   } catch (error) {
-    if (problemFrom(error).status === 404) return {spec: {}}
+    if (problemFrom(error).status === 404) return undefined
     throw error
   }
 }

@@ -83,7 +83,7 @@ function Clusters(): JSX.Element {
                 columns={[
                   {name: 'Cluster', cell: ({cluster_id}) => <a href={pathOf(cluster_id)}>{cluster_id}</a>},
                   {name: 'Nodes', cell: (cluster) => cluster.nodes.toLocaleString('en'), number: true, wide: isLong(rows)},
-                  {name: 'Health', cell: (cluster) => <Health of={cluster} />},
+                  {name: 'Condition', cell: (cluster) => <Health of={cluster} />},
                   ...(anyGone ? [{name: 'Agents gone', cell: (cluster: Cluster) => cluster.nodes - cluster.present || '', number: true, wide: true}] : []),
                   {name: 'Datastore', cell: ({cluster_id}) => <Versions of={facts.get(cluster_id)?.versions ?? []} />, wide: isLong(rows)},
                   {name: 'Primary', cell: ({cluster_id}) => primaryOf(facts.get(cluster_id)), wide: true},

@@ -3,6 +3,8 @@ import {useEffect, useRef, useState} from 'preact/hooks'
 import {ask, Problem, problemFrom, read} from '../api/client'
 import type {CampaignPlan, Cluster, List, Plan, PlanOverride, Playbook, Run, RunRequest} from '../api/types'
 import {CampaignPlanView, concerned} from '../campaigns/plan'
+import {problemsOf} from '../clusters/condition'
+import {Findings} from '../clusters/findings'
 import {isPattern, scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {count, isCampaign} from '../data/runs'
@@ -238,6 +240,7 @@ function beginningOf({stages}: CampaignPlan): string {
 
 function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan; request: Request; lifted: Lifted; close: () => void}): JSX.Element {
   const {campaign} = plan
+  const problems = problemsOf(plan.condition)
   const lifts = freeze ? 'Ignore the freeze' : rule?.label
   return (
     <Confirm
@@ -246,6 +249,7 @@ function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan
         [campaign ? 'selects from' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
         [campaign ? 'campaign' : 'playbook', `${request.playbook} revision ${request.revision}`],
         ['concerns', campaign ? concerned(campaign) : count(touched(plan), 'node')],
+        ['findings', problems.length > 0 && <Findings of={problems} />],
         ['refused', isRefused(plan) && <Message of={plan.error} />],
         [rule && !isRefused(plan) ? 'blocked by' : 'would wait', plan.would_wait && <Message of={plan.would_wait} />],
       ]}

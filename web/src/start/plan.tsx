@@ -1,18 +1,14 @@
 import {toChildArray, type ComponentChildren, type JSX} from 'preact'
 import type {Fault, Plan, PlanStep} from '../api/types'
+import {problemsOf} from '../clusters/condition'
+import {Findings} from '../clusters/findings'
 import {Rules} from '../clusters/rules'
-import {capital, count} from '../data/runs'
+import {capital, count, namesOf} from '../data/runs'
 import {causedBy, Message} from '../ui/message'
 import {LinkedText} from '../ui/linked_text'
 import {Time} from '../ui/time'
 import {ForecastView} from './settings'
 import {batchesText, PlannedStage, waitText} from './stage'
-
-/** namesOf lists the first few names, and counts the rest. */
-function namesOf(names: string[]): string {
-  const shown = 5
-  return names.slice(0, shown).join(', ') + (names.length > shown ? ` and ${names.length - shown} more` : '')
-}
 
 /** touched counts the nodes that a plan acts on. */
 export function touched(plan: Plan): number {
@@ -91,10 +87,12 @@ export function Review({plan}: {plan: Plan}): JSX.Element {
   const {cluster_rules: rules, warnings = [], conclusion, would_wait: wait} = plan
   const frozen = plan.freeze && `The cluster is frozen by ${plan.freeze.name}${plan.freeze.reason ? ': ' + plan.freeze.reason : ''}.`
   const isDowntime = ({code}: Fault): boolean => code === 'downtime'
+  const problems = problemsOf(plan.condition)
   const isListed = [...warnings, ...(plan.other_work ?? [])].some(({code}) => code === wait?.data?.code)
   return (
     <>
       <Part title="What is refused">{boxed([isRefused(plan) && <Message of={plan.error} />, !plan.run_id && frozen], 'refused')}</Part>
+      <Part title="What is wrong already">{problems.length > 0 && <Findings of={problems} />}</Part>
       <Part title="What changes">{plan.forecast && <ForecastView of={plan.forecast} refused={isRefused(plan)} />}</Part>
       <Part title="What clients will notice">
         {plan.clients?.map((sentence) => <p key={sentence}>{sentence}</p>)}

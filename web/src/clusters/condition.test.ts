@@ -1,0 +1,28 @@
+import assert from 'node:assert/strict'
+import {test} from 'node:test'
+import {findingsOf, remarksOf, verdictOf, worstNodes} from './condition'
+
+const finding = (severity, code, more = {}) => ({severity, code, summary: code, ...more})
+
+test('only the condition decides whether a cluster is green', () => {
+  const verdict = (condition, more = {}) => verdictOf({nodes: 3, condition, ...more}).join(' ')
+  const held = {held: {holds: [{}]}}
+  assert.equal(verdict({findings: [finding('note', 'n')]}), 'HEALTHY all healthy')
+  assert.equal(verdict({findings: [finding('error', 'a'), finding('error', 'a'), finding('warning', 'b'), finding('note', 'n')]}), 'ERROR a (+1)')
+  assert.equal(verdict({findings: [finding('warning', 'b')]}, held), 'WARNING b')
+  assert.equal(verdict({excused: ['x']}, {unhealthy: 1}), 'WAITING 1 not healthy for now')
+  assert.equal(verdict({excused: ['x']}, held), 'HELD 1 held')
+  assert.equal(verdict(undefined), 'UNKNOWN unknown')
+})
+
+test('a cluster without problems says what is unknown', () => {
+  assert.equal(remarksOf({findings: [finding('note', 'n')], unchecked: 2, writes_unknown: true}), '1 note, settings not checked, writes unknown')
+})
+
+test('a node never gets the cause of another node', () => {
+  const findings = [finding('error', 'a', {nodes: ['x']}), finding('error', 'a', {nodes: ['x', 'y'], more_nodes: 5})]
+  const brief = finding('error', 'a')
+  assert.deepEqual(findingsOf({node_id: 'x', findings: [brief, brief]}, {findings}), findings)
+  assert.deepEqual(findingsOf({node_id: 'z', findings: [brief]}, {findings}), [brief])
+  assert.deepEqual(worstNodes({findings}), [['x', 'y'], 7])
+})

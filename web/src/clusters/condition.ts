@@ -1,0 +1,55 @@
+import type {Cluster, ClusterFinding, Condition, Node} from '../api/types'
+import {count} from '../data/runs'
+
+// Puts the condition of a cluster into words. Only the server judges a cluster, and it sends the worst finding first.
+
+/** problemsOf returns the errors and warnings of a condition or a node. */
+export const problemsOf = (of: Pick<Condition, 'findings'> | undefined): ClusterFinding[] => of?.findings?.filter(({severity}) => severity !== 'note') ?? []
+
+/** lookOf returns the state whose icon and colour a finding has. */
+export const lookOf = ({severity}: ClusterFinding): string => severity.toUpperCase()
+
+const statusCodes = ['node_unhealthy', 'node_unreachable', 'node_disabled', 'hold_overdue']
+
+/** besideStatus returns the problems of a node, without those that would repeat the status next to them. */
+export const besideStatus = (node: Node): ClusterFinding[] => problemsOf(node).filter(({code}) => !statusCodes.includes(code))
+
+/** summaryOf returns the summary of the worst problem, and counts the other kinds. The list must not be empty. */
+export function summaryOf(problems: ClusterFinding[]): string {
+  const others = new Set(problems.map(({code}) => code)).size - 1
+  return problems[0]!.summary + (others ? ` (+${others})` : '')
+}
+
+/** verdictOf returns a few words for a cluster, and the state whose icon and colour they have. */
+export function verdictOf({nodes, condition, held}: Cluster): [like: string, words: string] {
+  const problems = problemsOf(condition)
+  if (nodes === 0) return ['SKIPPED', 'no nodes']
+  if (!condition) return ['UNKNOWN', 'unknown'] // an older replica has answered
+  if (problems[0]) return [lookOf(problems[0]), summaryOf(problems)]
+  if (held) return ['HELD', held.holds.length.toLocaleString('en') + ' held']
+  return condition.excused ? ['WAITING', condition.excused.length.toLocaleString('en') + ' not healthy for now'] : ['HEALTHY', 'all healthy']
+}
+
+/** worstNodes names some of the nodes that have the worst kind of problem, and counts all of them. */
+export function worstNodes(condition: Condition | undefined): [names: string[], total: number] {
+  const worst = problemsOf(condition).filter(({code}, _, all) => code === all[0]!.code)
+  const names = [...new Set(worst.flatMap(({nodes = []}) => nodes))]
+  return [names, worst.reduce((sum, {more_nodes = 0}) => sum + more_nodes, names.length)]
+}
+
+/** remarksOf counts the notes of a cluster without problems, and says what is unknown about it. */
+export function remarksOf(condition: Condition | undefined): string {
+  if (!condition || problemsOf(condition).length) return ''
+  const {findings, unchecked, writes_unknown} = condition
+  return [findings && count(findings.length, 'note'), unchecked && 'settings not checked', writes_unknown && 'writes unknown'].filter(Boolean).join(', ')
+}
+
+/** findingsOf returns the findings of a node. It has only the summary of a finding that counts the node without naming it. */
+export function findingsOf(node: Node, condition: Condition | undefined): ClusterFinding[] {
+  const named = condition?.findings?.filter(({nodes}) => !nodes || nodes.includes(node.node_id)) ?? []
+  const explained = node.findings?.flatMap((brief) => {
+    const same = named.filter(({code}) => code === brief.code)
+    return same.length ? same : brief
+  })
+  return [...new Set(explained)]
+}
