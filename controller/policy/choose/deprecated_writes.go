@@ -11,7 +11,12 @@ import (
 // WritesEvidence is the latest word of one node on the writes of its shard.
 //
 // Deprecated: the leader weighs the reports, and runs take its result.
-type WritesEvidence outage.Evidence
+type WritesEvidence struct {
+	Report    *record.WritesReport
+	At        time.Time
+	DownSince time.Time
+	Leads     bool
+}
 
 // With returns the evidence after newer facts, which were observed at the given time.
 func (old WritesEvidence) With(fact *record.Node, at time.Time) WritesEvidence {

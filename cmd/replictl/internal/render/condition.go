@@ -162,6 +162,9 @@ func ConditionCell(c *record.Condition) string {
 	if len(c.Findings) > 0 {
 		parts[0] = text.Plural(len(c.Findings), "note")
 	}
+	if len(c.Excused) > 0 {
+		parts = append(parts, fmt.Sprint(len(c.Excused), " not healthy for now"))
+	}
 	if c.Unchecked > 0 {
 		parts = append(parts, "settings not checked")
 	}
