@@ -198,6 +198,16 @@ func TestTheHistoryTellsThePauseOfAFailoverButNotThatOfARun(t *testing.T) {
 	})
 }
 
+func TestAgentsHaveAMomentToRegisterWithANewLeader(t *testing.T) {
+	withShard(t, slow, func(s *shard) {
+		s.wantFindings(time.Second, "")
+		s.nodes = nil
+		s.restartPlane()
+		s.wantFindings(10*time.Second, "")
+		s.wantFindings(15*time.Second, "node_unreachable")
+	})
+}
+
 func TestAFindingOutlastsSilenceAndItsLeader(t *testing.T) {
 	withShard(t, slow, func(s *shard) {
 		next := func(start record.NextStart) func(*membership.Node) {

@@ -90,9 +90,10 @@ type FleetState struct {
 	Clusters  int `json:"clusters"`
 	Nodes     int `json:"nodes"`
 	Schedules int `json:"schedules"`
-	// WithoutFindings counts the clusters that have no finding. Unchecked and WritesUnknown count those of them that have such a gap in
-	// their Condition.
+	// WithoutFindings counts the clusters that have no finding. The next fields count those of them whose Condition excuses a
+	// node or writes, has unchecked nodes, or has unknown writes.
 	WithoutFindings int `json:"without_findings,omitempty"`
+	Excused         int `json:"excused,omitempty"`
 	Unchecked       int `json:"unchecked,omitempty"`
 	WritesUnknown   int `json:"writes_unknown,omitempty"`
 	// Statuses, Agents and Datastores count nodes by status, by the agent's version, and by driver and version.
@@ -208,6 +209,7 @@ type Case struct {
 	Cluster string `json:"cluster,omitempty"`
 	Name    string `json:"name,omitempty"` // of the node, replica, schedule or file
 	Detail  string `json:"detail,omitempty"`
+	Advice  string `json:"advice,omitempty"` // the agent's own advice for this case
 }
 
 // Findings is a list with at most one finding per code.

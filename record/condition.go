@@ -12,6 +12,8 @@ type Condition struct {
 	Findings []ClusterFinding `json:"findings,omitempty"`
 	// Excused names the nodes that are not HEALTHY, and have no finding for that: a run or a hold is at work, or the state has just begun.
 	Excused []string `json:"excused,omitempty"`
+	// WritesExcused is true if a shard takes no writes, and that is no finding: the downtime was announced, or has just begun.
+	WritesExcused bool `json:"writes_excused,omitempty"`
 	// Unchecked counts the enabled nodes whose settings for the next start are not checked, or only in part.
 	Unchecked int `json:"unchecked,omitempty"`
 	// WritesUnknown is true if the cluster has a shard for which no node can tell whether it takes writes.

@@ -50,15 +50,21 @@ func explainFinding(cluster string, f *record.ClusterFinding, now time.Time) dra
 	case known && f.Code == record.FindingWritesDown:
 		d = d.cause("Node {node} reports: {cause}")
 	case known && about.cause == "{cause}" && !endsSentence(cause): // an agent's clause may begin with a name, so it is not capitalized
-		d = d.cause("Cause: {cause}.")
+		d = d.cause("Cause: {cause}" + when(!endsInCode.MatchString(cause), "."))
+	case known && f.Code == record.FindingHoldOverdue: // it ends with a command
+		d = d.causeLines(capitalized(cause))
 	case known:
 		d = d.causeLines(sentence(cause))
 	}
+	d = d.cause(when(v["last_report"] == true, "That is the last report. The node is checked again when its agent and its server answer."))
 	node, advice := "NODE", about.advice
 	if len(f.Nodes) == 1 {
 		node = f.Nodes[0]
 	}
-	if v["renewed"] == true {
+	switch {
+	case v["status"] == string(record.StatusUnavailable):
+		advice = "The server is down. Read its log, and start it. If it was the primary, first make sure that it does not return as a second one."
+	case v["renewed"] == true:
 		advice = "The server's files have a newer certificate already. To load it: replictl run start builtin.restart -c CLUSTER"
 	}
 	return d.adviceText(v.or("advice", strings.NewReplacer("CLUSTER", cluster, "NODE", node).Replace(advice)))

@@ -1,6 +1,7 @@
 package text
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -91,7 +92,7 @@ func ForCheckup(c record.Checkup) record.Checkup {
 		case strings.HasPrefix(string(f.Code), "etcd_") && c.Etcd != nil && c.Etcd.Embedded:
 			f.Advice = "Check that the disk has room, and run systemctl restart replicore: its etcd then starts empty, and runs continue."
 		case f.Count == 1:
-			f.Advice = strings.NewReplacer("CLUSTER", first.Cluster, "NODE", first.Name, "NAME", first.Name).Replace(f.Advice)
+			f.Advice = cmp.Or(first.Advice, strings.NewReplacer("CLUSTER", first.Cluster, "NODE", first.Name, "NAME", first.Name).Replace(f.Advice))
 		}
 		if f.Count > 1 && about.many != "" {
 			f.Message = fmt.Sprintf(about.many, f.Count)

@@ -79,6 +79,7 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 		plan, err = c.Plan(ctx, start)
 	}
 	if err != nil {
+		noteProblemsOfRefusal(ctx, t, c, cluster, err)
 		return withOverrideHint(err, start)
 	}
 	if err := t.printPlan(plan); err != nil || !plan.Refused() {

@@ -114,6 +114,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	}
 	run, err := send(ctx, start)
 	if err != nil {
+		noteProblemsOfRefusal(ctx, t, c, cluster, err)
 		start.Revision = flags.revision
 		return withOverrideHint(err, start)
 	}

@@ -187,6 +187,19 @@ func TestAnnouncedDowntimeRaisesNoAlarm(t *testing.T) {
 	w.wantWrites(record.WritesDown, 0)
 }
 
+func TestAnnouncedDowntimeDoesNotCoverTheDeathOfAnotherServer(t *testing.T) {
+	w := withDrivers(t, func(u *record.Upkeep) { u.Caveats = []record.Caveat{{Code: record.CodeDowntime}} })
+	w.does("hand_over restart")
+	w.reportsWrites("node-1", nil)
+	w.reportsWrites("node-2", writesDown)
+	w.watch(time.Minute)
+	w.wantWrites(record.WritesDown, 0)
+	w.says("node-2", func(n *record.Node) { n.Status = record.StatusUnavailable })
+	w.members(true)
+	w.watch(time.Minute)
+	w.wantWrites(record.WritesDown, 1)
+}
+
 func TestTheEndOfARunTellsTheWritesAfterItsLastAction(t *testing.T) {
 	for before, after := range map[*record.WritesReport]*record.WritesReport{writesUp: writesDown, writesDown: writesUp} {
 		w := withDrivers(t, nil)

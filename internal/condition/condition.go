@@ -20,6 +20,8 @@ type Facts struct {
 	Work
 	Version string    // of the replica that judges
 	At      time.Time // the current time
+	// TakenOver is when this leader took the cluster over from another one. It is zero if there was none.
+	TakenOver time.Time
 	// Unwatched is true if nobody stores the result. A new problem is then as old as the report of its node, or it would never last.
 	Unwatched bool
 }
@@ -216,6 +218,10 @@ func (j *judge) keep(node string, codes ...record.FindingCode) {
 			continue
 		}
 		for _, data := range j.before[about].causes {
+			if data != nil {
+				data = maps.Clone(data)
+				data["last_report"] = true
+			}
 			j.add(code, node, data)
 		}
 	}

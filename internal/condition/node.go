@@ -11,6 +11,9 @@ import (
 // moment is how long a server that answers may be unhealthy without a finding, as a replica is after a burst of writes or a hand-over.
 const moment = 30 * time.Second
 
+// reconnectTime is how long agents may need to register again after the control plane has restarted.
+const reconnectTime = 20 * time.Second
+
 // weighWork finds out what the work in the cluster is expected to cause beyond its own nodes.
 func (j *judge) weighWork() {
 	j.disturbed = j.Maintenance
@@ -40,7 +43,10 @@ func (j *judge) judgeNode(n *record.Node) {
 	j.judgeRestart(n)
 	j.judgeCertificate(n.NodeID, n.Certificate, record.FindingNodeCertEnds, record.FindingNodeCertEnded)
 	if n.Status == record.StatusUnreachable || n.Status == record.StatusUnknown && n.StatusReason == "" {
-		j.keep(n.NodeID, record.FindingNodeWarns, record.FindingNodeForeign, record.FindingUnfinishedPackages)
+		j.keep(n.NodeID, record.FindingNodeWarns, record.FindingNodeForeign)
+		if n.Upkeep == nil {
+			j.keep(n.NodeID, record.FindingUnfinishedPackages)
+		}
 	}
 	if n.Certificate.Expired(j.At) { // that explains why the node is unreachable
 		return
@@ -78,6 +84,9 @@ func (j *judge) judgeStatus(n *record.Node) bool {
 	case record.StatusUnreachable:
 		j.keepAge(subject{code: record.FindingNodeUnhealthy, node: n.NodeID})
 		about := subject{code: record.FindingNodeUnreachable, node: n.NodeID}
+		if j.At.Sub(j.TakenOver) < reconnectTime && !j.wasFound(about) {
+			return false
+		}
 		j.findings.add(about, *cmp.Or(n.GoneTS, new(j.since(about))), data)
 		return true
 	}

@@ -28,6 +28,8 @@ func (j *judge) judgeWrites(previous []record.ShardWrites) {
 		j.result.Outages = append(j.result.Outages, s.ShardWrites)
 		if s.Alarm {
 			alarmed[id] = s.ShardWrites
+		} else {
+			j.result.WritesExcused = true
 		}
 	}
 	if len(alarmed) == 0 {

@@ -57,6 +57,9 @@ func (x *exam) addClusters(ctx context.Context) error {
 		}
 		x.Fleet.WithoutFindings++
 		x.Fleet.Unchecked += min(c.Unchecked, 1)
+		if len(c.Excused) > 0 || c.WritesExcused {
+			x.Fleet.Excused++
+		}
 		if c.WritesUnknown {
 			x.Fleet.WritesUnknown++
 		}
@@ -76,8 +79,9 @@ func (x *exam) addCases(cluster string, f *record.ClusterFinding) {
 		nodes = []string{""}
 	}
 	detail := text.FindingDetail(f)
+	advice, _ := f.Data["advice"].(string)
 	for _, node := range nodes {
-		x.Findings.Add(f.Code, record.Case{Cluster: cluster, Name: node, Detail: detail})
+		x.Findings.Add(f.Code, record.Case{Cluster: cluster, Name: node, Detail: detail, Advice: advice})
 	}
 }
 

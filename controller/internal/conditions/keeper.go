@@ -69,6 +69,7 @@ type kept struct {
 	latest, saved  *record.ConditionRecord
 	gone           bool // true if the cluster has no nodes
 	due, restUntil time.Time
+	takenOver      time.Time
 	workedAt       time.Time // when a run or a hold last had a node
 }
 
@@ -83,7 +84,7 @@ func (k *Keeper) Load(ctx context.Context) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, c := range stored {
-		k.clusters[id] = &kept{latest: c, saved: c}
+		k.clusters[id] = &kept{latest: c, saved: c, takenOver: k.Clock.Now()}
 		k.Inventory.ContinueWrites(id, c.Outages, nil)
 	}
 	return err
@@ -226,7 +227,7 @@ func (k *Keeper) judgeDue() map[string]*record.ConditionRecord {
 // judge updates the condition of one cluster. The work is nil if the cluster has no run. The caller holds mu.
 func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 	previous := cmp.Or(c.latest, &record.ConditionRecord{})
-	facts := condition.Facts{Cluster: id, Work: *cmp.Or(work, &condition.Work{}), Version: k.Version}
+	facts := condition.Facts{Cluster: id, Work: *cmp.Or(work, &condition.Work{}), Version: k.Version, TakenOver: c.takenOver}
 	var next record.ConditionRecord
 	var ended []outage.Ended
 	k.Inventory.Inspect(id, func(nodes []*record.Node, shards map[string]outage.Shard) {
@@ -248,7 +249,7 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 
 	c.gone = len(facts.Nodes) == 0
 	switch {
-	case work != nil || len(next.Pending)+len(next.Outages) > 0:
+	case work != nil || len(next.Pending)+len(next.Excused)+len(next.Outages) > 0:
 		c.due = facts.At.Add(tick / 2) // not later than the next tick
 	case len(next.Problems()) > 0:
 		c.due = facts.At.Add(withProblems)

@@ -29,7 +29,11 @@ func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 // RunWrites returns a shard's writes as the run records them, with their announcement and alarm. Package outage has decided whether they
 // are down.
 func RunWrites(r *ledger.Records, old, now record.ShardWrites, nodes []*ledger.Node) record.ShardWrites {
-	now.Continue(&old, slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return causesAnnouncedDowntime(r, n, old.Announced) }), r.Now)
+	announced := slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return causesAnnouncedDowntime(r, n, old.Announced) })
+	// The announcement of one node's stop does not cover the death of the primary beside it.
+	witness := r.Node(now.Node)
+	crashed := witness != nil && witness.Fact.Status == record.StatusUnavailable && !witness.NeedsLock() && r.HoldOn(witness) == nil && !tookOut(r, witness)
+	now.Continue(&old, announced && !crashed, r.Now)
 	return now
 }
 

@@ -26,7 +26,8 @@ func TestAnInstallScriptThatFailsStopsThePatchAtItsNode(t *testing.T) {
 	}
 	broken := touched[0]
 	doctor := func() string { return oneLine(run(t, s.core, "replictl doctor || true")) }
-	wait.ForText(t, broken.Name+": package tool is not configured", doctor)
+	wait.ForText(t, "node "+broken.Name+" has an unfinished installation", doctor)
+	wantTexts(t, doctor(), "package tool is not configured")
 	wantTexts(t, s.follow(t, record.RunFailed, "run retry last"), "an earlier installation is not finished")
 
 	run(t, broken, "touch "+fixed+" && dpkg --configure -a")

@@ -722,6 +722,7 @@ export interface Cancel {
 }
 
 export interface Case {
+  advice?: string
   cluster?: string
   detail?: string
   name?: string
@@ -796,6 +797,7 @@ export interface Condition {
   excused?: string[]
   findings?: ClusterFinding[]
   unchecked?: number
+  writes_excused?: boolean
   writes_unknown?: boolean
 }
 
@@ -846,6 +848,7 @@ export interface FleetState {
   datastores?: {
     [k: string]: number
   }
+  excused?: number
   nodes: number
   schedules: number
   statuses?: {

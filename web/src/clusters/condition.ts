@@ -26,6 +26,7 @@ export function verdictOf({nodes, condition, held}: Cluster): [like: string, wor
   if (nodes === 0) return ['SKIPPED', 'no nodes']
   if (!condition) return ['UNKNOWN', 'unknown'] // an older replica has answered
   if (problems[0]) return [lookOf(problems[0]), summaryOf(problems)]
+  if (condition.writes_excused) return ['WAITING', 'writes paused for now']
   if (held) return ['HELD', held.holds.length.toLocaleString('en') + ' held']
   return condition.excused ? ['WAITING', condition.excused.length.toLocaleString('en') + ' not healthy for now'] : ['HEALTHY', 'all healthy']
 }

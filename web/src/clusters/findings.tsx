@@ -51,11 +51,12 @@ function explained(finding: ClusterFinding): JSX.Element {
 /** ClusterCondition shows all findings of a cluster, and what is unknown about it. */
 export function ClusterCondition({of: {value, problem}}: {of: Loaded<Condition | undefined>}): JSX.Element | null {
   if (!value.value && !problem.value) return null
-  const {findings = [], excused, unchecked, writes_unknown} = value.value ?? {}
+  const {findings = [], excused, unchecked, writes_excused, writes_unknown} = value.value ?? {}
   const remarks = [
     problem.value ? `The current condition is unknown: ${problem.value.message}.` : findings.length === 0 && 'No findings.',
     excused && `Not healthy during a run or a hold, or only for a moment so far: ${namesOf(excused)}.`,
     unchecked && `Settings are not checked on ${count(unchecked, 'node')}.`,
+    writes_excused && 'Writes are paused for now. That is no finding if it was announced, or in the first seconds.',
     writes_unknown && 'It is unknown whether all shards take writes.',
   ].filter(Boolean)
   return (

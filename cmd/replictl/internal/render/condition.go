@@ -28,10 +28,13 @@ func conditionLines(c *record.Condition, now time.Time) (lines []string) {
 		lines = []string{"no findings"}
 	}
 	if len(c.Excused) > 0 {
-		lines = append(lines, "Not healthy during a run or a hold, or only for a moment so far: "+text.List(c.Excused)+".")
+		lines = append(lines, "Not healthy for now: "+text.List(c.Excused)+". That is no finding during a run or a hold, or in the first seconds.")
+	}
+	if c.WritesExcused {
+		lines = append(lines, "Writes are paused for now. That is no finding if a run or a hold has announced it, or in the first seconds.")
 	}
 	if c.Unchecked > 0 {
-		lines = append(lines, "Settings are not checked on "+text.Plural(c.Unchecked, "node")+".")
+		lines = append(lines, "Settings are not checked on "+text.Plural(c.Unchecked, "node")+". replictl node get says why.")
 	}
 	if c.WritesUnknown {
 		lines = append(lines, "It is unknown whether all shards take writes.")
@@ -105,7 +108,7 @@ func otherClusters(f *record.FleetState, listed int) (lines []string) {
 	}
 	if f.WithoutFindings > 0 {
 		lines = append(lines, have(f.WithoutFindings, strings.Repeat("other ", min(listed, 1)))+" no findings."+
-			among(f.Unchecked, "settings are not checked")+among(f.WritesUnknown, "the state of writes is unknown"))
+			among(f.Excused, "a node or writes are out of service for now")+among(f.Unchecked, "settings are not checked")+among(f.WritesUnknown, "the state of writes is unknown"))
 	}
 	return lines
 }
@@ -161,6 +164,9 @@ func ConditionCell(c *record.Condition) string {
 	parts := []string{"no findings"}
 	if len(c.Findings) > 0 {
 		parts[0] = text.Plural(len(c.Findings), "note")
+	}
+	if c.WritesExcused {
+		parts = append(parts, "writes paused for now")
 	}
 	if len(c.Excused) > 0 {
 		parts = append(parts, fmt.Sprint(len(c.Excused), " not healthy for now"))
