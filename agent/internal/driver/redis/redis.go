@@ -64,6 +64,7 @@ type redis struct {
 	work       workWatch
 	heartbeat  heartbeat             // only Status uses it
 	rivalSince time.Time             // only Status uses it; see askRivals
+	promoted   map[string]time.Time  // when a former replica last answered as a primary; only Finish uses it
 	stall      atomic.Pointer[stall] // the latest reason to keep writes paused
 
 	// The remaining fields are used only under Sentinel.
@@ -80,7 +81,7 @@ var (
 
 func open(c driver.Config) (driver.Driver, error) {
 	logging.Disable() // go-redis would log each refused connection
-	r := &redis{config: c, names: renamesOf(c), rivalSince: recall(c).RivalSince}
+	r := &redis{config: c, names: renamesOf(c), rivalSince: recall(c).RivalSince, promoted: map[string]time.Time{}}
 	r.servers.Open = func(address string) *goredis.Client {
 		return newClient(c, driver.Login{Address: address, User: c.User, Password: c.Password}, r.names)
 	}
@@ -259,6 +260,10 @@ func (r *redis) followAgain(ctx context.Context, primary string) error {
 	return driver.Harmless(follow(ctx, r.own(), primary)) // a restart with replicaof in the file has the same result
 }
 
+// promotedLasts is how long a promoted replica that falls silent still counts as a primary. One query can time out for many reasons,
+// such as the deadline of the step.
+const promotedLasts = time.Minute
+
 // checkOnlyPrimary returns an error if a replica that Prepare recorded has become a primary. It warns if a replica's role is unknown.
 func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.Notes) error {
 	ctx, cancel := driver.PeerContext(ctx)
@@ -272,14 +277,17 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 		}
 		return err
 	}) {
-		switch {
-		case errors.Is(err, twoPrimaries):
-			return fmt.Errorf("its replica %s has become a primary too; %w", addresses[i], err)
-		case err == nil, errors.Is(err, syscall.ECONNREFUSED), slices.Contains(own.replicaAddresses(), addresses[i]): // the replica is down or still a replica
-		default:
-			if err := driver.Warn(notes, "its replica %s cannot be queried (%s); check that it has not become a primary", addresses[i], err); err != nil {
-				return err
-			}
+		if errors.Is(err, twoPrimaries) {
+			r.promoted[addresses[i]] = time.Now()
+		} else if err == nil || errors.Is(err, syscall.ECONNREFUSED) || slices.Contains(own.replicaAddresses(), addresses[i]) {
+			delete(r.promoted, addresses[i]) // the replica is down or a replica
+			continue
+		}
+		if time.Since(r.promoted[addresses[i]]) < promotedLasts {
+			return fmt.Errorf("its replica %s has become a primary too; %w", addresses[i], twoPrimaries)
+		}
+		if err := driver.Warn(notes, "its replica %s cannot be queried (%s); check that it has not become a primary", addresses[i], err); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
@@ -127,9 +128,14 @@ func TestAPrimaryThatReturnsBesideAnotherFailsTheRun(t *testing.T) {
 	l.servers[0].OnStop(func() { _ = l.clients[1].Do(t.Context(), "REPLICAOF", "NO", "ONE").Err() }) // simulate a failover manager that the agent does not know about
 	f.Apply(strings.Replace(once("restart"), "name: s, action", "name: s, timeout: 5s, action", 1))
 	says(f, 3, "run start once --node redis-1 --yes --wait")
-	f.AwaitNode(l.servers[0], "names the other primary", func(n record.Node) bool {
+	namesTheOther := func(n record.Node) bool {
 		return n.Status == record.StatusUnhealthy && strings.Contains(n.StatusReason, "has become a primary too")
-	})
+	}
+	f.AwaitNode(l.servers[0], "names the other primary", namesTheOther)
+	const silence = 12 * time.Second // longer than a status check
+	l.Must(l.clients[1].ClientPause(t.Context(), silence).Err())
+	time.Sleep(silence)
+	f.AwaitNode(l.servers[0], "still names the other primary after its silence", namesTheOther)
 	l.Must(l.clients[0].Do(t.Context(), "REPLICAOF", "127.0.0.1", l.ports[1]).Err())
 	f.AwaitHealthy()
 }
