@@ -2,7 +2,9 @@ package controller_test
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -224,6 +226,54 @@ func TestAFindingOutlastsSilenceAndItsLeader(t *testing.T) {
 		s.publish("node-2", next(record.NextStart{}))
 		s.wantFindings(time.Second, "")
 		s.wantHistory("found: node node-2 would not come back", "no longer found: node node-2")
+	})
+}
+
+func TestNodesAreSavedWhileTheStoreRefusesConditions(t *testing.T) {
+	withShard(t, slow, func(s *shard) {
+		var refuses atomic.Bool
+		s.wrap = func(inner store.Store) store.Store {
+			return &store.Interceptor{Store: inner, Call: func(_ context.Context, method string, do func() error) error {
+				if method == "SaveConditions" && refuses.Load() {
+					return errors.New("not authorized")
+				}
+				return do()
+			}}
+		}
+		s.restartPlane()
+		s.wantFindings(time.Minute, "")
+		refuses.Store(true)
+		s.switchOff("node-2")
+		s.wantFindings(time.Minute, "")
+		if n, err := s.store.Node(t.Context(), record.NodeKey{Cluster: "c", Node: "node-2"}); err != nil || n.Status != record.StatusUnreachable {
+			s.t.Errorf("want the node saved as unreachable; got %+v, %v", n, err)
+		}
+		refuses.Store(false)
+		s.wantFindings(2*time.Second, "node_unreachable")
+	})
+}
+
+func TestALeaderWithoutAHookKeepsTheEndOfAnOutageForADay(t *testing.T) {
+	withShard(t, slow, func(s *shard) {
+		s.wantFindings(time.Second, "")
+		s.kill()
+		c := s.storedCondition()
+		for event, age := range map[record.EventType]time.Duration{record.EventClusterWritesDown: 0, record.EventClusterWritesUp: 24*time.Hour - 2*time.Minute} {
+			c.Unsent = append(c.Unsent, record.UnsentEvent{Hook: "pager", Event: record.Event{Type: event, TS: time.Now().Add(-age)}})
+		}
+		term, err := s.store.Term(t.Context())
+		if err := cmp.Or(err, store.SaveConditions(t.Context(), s.store, term.Term, map[string]*record.ConditionRecord{"c": c})); err != nil {
+			s.t.Fatal(err)
+		}
+		s.lead()
+		time.Sleep(time.Minute)
+		if got := s.storedCondition().Unsent; len(got) != 1 || got[0].Event.Type != record.EventClusterWritesUp {
+			s.t.Errorf("want only the end kept; got %+v", got)
+		}
+		time.Sleep(3 * time.Minute)
+		if got := s.storedCondition().Unsent; len(got) > 0 {
+			s.t.Errorf("want nothing after a day; got %+v", got)
+		}
 	})
 }
 

@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// ReconnectTime is how long agents may need to register again after the control plane has restarted.
+const ReconnectTime = 20 * time.Second
+
 // Status is the health of a node, as reported by its agent.
 type Status string
 

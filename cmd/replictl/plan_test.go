@@ -101,3 +101,12 @@ func TestAPlanNeedsAPlaybook(t *testing.T) {
 	d.Fail(&record.RejectedError{Code: record.CodePlaybookNotFound, Data: record.Document{"playbook": "restart"}})
 	d.fails(exit.Error, "there is no playbook restart", "plan", "restart", "--cluster", "demo")
 }
+
+func TestARefusalComesWithTheProblemsOfItsCluster(t *testing.T) {
+	d := newOperator(t)
+	d.ok("apply", "-f", d.file)
+	d.Know(record.Node{ClusterID: "shop", NodeID: "db-1", Present: true, Status: record.StatusUnavailable, StatusReason: "its disk is full"})
+	d.Fail(&record.RejectedError{Code: record.CodeDataLoss})
+	d.fails(exit.Error, "node db-1 is not healthy", "plan", "restart", "-c", "shop")
+	d.fails(exit.Error, "node db-1 is not healthy", "run", "start", "restart", "-c", "shop", "--yes")
+}

@@ -161,7 +161,7 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 	d.Reason = record.CleanText(why.text, maxReason)
 	now := q.n.clock.Now()
 	gone := why.status == http.StatusGone
-	giveUp := gone || now.Sub(d.SinceTS) >= giveUpAfter && time.Since(e.begun) >= leaderTries
+	giveUp := gone || now.Sub(d.SinceTS) >= GiveUpAfter && time.Since(e.begun) >= leaderTries
 	if gone { // hook.call has already logged this, once for all runs
 		d.GiveUp(now)
 	} else if giveUp {
@@ -184,7 +184,7 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 // tell makes one attempt to send an event that belongs to no run. The kind, such as "schedule", and the name in "about" are for the log.
 // It returns true if no retry is needed.
 func (n *Notifier) tell(ctx context.Context, name, kind, about string, at time.Time, build func(*hook, *receiver) (message, error)) bool {
-	q, old := n.queue(name), n.clock.Now().Sub(at) >= giveUpAfter
+	q, old := n.queue(name), n.clock.Now().Sub(at) >= GiveUpAfter
 	if q == nil {
 		return old
 	}

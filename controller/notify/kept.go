@@ -15,7 +15,7 @@ const keepUndelivered = 24 * time.Hour
 // StampFinished sets the expiry time of a finished run. If the store's TTL is so short that the run could expire during retries,
 // the expiry time is set only after the hooks have received the run's events.
 func (s notingStore) StampFinished(ctx context.Context, term int64, runID string) error {
-	if ttl := s.n.term.FinishedTTL(); ttl == 0 || ttl >= giveUpAfter+keepUndelivered {
+	if ttl := s.n.term.FinishedTTL(); ttl == 0 || ttl >= GiveUpAfter+keepUndelivered {
 		return s.Store.StampFinished(ctx, term, runID)
 	}
 	s.n.kept.set(runID, true)

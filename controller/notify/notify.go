@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// giveUpAfter is how long an event is retried. A new leader retries for at least leaderTries, even if giveUpAfter passed while
+	// GiveUpAfter is how long an event is retried. A new leader retries for at least leaderTries, even if GiveUpAfter passed while
 	// there was no leader.
-	giveUpAfter = 24 * time.Hour
+	GiveUpAfter = 24 * time.Hour
 	leaderTries = time.Hour
 	// firstBackoff and maxBackoff are roughly the shortest and the longest delay between attempts. maxHold limits a receiver's
 	// Retry-After.

@@ -123,6 +123,22 @@ func TestWorkExcusesNothingThatWasFoundBefore(t *testing.T) {
 	}
 }
 
+func TestWorkOnANodeDoesNotEndItsWarning(t *testing.T) {
+	f := sound(2)
+	f.Nodes[1].StatusReason = "the disk is nearly full"
+	c := after(f, record.ConditionRecord{}, time.Minute)
+	f.Out = map[string]bool{"n1": true}
+	for _, f.Nodes[1].Status = range []record.Status{record.StatusUnavailable, record.StatusUnreachable, record.StatusHealthy} {
+		if c = after(f, c, time.Minute); listed(c) != "warning node_warns [n1]" || !c.Findings[0].Since.Equal(start) {
+			t.Fatalf("%s: want the warning with its first time; got %+v", f.Nodes[1].Status, c.Findings)
+		}
+	}
+	f.Nodes[1].StatusReason = ""
+	if c = Judge(f, &c); len(c.Findings) > 0 {
+		t.Errorf("want the repair to end the warning; got %+v", c.Findings)
+	}
+}
+
 func TestAMomentOfSilenceDoesNotMakeAProblemNew(t *testing.T) {
 	f := sound(2)
 	var c record.ConditionRecord

@@ -11,9 +11,6 @@ import (
 // moment is how long a server that answers may be unhealthy without a finding, as a replica is after a burst of writes or a hand-over.
 const moment = 30 * time.Second
 
-// reconnectTime is how long agents may need to register again after the control plane has restarted.
-const reconnectTime = 20 * time.Second
-
 // weighWork finds out what the work in the cluster is expected to cause beyond its own nodes.
 func (j *judge) weighWork() {
 	j.disturbed = j.Maintenance
@@ -47,6 +44,8 @@ func (j *judge) judgeNode(n *record.Node) {
 		if n.Upkeep == nil {
 			j.keep(n.NodeID, record.FindingUnfinishedPackages)
 		}
+	} else if j.inWork(n) && n.Status != record.StatusHealthy {
+		j.keep(n.NodeID, record.FindingNodeWarns)
 	}
 	if n.Certificate.Expired(j.At) { // that explains why the node is unreachable
 		return
@@ -73,18 +72,17 @@ func (j *judge) judgeNode(n *record.Node) {
 
 // judgeStatus reports whether the status of a node, or its reason, has become a finding.
 func (j *judge) judgeStatus(n *record.Node) bool {
-	if j.inWork(n) || n.Status == record.StatusHealthy && n.StatusReason == "" {
+	if n.Status == record.StatusHealthy {
+		return n.StatusReason != "" && j.addIfLasting(subject{code: record.FindingNodeWarns, node: n.NodeID}, because(n.StatusReason, ""), 0, j.inWork(n))
+	}
+	if j.inWork(n) {
 		return false
 	}
 	data := because(n.StatusReason, "")
-	switch n.Status {
-	case record.StatusHealthy:
-		j.add(record.FindingNodeWarns, n.NodeID, data)
-		return true
-	case record.StatusUnreachable:
+	if n.Status == record.StatusUnreachable {
 		j.keepAge(subject{code: record.FindingNodeUnhealthy, node: n.NodeID})
 		about := subject{code: record.FindingNodeUnreachable, node: n.NodeID}
-		if j.At.Sub(j.TakenOver) < reconnectTime && !j.wasFound(about) {
+		if j.At.Sub(j.TakenOver) < record.ReconnectTime && !j.wasFound(about) {
 			return false
 		}
 		j.findings.add(about, *cmp.Or(n.GoneTS, new(j.since(about))), data)

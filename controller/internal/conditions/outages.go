@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
@@ -29,14 +30,15 @@ func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []o
 	for _, o := range previous.Outages {
 		alarmed[o.Shard] = o.Alarm
 	}
-	// A hook that has left the configuration gets nothing more.
+	// If this leader lacks a hook, the next one may have it. It then resolves the hook's incidents, but opens none, because this leader
+	// stores no further end for that hook.
 	hooks := k.Notifier.OutageHooks(next.Cluster)
 	for _, unsent := range previous.Unsent[max(0, len(previous.Unsent)-maxUnsent):] {
-		if slices.Contains(hooks, unsent.Hook) {
+		if e := unsent.Event; slices.Contains(hooks, unsent.Hook) || e.Type == record.EventClusterWritesUp && k.Clock.Now().Sub(e.TS) < notify.GiveUpAfter {
 			next.Unsent = append(next.Unsent, unsent)
 		}
 	}
-	notify := func(e record.Event) {
+	tell := func(e record.Event) {
 		for _, hook := range hooks {
 			next.Unsent = append(next.Unsent, record.UnsentEvent{Hook: hook, Event: e})
 		}
@@ -47,7 +49,7 @@ func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []o
 			delete(alarmed, o.Shard)
 			k.Log.Info("an outage of writes has ended", "cluster", next.Cluster, "shard", o.Shard, "writes", string(o.Writes), "after", pause)
 			k.History.OutageEnded(next.Cluster, &o, true)
-			notify(record.Event{Type: record.EventClusterWritesUp, TS: k.Clock.Now(),
+			tell(record.Event{Type: record.EventClusterWritesUp, TS: k.Clock.Now(),
 				Data: record.Document{"shard": o.Shard, "since": o.Since.Format(time.RFC3339Nano), "writes": string(o.Writes), "pause_ms": pause.Milliseconds()}})
 		case pause >= shortestPause && o.Since.Sub(workedAt) > afterWork:
 			k.History.OutageBegan(next.Cluster, &o.ShardWrites)
@@ -58,7 +60,7 @@ func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []o
 		if o.Alarm && !alarmed[o.Shard] {
 			k.Log.Warn("a shard takes no writes", "cluster", next.Cluster, "shard", o.Shard, "cause", o.Cause)
 			k.History.OutageBegan(next.Cluster, &o)
-			notify(record.Event{Type: record.EventClusterWritesDown, TS: k.Clock.Now(), Node: o.Node, Data: o.Data()})
+			tell(record.Event{Type: record.EventClusterWritesDown, TS: k.Clock.Now(), Node: o.Node, Data: o.Data()})
 		}
 	}
 }

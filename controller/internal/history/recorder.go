@@ -29,8 +29,6 @@ const (
 	// The leader reads the clock once per beat. A beat that takes minGap longer shows that the process was frozen.
 	beat   = 5 * time.Second
 	minGap = 5 * time.Second
-	// reconnectTime is how long agents may stay silent after a gap.
-	reconnectTime = 20 * time.Second
 	// maxUnsaved limits the changes that wait for the store. Any further changes become a gap.
 	maxUnsaved = 200_000
 	// saveMax limits the entries of one write.
@@ -138,7 +136,7 @@ func (r *Recorder) Resume(missed time.Duration) bool {
 	default:
 		return false
 	}
-	r.reconnected = r.Clock.Now().Add(reconnectTime)
+	r.reconnected = r.Clock.Now().Add(record.ReconnectTime)
 	return true
 }
 

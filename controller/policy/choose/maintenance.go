@@ -123,9 +123,6 @@ func LostInMaintenance(v *View) []*ledger.Node {
 	return lost[:min(len(lost), ledger.MaxEventNames)]
 }
 
-// reconnectTime is how long agents have to register again after a restart of the control plane.
-const reconnectTime = 20 * time.Second
-
 // AgentsDeadline returns the time until which maintenance stays on despite the lost nodes, or nil if they count as down now.
 // If most agents fall silent at once, the likely cause is a restart of the control plane. An exit would then switch failover on in
 // the middle of a step.
@@ -139,7 +136,7 @@ func AgentsDeadline(v *View, lost []*ledger.Node) *time.Time {
 	}
 	expected := v.Filter(func(n *ledger.Node) bool { return !n.Part().WasDown && !n.Fact.Disabled && !n.Removed() })
 	if half := len(expected) / 2; len(slices.DeleteFunc(expected, v.agentAnswers)) > half {
-		return v.After(reconnectTime)
+		return v.After(record.ReconnectTime)
 	}
 	return nil
 }
