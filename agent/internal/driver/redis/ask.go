@@ -237,7 +237,11 @@ func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sen
 	r.addUnannounced(ctx, s.Group, a.primary())
 	entries := s.Group.entries()
 	s.OwnEntry = r.find(ctx, entries, a.Own)
-	if a.Own.isPrimary() && s.OwnEntry <= 0 || !a.Own.isPrimary() && status == wire.StatusHealthy {
+	if a.Own.isPrimary() {
+		s.OtherPrimary = s.OwnEntry < 0
+	} else if status == wire.StatusHealthy {
+		ctx, cancel := briefContext(context.WithoutCancel(ctx)) // a hung member may have used up the time in ctx
+		defer cancel()
 		s.OtherPrimary = r.find(ctx, entries[:1], a.primary()) < 0
 	}
 	return s
