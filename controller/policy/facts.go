@@ -224,7 +224,7 @@ func (e *Engine) observe(in Facts) *choose.Facts {
 	if in.Round == 0 || in.Round != f.round {
 		f.observations++
 		f.round, f.roundFacts = in.Round, choose.NewFacts(f.observations, in.Nodes)
-		e.updateFacts(in.Nodes)
+		e.updateFacts(in.Nodes, e.updateStatus)
 		for _, n := range e.ledger.Watched() {
 			if f.roundFacts.Node(n.ID()) != nil {
 				e.ledger.NoteAsked(n)

@@ -11,7 +11,7 @@ import (
 
 func (e *Engine) onMembers(in Members) {
 	if e.ledger.Ended() { // after the run has ended, only the agent addresses for unsettled actions matter
-		e.updateFacts(in.Present)
+		e.updateFacts(in.Present, e.updateFact)
 		return
 	}
 	for _, g := range e.batches.groups {
@@ -34,12 +34,22 @@ func (e *Engine) onMembers(in Members) {
 	}
 }
 
-func (e *Engine) updateFacts(facts []record.Node) {
+func (e *Engine) updateFacts(facts []record.Node, update func(*ledger.Node, *record.Node)) {
 	for i := range facts {
 		if n := e.ledger.Node(facts[i].NodeID); n != nil && (facts[i].Present || !e.forgotten[n]) {
-			e.updateFact(n, &facts[i])
+			update(n, &facts[i])
 		}
 	}
+}
+
+// updateStatus applies the result of a status check. Only a node's key changes the agent's address: the result of a slow check has the
+// address from before that check, and an action that went back there would stay unsettled for ever.
+func (e *Engine) updateStatus(n *ledger.Node, fact *record.Node) {
+	if known := n.Fact.AgentURL; known != "" && fact.AgentURL != "" && fact.AgentURL != known {
+		fact = new(*fact) // other runs share the result
+		fact.AgentURL, fact.JournalID = known, n.Fact.JournalID
+	}
+	e.updateFact(n, fact)
 }
 
 // updateFact applies new facts from a node's etcd key or agent. If the agent's address has changed, the node's action is resent there.

@@ -888,6 +888,28 @@ func TestActionIsFollowedWhereItsJournalMoves(t *testing.T) {
 	}
 }
 
+func TestASlowStatusCheckDoesNotBringAnOldAddressBack(t *testing.T) {
+	w := newWorld(t, 2, `  stages:
+    - name: s
+      batch: 2
+      steps:
+        - {name: a, action: x/y}
+        - {name: b, action: x/y, when: 'size(nodes) > 0'}
+`)
+	w.apply(policy.Admit{})
+	w.observe()
+	w.end("node-2", record.ActionDone, "")
+	slow := w.answer(w.requests()[0])
+	n := w.known["node-1"]
+	n.AgentURL = "http://elsewhere"
+	w.known["node-1"] = n
+	w.members(true)
+	w.apply(slow)
+	if p := w.orders["node-1"]; len(slow.Nodes) != 2 || p.URL != "http://elsewhere" {
+		t.Fatalf("want the action followed at the new address after an answer about 2 nodes; got %s and %d", p.URL, len(slow.Nodes))
+	}
+}
+
 func TestWithoutAHealthGateANodeIsDoneBeforeTheOthersOfItsBatch(t *testing.T) {
 	w := newWorld(t, 2, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      health: none\n      steps", 1))
 	w.apply(policy.Admit{})

@@ -459,6 +459,9 @@ func (w *world) note(input policy.Input) {
 func (w *world) noteAnswers(in policy.Facts) {
 	for _, n := range in.Nodes {
 		if n.Present || !slices.Contains(w.forgot, n.NodeID) {
+			if stored := w.facts[n.NodeID].AgentURL; stored != "" && n.AgentURL != "" { // the inventory takes an address only from a key
+				n.AgentURL = stored
+			}
 			w.facts[n.NodeID] = n
 		}
 	}
