@@ -121,8 +121,9 @@ func TestWarningsAndFreezesKnowDocumentsAndSelectors(t *testing.T) {
 
 // With -v, this test prints how long each answer takes.
 func TestFiveThousandClustersAreListedAndSelected(t *testing.T) {
+	clusters := 5000
 	if build, _ := debug.ReadBuildInfo(); slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		t.Skip("the race detector makes SQLite many times slower")
+		clusters = 100 // the race detector makes SQLite many times slower
 	}
 	db := must(sqlite.Open(t.Context(), sqlite.Config{Config: store.Config{URL: "sqlite://" + filepath.Join(t.TempDir(), "core.db")}}))
 	t.Cleanup(func() { _ = db.Close() })
@@ -132,7 +133,7 @@ func TestFiveThousandClustersAreListedAndSelected(t *testing.T) {
 	term := must(db.BeginTerm(t.Context(), 0)).Term
 	var documents record.Documents
 	var nodes []record.Node
-	for i := range 5000 {
+	for i := range clusters {
 		name := fmt.Sprint("cluster-", i)
 		nodes = append(nodes, record.Node{ClusterID: name, NodeID: "node-1", Present: true})
 		documents.Clusters = append(documents.Clusters, record.Cluster{Name: name, CreatedTS: record.Now(),
@@ -145,7 +146,7 @@ func TestFiveThousandClustersAreListedAndSelected(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, h := leading(t, func(c *api.Config) { c.Store = db })
-	for selector, want := range map[string]int{"": 5000, "engine=redis,tier=1": 1000} {
+	for selector, want := range map[string]int{"": clusters, "engine=redis,tier=1": clusters / 5} {
 		begin := time.Now()
 		a := call(t, h, "GET", "/api/v1/clusters?selector="+selector, "")
 		t.Logf("%q takes %s", selector, time.Since(begin))

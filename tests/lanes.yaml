@@ -74,6 +74,7 @@
         - agent/tunnel
         - store/sqlite
         - internal/etcd/embedded
+        - api TestFiveThousandClustersAreListedAndSelected # not in the part long, whose low priority lets its requests time out
         - tests/...
 
     - part: redis-basics
@@ -179,7 +180,6 @@
       env: {RAPID_CHECKS: "50", GOGC: "400"}
       flags: [-short, -p=3, -parallel=4]
       except: &long
-        - api TestFiveThousandClustersAreListedAndSelected
         - controller TestAHeldNodeCountsAsDownUntilItIsReleasedAndHealthy
         - controller TestAHoldIsGrantedBetweenBatchesAndItsNodeIsNotRemovedFromTheRun
         - controller TestAHoldOnANodeThatWentDownBlocksTheStopOfAnOpenBatch
@@ -308,7 +308,7 @@
       tags: [none, integration]
       flags: [-p=2, -parallel=4]
       repeats: ["..."]
-      except: [tests/..., examples/..., docs, playbook, controller/policy/..., api TestFiveThousandClustersAreListedAndSelected]
+      except: [tests/..., examples/..., docs, playbook, controller/policy/...]
 
 - lane: figures
   parts:
