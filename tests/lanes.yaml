@@ -74,7 +74,6 @@
         - agent/tunnel
         - store/sqlite
         - internal/etcd/embedded
-        - api TestFiveThousandClustersAreListedAndSelected # not in the part long, whose low priority lets its requests time out
         - tests/...
 
     - part: redis-basics
@@ -170,7 +169,7 @@
       flags: [-p=1]
       tests: [tests/clients, controller, controller/notify, cmd/internal/replica, cmd/repliagent, internal/etcd/embedded]
 
-    - {part: bench-tests, budget: 2m, cores: 0.8, needs: [programs], tags: [none, integration], tests: [cmd/replibench]}
+    - {part: bench-tests, budget: 2m, cores: 0.8, needs: [programs], tags: [none, integration], tests: [cmd/replibench, api TestFiveThousandClustersAreListedAndSelected]}
     - {part: bench, budget: 1m, cores: 0.8, run: make bench NODES=1000}
 
     - part: race-rest
