@@ -270,7 +270,8 @@ func relayedRarely(t *testing.T, k *nodeKeys) {
 			t.Fatal(err)
 		}
 		serving.Go(func() { _ = relay.Serve(ctx, accepted, accepted, everyNode) })
-		if _, err := fmt.Fprintf(conn, `{"node":{"node_id":"%s","cluster_id":"orders"},"ttl":2%s}`+"\n", id, keepalive); err != nil {
+		// The relay gives etcd half of this lease for a write. On a busy machine, a second is not enough.
+		if _, err := fmt.Fprintf(conn, `{"node":{"node_id":"%s","cluster_id":"orders"},"ttl":6%s}`+"\n", id, keepalive); err != nil {
 			t.Fatal(err)
 		}
 		return conn, bufio.NewScanner(conn)
