@@ -61,9 +61,11 @@ func TestAgentsThatAreRestartedDuringARunFailNothing(t *testing.T) {
 		if i == 0 {
 			run = in.startRun("slow", 500*time.Millisecond)
 		}
-		wait.Within(stopped).Until(in.T, "the run waits for node "+in.Nodes[i], func() bool {
-			waiting := in.Run(run.ID).Waiting
-			return waiting != nil && waiting.Node == in.Nodes[i]
+		wait.Within(stopped).For(in.T, "the run waits for node "+in.Nodes[i], func() error {
+			if now := in.Run(run.ID); now.Waiting == nil || now.Waiting.Node != in.Nodes[i] {
+				return fmt.Errorf("it was last stored at %s, with the nodes %v and the wait %+v", now.UpdateTS, now.Counts, now.Waiting)
+			}
+			return nil
 		})
 		time.Sleep(time.Until(since.Add(stopped)))
 		in.Must(agent.Launch())
