@@ -9,6 +9,7 @@ spec:
     - {name: max_lag, type: int, default: 1048576}        # bytes
     - {name: version, type: string, required: true}       # such as 15.8
     - {name: reinstall, type: bool, default: false}       # install even on members that already run this version
+  membership: {grace: 2m}                                 # a drill repairs the dead leader only after Patroni's ttl of 30s
   maintenance:
     enter:
       pick: 1
