@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -84,7 +85,9 @@ func TestStoppedWritesAndBackupsAreSeen(t *testing.T) {
 		w.sees(writesUp, noWork)
 		release := primary.hold("FLUSH TABLES WITH READ LOCK")
 		finish = primary.blockedWrite(-2)
-		w.sees(healthy, writesDown, "{lock writes are waiting for a global read lock")
+		if work := w.sees(healthy, writesDown, "{work writes are waiting for a global read lock").OtherWork(); work[0].Work != record.WorkLock {
+			l.Errorf("want other work of the kind lock; got %+v", work)
+		}
 		finish(release)
 
 		l.Log("locks that no write waits for")
