@@ -59,6 +59,7 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 		e.ledger.SetDisabledDead(n, slices.Contains(e.view.DeadPrimaries(), n))
 	}
 	e.ledger.SetFact(n, fact)
+	e.noteWriteShard(&old, fact)
 	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
 	if !e.ledger.Run.HasPrimaries && !e.ledger.Ended() && len(choose.LedShards(fact)) > 0 {
 		e.ledger.SetHasPrimaries()
@@ -89,6 +90,7 @@ func (e *Engine) appeared(fact *record.Node) {
 	n := e.ledger.Node(fact.NodeID)
 	if n == nil {
 		e.view.StatusChanged()
+		e.noteWriteShard(&record.Node{}, fact)
 		e.joined(e.ledger.AddNode(fact))
 		return
 	}

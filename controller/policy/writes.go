@@ -36,6 +36,15 @@ type writesWatch struct {
 
 func (e *stepper) onWrites(shards Writes) { e.writes.shards, e.writes.changed = shards, true }
 
+// noteWriteShard has the writes judged again if a node's new facts can change which shards the run watches. The state of such a shard
+// may have arrived before these facts, and the leader does not send it twice.
+func (e *stepper) noteWriteShard(old, fact *record.Node) {
+	if w := &e.writes; w.shards != nil && !w.changed {
+		w.changed = old.InWriteShard() != fact.InWriteShard() || old.WriteShard() != fact.WriteShard() ||
+			old.Upkeep.KnowsDatastore() != fact.Upkeep.KnowsDatastore()
+	}
+}
+
 // shardWrites returns the leader's state of a shard, on the run's clock. If the outage in the run's record is over, it adds its end to ends.
 func (e *stepper) shardWrites(id string, ends map[string]time.Time) record.ShardWrites {
 	old, shard := e.ledger.ShardWrites(id), e.writes.shards[id]

@@ -296,3 +296,20 @@ func TestANodeThatStaysDownAfterAHandOverBecomesOverdue(t *testing.T) {
 		}
 	}
 }
+
+// The leader sends the state of writes before the key that has changed it, and does not repeat that state.
+func TestARunSeesAnOutageThatArrivesBeforeTheKeyOfItsNode(t *testing.T) {
+	for _, name := range []string{"node-1", "newcomer"} {
+		w := newWorld(t, 1, today+"  stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]\n")
+		w.members(true)
+		w.admit()
+		w.observe()
+		key := w.alive(name)
+		key.Upkeep = &record.Upkeep{Driver: "redis", Writes: writesDown}
+		w.engine.Apply(w.now, []policy.Input{policy.Writes{"": {ShardWrites: record.ShardWrites{State: record.WritesDown, Since: new(w.now)}}}})
+		w.engine.Apply(w.now, []policy.Input{policy.Members{Present: []record.Node{key}}})
+		if got := w.engine.Run().Writes; len(got.Down()) != 1 {
+			t.Errorf("%s: want writes down; got %+v", name, got)
+		}
+	}
+}
