@@ -1,6 +1,7 @@
 package controller_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -299,6 +300,8 @@ type installation struct {
 	log     hclog.Logger // the next leader's logger
 	hooks   *notify.Hooks
 	witness controller.Witness
+	// forgetAfter is the next leader's Config.ForgetAfter, if it is set.
+	forgetAfter time.Duration
 	// scheduleResult is the next leader's Config.ScheduleResult.
 	scheduleResult func(state record.FiringState, code string)
 	// knownToOthers is the next leader's Config.KnownToOthers.
@@ -365,7 +368,7 @@ func (h *installation) leadAs(term record.Term) {
 		leads = h.wrap(leads)
 	}
 	h.current = controller.New(controller.Config{
-		Store: leads, Agents: h.fleet, Grace: 30 * time.Second, ForgetAfter: 72 * time.Hour, Log: h.log,
+		Store: leads, Agents: h.fleet, Grace: 30 * time.Second, ForgetAfter: cmp.Or(h.forgetAfter, 72*time.Hour), Log: h.log,
 		SetAside: h.aside, Wall: h.wall, ScheduleResult: h.scheduleResult, KnownToOthers: h.knownToOthers, Hooks: h.hooks, Witness: h.witness,
 		Watch: func(ctx context.Context, deliver func(membership.Update) error) error {
 			update := membership.Update{Complete: true}

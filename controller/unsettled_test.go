@@ -136,6 +136,7 @@ func TestForgettingANodeWritesOffWhatMayStillRunOnIt(t *testing.T) {
 func TestANodeWithAnUnsettledActionStaysKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, unsettledStage)
+		h.forgetAfter = time.Hour // simulated days are slow, because the leader judges a cluster with a run every second
 		h.lead()
 		defer h.kill()
 		ended := h.endUnsettled()
@@ -144,7 +145,7 @@ func TestANodeWithAnUnsettledActionStaysKnown(t *testing.T) {
 			gone.Gone = true
 			h.join <- membership.Update{Changes: []membership.Change{gone}}
 		}
-		time.Sleep(100 * time.Hour)
+		time.Sleep(3 * h.forgetAfter)
 		for name, known := range map[string]bool{"node-1": true, "node-2": false, "node-3": true} {
 			if _, err := h.store.Node(t.Context(), record.NodeKey{Cluster: "c", Node: name}); (err == nil) != known {
 				t.Errorf("%s: %v", name, err)
