@@ -201,8 +201,8 @@ func TestABindingIsChecked(t *testing.T) {
 		t.Error(err)
 	}
 	for want, change := range map[string]func(b *record.Binding){
-		"one user, one group":          func(b *record.Binding) { b.User = "" },
-		"or one name of tokens":        func(b *record.Binding) { b.Token = "ci" },
+		"exactly one user":             func(b *record.Binding) { b.User = "" },
+		"group or token name":          func(b *record.Binding) { b.Token = "ci" },
 		"is not a valid name":          func(b *record.Binding) { b.User = "a\x00b" },
 		"use 1 to 200 bytes":           func(b *record.Binding) { b.User = strings.Repeat("a", 254) },
 		`"root" is not a role`:         func(b *record.Binding) { b.Role = "root" },

@@ -153,7 +153,7 @@ func (r *accessRoutes) createToken(ctx context.Context, in *createTokenInput) (*
 func checkExpiry(expire time.Time, life time.Duration) (time.Time, error) {
 	now, expire := record.Now(), expire.UTC().Truncate(time.Millisecond)
 	if !expire.After(now) || expire.After(now.Add(life)) {
-		return expire, problem.BadValue(fmt.Sprintf("body.expire_ts must be in the future, in at most %d days", life/(24*time.Hour)))
+		return expire, problem.BadValue(fmt.Sprintf("body.expire_ts must be in the future, by at most %d days", life/(24*time.Hour)))
 	}
 	return expire, nil
 }
@@ -163,7 +163,7 @@ func (r *accessRoutes) saveToken(ctx context.Context, token record.Token) (*oneO
 	if err := r.leader.save(ctx, tokenTarget(&token), func(ctx context.Context, term int64, written *record.RequestRecord) error {
 		return store.SaveToken(ctx, r.Store, term, token, written)
 	}); errors.Is(err, store.ErrExists) {
-		return nil, problem.New(http.StatusConflict, problem.CodeExists, "this token is known already: make another one")
+		return nil, problem.New(http.StatusConflict, problem.CodeExists, "this token already exists: make another one")
 	} else if err != nil {
 		return nil, err
 	}

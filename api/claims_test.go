@@ -83,7 +83,7 @@ func TestMissingClaimsAreFetchedFromUserinfo(t *testing.T) {
 			401, "was refused", "has verified the address"},
 		"another address that userinfo verifies": {nil, claimant{object{"email": "boss@example.org"},
 			object{"sub": "1", "email": "alice@example.org", "email_verified": true}}, 401, "was refused", "has verified the address"},
-		"somebody else's": {nil, claimant{nil, object{"sub": "2", "email": "boss@example.org", "email_verified": true}}, 401, "was refused", "about somebody else"},
+		"somebody else's": {nil, claimant{nil, object{"sub": "2", "email": "boss@example.org", "email_verified": true}}, 401, "was refused", "identify different users"},
 		"none":            {nil, claimant{nil, object{"sub": "1"}}, 401, "was refused", "sends no text in the claim email"},
 		"groups of a subject": {bySubject, claimant{nil, object{"sub": "1", "groups": []string{"dba"}}},
 			200, `"groups":["dba"]`, "from userinfo"},
@@ -93,7 +93,7 @@ func TestMissingClaimsAreFetchedFromUserinfo(t *testing.T) {
 		"too many groups": {bySubject, claimant{object{"_claim_names": object{"groups": "src1"}, "_claim_sources": object{"src1": object{"endpoint": "https://elsewhere.example.org/users/1"}}}, object{"sub": "1"}},
 			200, "more than 200", "more than 200"},
 		"too many groups, in short":         {bySubject, claimant{object{"hasgroups": true}, object{"sub": "1"}}, 200, "more than 200", "more than 200"},
-		"an endpoint that does not do":      {bySubject, claimant{nil, object{}}, 401, "was refused", "about somebody else"},
+		"an endpoint that does not do":      {bySubject, claimant{nil, object{}}, 401, "was refused", "identify different users"},
 		"groups that nobody can understand": {bySubject, claimant{object{"groups": []any{object{"a": 1}}}, nil}, 200, "neither a list", "neither a list"},
 	} {
 		t.Run(name, func(t *testing.T) {

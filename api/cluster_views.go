@@ -77,7 +77,7 @@ func (r *fleetRoutes) checkHasHistory(ctx context.Context, cluster string) error
 }
 
 func (r *backend) noNodes(ctx context.Context, cluster string) error {
-	return problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", cluster) + text.DidYouMean(r.clusters.Near(ctx, cluster)))
+	return problem.NotFound(fmt.Sprintf("there are no known nodes in cluster %q", cluster) + text.DidYouMean(r.clusters.Near(ctx, cluster)))
 }
 
 type differencesInput struct {

@@ -123,7 +123,7 @@ func (r *fleetRoutes) noClusterDocument(ctx context.Context, name string, err er
 	if !errors.Is(err, store.ErrNotFound) {
 		return err
 	}
-	return problem.NotFound(fmt.Sprintf("there is no document of cluster %q", name) + text.DidYouMean(r.clusters.Near(ctx, name)))
+	return problem.NotFound(fmt.Sprintf("there is no Cluster document for %q", name) + text.DidYouMean(r.clusters.Near(ctx, name)))
 }
 
 func (r *fleetRoutes) deleteCluster(ctx context.Context, in *clusterInput) (*struct{}, error) {

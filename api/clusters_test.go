@@ -58,7 +58,7 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 		t.Error(got)
 	}
 	ok(t, call(t, h, "DELETE", "/api/v1/clusters/demo", ""), 204)
-	if got := rejected(t, call(t, h, "DELETE", "/api/v1/clusters/demo", ""), 404, "not_found"); got.Detail != `there is no document of cluster "demo"` {
+	if got := rejected(t, call(t, h, "DELETE", "/api/v1/clusters/demo", ""), 404, "not_found"); got.Detail != `there is no Cluster document for "demo"` {
 		t.Error(got.Detail)
 	}
 }

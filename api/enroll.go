@@ -227,7 +227,7 @@ func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[is
 	peer, proven := transport.PeerOf(ctx)
 	present := transport.CertificatesOf(ctx)
 	if !proven || peer.IsController() || len(present) == 0 {
-		return nil, problem.Forbidden("only the agent of a node, with its present certificate, gets another one")
+		return nil, problem.Forbidden("cannot renew the certificate: the request must use the node's current certificate")
 	}
 	if !r.gate.Directory.Read(ctx) { // another replica may have disabled the node just now
 		return nil, fmt.Errorf("read which nodes are disabled: %w", store.ErrUnavailable)

@@ -52,7 +52,7 @@ func (r *startRoutes) exec(ctx context.Context, in *execInput) (*oneOutput[recor
 	if in.Body.Timeout != "" {
 		timeout, err := time.ParseDuration(in.Body.Timeout)
 		if err != nil || timeout <= 0 || timeout > record.MaxExecTimeout {
-			return nil, problem.BadRequest(fmt.Sprintf("body.timeout must be a duration above 0s and of at most %s; for more, use a playbook", record.MaxExecTimeout))
+			return nil, problem.BadRequest(fmt.Sprintf("body.timeout must be longer than 0s and at most %s; for more, use a playbook", record.MaxExecTimeout))
 		}
 		asked.Timeout = timeout
 	}

@@ -126,7 +126,7 @@ func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ 
 }
 
 var errNotLeader = problem.New(http.StatusServiceUnavailable, problem.CodeNotLeader,
-	"this replica does not lead, and the request has been forwarded once already: try again in a moment")
+	"this replica is not the leader, and the request has been forwarded once already: try again in a moment")
 
 // noLeader returns the failure to report when there is no leader. It includes the reasons why this replica is not ready, such as an
 // etcd outage, because they probably also explain the missing leader.
@@ -135,7 +135,7 @@ func (l *leadership) noLeader(ctx context.Context) *Failure {
 	if reasons := slices.DeleteFunc(l.notReady(ctx), func(reason string) bool { return reason == NoLeaderKnown }); len(reasons) > 0 {
 		more = ", and replica " + l.Name + " is not ready: " + strings.Join(reasons, "; ")
 	}
-	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, "no replica leads at the moment"+more)
+	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, "there is no leader at the moment"+more)
 }
 
 // olderLeader detects that a leader of another version has rejected an upload that this replica considers valid. It returns a

@@ -82,7 +82,7 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 	case strings.ContainsFunc(ask.Holder, func(r rune) bool { return !unicode.IsPrint(r) }):
 		return nil, problem.BadRequest("body.holder must be one line of text")
 	case ask.ByNode && (ask.OverrideFreeze || len(ask.Override) > 0):
-		return nil, problem.Forbidden("a node may not override a rule")
+		return nil, problem.Forbidden("a hold requested by a node cannot override rules")
 	case ask.OverrideFreeze && ask.Reason == "":
 		return nil, problem.BadRequest("body.reason is required with body.override_freeze")
 	}

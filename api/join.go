@@ -51,7 +51,7 @@ func (r *accessRoutes) invite(ctx context.Context, in *inviteInput) (*oneOutput[
 	token := record.Token{Kind: record.TokenInvite, Cluster: in.Cluster, Uses: cmp.Or(in.Body.Uses, defaultUses)}
 	if in.Body.Node != "" {
 		if in.Body.Uses > 1 {
-			return nil, problem.BadValue("an invitation for one node can be used only once")
+			return nil, problem.BadValue("cannot create the invitation: \"uses\" must be 1 if a node is named")
 		}
 		token.Uses = 1
 	}

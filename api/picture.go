@@ -76,7 +76,7 @@ func (r *pictureRoutes) picture(ctx context.Context, in *pictureInput) (*oneOutp
 	document, err := store.ClusterDocument(ctx, r.Store, in.Cluster)
 	switch {
 	case errors.Is(err, store.ErrNotFound) && len(nodes) == 0:
-		return nil, problem.NotFound(fmt.Sprintf("there is no known node of cluster %q", in.Cluster))
+		return nil, problem.NotFound(fmt.Sprintf("there are no known nodes in cluster %q", in.Cluster))
 	case err != nil && !errors.Is(err, store.ErrNotFound):
 		return nil, err
 	}

@@ -62,7 +62,7 @@ func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.Serv
 	case protocol == transport.ProtocolLink:
 		serve, err = s.Hub.AcceptLink(r.Header)
 	case (protocol == transport.ProtocolAgent || protocol == transport.ProtocolSecond) && !unproven && !proven:
-		return nil, problem.Forbidden("an agent needs the certificate of its node")
+		return nil, problem.Forbidden("the agent did not present its node's certificate")
 	case protocol == transport.ProtocolAgent:
 		serve, err = s.Hub.AcceptAgent(r.Header, mayRegister(caller))
 	case protocol == transport.ProtocolSecond:

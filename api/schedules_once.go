@@ -100,7 +100,7 @@ func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error 
 	case !later.At.After(now):
 		return problem.BadRequest(fmt.Sprintf("body.at: %s has passed: it is %s", later.At.Format(time.RFC3339), now.In(later.At.Location()).Format(time.RFC3339)))
 	case later.OverrideFreeze || later.OverrideLimit || len(later.Override) > 0:
-		return problem.BadRequest("body.at cannot be given together with override_freeze, override_limit or override: what will block the run then is not known yet")
+		return problem.BadRequest("body.at cannot be given together with override_freeze, override_limit or override: overrides apply only to runs that start now")
 	case later.IfBusy == "fail":
 		return problem.BadRequest("body.at cannot be given together with if_busy: fail; leave it out, and the run waits for up to " + startWithin)
 	}
@@ -110,7 +110,7 @@ func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error 
 	case kind != record.KindCampaign:
 		return r.checkFrozenLater(ctx, later)
 	case len(later.Nodes) > 0:
-		return problem.BadRequest("body.at cannot be given together with the clusters of a campaign in nodes; give a pattern as cluster")
+		return problem.BadRequest("body.at cannot be given together with a list of clusters in body.nodes; give a pattern as cluster")
 	}
 	return nil // a campaign skips frozen clusters
 }

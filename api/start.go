@@ -23,7 +23,7 @@ import (
 // maxPlans limits the number of concurrent plans, because each can keep a CPU busy for several seconds.
 const maxPlans = 2
 
-var errManyPlans = problem.Busy("the leader is making other plans: try again in a moment")
+var errManyPlans = problem.Busy("the leader is busy with other plan requests: try again in a moment")
 
 // startRoutes start runs, and plan them.
 type startRoutes struct {
@@ -62,7 +62,7 @@ func (r *startRoutes) checkStart(ctx context.Context, start *record.RunRequest) 
 	case len(start.Where) > maxWhere:
 		return problem.BadRequest(fmt.Sprintf("body.where must be at most %d bytes", maxWhere))
 	case len(start.Nodes) > view.MaxNamed:
-		return problem.BadRequest(fmt.Sprintf("body.nodes must be at most %d; use where to select more", view.MaxNamed))
+		return problem.BadRequest(fmt.Sprintf("body.nodes must be at most %d; use a \"where\" filter to select more", view.MaxNamed))
 	}
 	if err := checkReason(start.Reason); err != nil {
 		return err

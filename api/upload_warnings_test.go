@@ -135,7 +135,7 @@ func TestTheErrorForAMissingLeaderGivesTheReason(t *testing.T) {
 		c.NotReady = func(context.Context) []string { return []string{"etcd: connection refused", api.NoLeaderKnown} }
 	})
 	for _, a := range []answer{call(t, h, "GET", "/api/v1/leader", ""), call(t, h, "POST", "/api/v1/runs", startDemo)} {
-		if f := rejected(t, a, 503, "no_leader"); f.Detail != "no replica leads at the moment, and replica core-1 is not ready: etcd: connection refused" {
+		if f := rejected(t, a, 503, "no_leader"); f.Detail != "there is no leader at the moment, and replica core-1 is not ready: etcd: connection refused" {
 			t.Error(f.Detail)
 		}
 	}

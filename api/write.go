@@ -100,7 +100,7 @@ func requestFor(r *http.Request, operation string) (record.Request, *Failure) {
 	}
 	if strings.HasPrefix(request.Key, record.ScheduleKeys) {
 		return request, problem.New(http.StatusBadRequest, problem.CodeBadIdempotencyKey, "an Idempotency-Key cannot begin with "+record.ScheduleKeys+
-			": such keys are those of the runs that schedules start")
+			": such keys are reserved for scheduled runs")
 	}
 	return request, nil
 }

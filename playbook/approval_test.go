@@ -27,9 +27,9 @@ func TestWhatIsWrongWithAnApproval(t *testing.T) {
 	for text, want := range map[string]string{
 		`maybe`:                                    "none",
 		`'is it well?'`:                            "{message: …}",
-		`{message: '${node.id}'}`:                  "params and run only, not node",
-		`{message: '${size(nodes)}'}`:              "params and run only, not nodes",
-		`{message: '${results.a.one}'}`:            "params and run only, not results",
+		`{message: '${node.id}'}`:                  "only params and run, not node",
+		`{message: '${size(nodes)}'}`:              "only params and run, not nodes",
+		`{message: '${results.a.one}'}`:            "only params and run, not results",
 		`{on_timeout: approve}`:                    "without a timeout",
 		`{timeout: 1h, on_timeout: fail}`:          "reject",
 		`{timeout: 0s}`:                            "between",

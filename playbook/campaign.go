@@ -87,7 +87,7 @@ func (w *walk) campaignSpec(v yamltree.Value) *Spec {
 	o.List("params", func(_ int, v yamltree.Value) { spec.Params = append(spec.Params, w.param(v, names)) })
 	spec.Windows = w.windows(o.Get("windows"))
 	w.useScope(newScope(spec.Params, nil))
-	w.exprs.Scope.Hide("a campaign takes clusters, and sees cluster, params and run", "node", "nodes", "results")
+	w.exprs.Scope.Hide("a campaign works on clusters, so its expressions can use only cluster, params and run", "node", "nodes", "results")
 	spec.Approval = w.approval(o, -1)
 	names = map[string]int{}
 	o.List("stages", func(i int, v yamltree.Value) { spec.Stages = append(spec.Stages, w.campaignStage(v, i, names)) })
@@ -139,10 +139,10 @@ func (w *walk) childRun(v yamltree.Value, index int, run *ChildRun) {
 
 // notForClusters maps the playbook keys that a campaign rejects to a hint on what to do instead.
 var notForClusters = map[string]string{
-	"pick":            "a campaign takes every cluster that a stage is for; choose fewer with targets",
-	"together":        "the runs of different clusters cannot be kept from stopping; put together into the playbook",
+	"pick":            "a campaign stage runs on every cluster that it selects; choose fewer with targets",
+	"together":        "the runs of different clusters cannot be kept from stopping; move the key \"together\" to the playbook",
 	"rollback":        "each cluster is rolled back by its own run; put rollback into the playbook",
-	"always":          "each cluster is cleaned up by its own run; put always into the playbook",
+	"always":          "each cluster is cleaned up by its own run; move the key \"always\" to the playbook",
 	"windows":         "windows are a key of spec, of the playbook, or of the Cluster",
 	"batch":           "write at_once",
 	"batch_pause":     "clusters are not taken in batches; wait_after pauses between stages",

@@ -43,7 +43,7 @@ func (w *walk) maintenance(spec *object, concurrency record.Concurrency) *Mainte
 	}
 	m := &Maintenance{w.direction(o.Get("enter"), record.StageEnter), w.direction(o.Get("exit"), record.StageExit)}
 	if o.Given("enter") && o.Given("exit") && (m.Enter.Pick == 0) != (m.Exit.Pick == 0) {
-		w.Add(o.Key("exit"), yamltree.CodeBadValue, "enter and exit must both have pick, for a switch of the cluster, or neither, for a switch on each node")
+		w.Add(o.Key("exit"), yamltree.CodeBadValue, "enter and exit must both have pick, for a cluster-wide setting, or both omit pick, for a setting on each node")
 	}
 	return m
 }
@@ -68,7 +68,7 @@ func (w *walk) direction(v yamltree.Value, name string) Switch {
 		w.refuseKeys(v, "has no meaning in maintenance, which tries another node or tries again", "always", "on_unknown", "lost_after")
 		w.refuseKeys(v, "has no meaning in maintenance, which must not last longer than needed; wait_for can wait for the switch", "sleep")
 		if waitFor := step.WaitFor; waitFor != nil && (waitFor.Kind != EffectTrue || waitFor.Expr.MentionsBefore()) {
-			w.Add(v.Child("wait_for"), yamltree.CodeBadValue, "must be an expression without before in maintenance, such as 'nodes.all(n, n.attributes.paused)'")
+			w.Add(v.Child("wait_for"), yamltree.CodeBadValue, "must, in maintenance, be an expression that does not use the variable \"before\", such as 'nodes.all(n, n.attributes.paused)'")
 		}
 		s.Steps = append(s.Steps, step)
 	})

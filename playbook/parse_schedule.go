@@ -195,7 +195,7 @@ func (s *Schedule) UnknownPlaybookAmong(known []string) record.Problem {
 // UnusablePlaybook returns the problem to report if this version cannot run the stored playbook.
 func (s *Schedule) UnusablePlaybook(why record.Problems) record.Problem {
 	return s.at(record.Problem{Path: "playbook", Code: codeNotSupported, Message: "playbook: " + yamltree.Quote(s.Spec.Playbook) +
-		" needs what this version does not know: " + why.Error()})
+		" uses features that this version does not support: " + why.Error()})
 }
 
 // at fills in the position of a problem. If the text does not contain the value, the problem points at "params" or "playbook" instead.

@@ -227,7 +227,7 @@ func (w *walk) always(o *object, s *Stage) {
 		if !v.Given() || (key == "approval" || key == "confirmation") && (s.Approval == nil || s.Approval.key() != key) {
 			continue
 		}
-		w.Add(o.Key(key), yamltree.CodeBadValue, "a stage with always runs whatever happened, and cannot have %s; remove it", key)
+		w.Add(o.Key(key), yamltree.CodeBadValue, "a stage marked \"always\" runs even after a failure, and cannot have %s; remove it", key)
 	}
 	switch v := o.Get("on_failure"); {
 	case !v.Given():
@@ -240,6 +240,6 @@ func (w *walk) always(o *object, s *Stage) {
 // someStage checks that at least one stage is not a cleanup stage.
 func (w *walk) someStage(v yamltree.Value, stages []Stage) {
 	if len(stages) > 0 && !slices.ContainsFunc(stages, func(s Stage) bool { return !s.Always }) {
-		w.Add(v, yamltree.CodeBadValue, "a playbook needs a stage without always")
+		w.Add(v, yamltree.CodeBadValue, "a playbook needs at least one stage that is not marked \"always\"")
 	}
 }

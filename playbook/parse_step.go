@@ -57,7 +57,7 @@ func (w *walk) step(v yamltree.Value, index int, names map[string]int, health *H
 			"write wait_for: reboot, so that nothing follows before it has booted again")
 	}
 	if s.Expect != nil && !expr.ReadsVerdict(s.Expect) {
-		w.advice.Add(o.Get("expect"), codeUncheckedExit, "it replaces the action's own verdict, so a command that fails or is killed may count as done; "+
+		w.advice.Add(o.Get("expect"), codeUncheckedExit, "this expression alone decides whether the action succeeded, so a command that fails or is killed may count as done; "+
 			"write result.exit_code == 0 && (…), or !has(result.error) && (…) if the action is not a command")
 	}
 	if health == nil && restarts(s.Action) {

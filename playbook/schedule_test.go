@@ -161,7 +161,7 @@ func TestABadScheduleOrFreezeIsRefusedWithItsPlaceAndTheReason(t *testing.T) {
 		scheduleHead + "  {playbook: b, cluster: c, at: 2026-12-29}\n":                                                                       "5:33: at: \"2026-12-29\" is not a valid time; write for example 2026-12-29T03:00",
 		scheduleHead + "  {playbook: b, cluster: c, at: }\n":                                                                                 "at: has no value",
 		scheduleHead + "  {playbook: b, cluster: c, cron: '* * *'}\n":                                                                        "5:35: cron: \"* * *\" is not a valid cron expression",
-		scheduleHead + "  {playbook: b, cluster: c, cron: '0 0 30 2 *'}\n":                                                                   "never comes",
+		scheduleHead + "  {playbook: b, cluster: c, cron: '0 0 30 2 *'}\n":                                                                   "never matches",
 		scheduleHead + "  {playbook: b, cluster: c, cron: '@daily', time_zone: Rome}\n":                                                      `"Rome" is not a known time zone`,
 		scheduleHead + "  {playbook: B_, cluster: c, cron: '@daily'}\n":                                                                      "5:14: playbook: \"B_\" is not a valid name",
 		scheduleHead + "  {playbook: b, cluster: 'c/d', cron: '@daily'}\n":                                                                   "is not a valid cluster",

@@ -78,7 +78,7 @@ func (w *walk) cron(v yamltree.Value, zone *time.Location) *calendar.Cron {
 	cron, err := calendar.ParseCron(text, zone)
 	switch {
 	case errors.Is(err, calendar.ErrNever):
-		w.Add(v, yamltree.CodeBadValue, "%s never comes: there is no such day", yamltree.Quote(text))
+		w.Add(v, yamltree.CodeBadValue, "%s never matches: there is no such day", yamltree.Quote(text))
 	case err != nil:
 		w.CheckText(v)
 		if !w.Reported(v) {

@@ -32,7 +32,7 @@ func TestABadWindowIsRefusedWithItsPlaceAndTheReason(t *testing.T) {
 	for windows, want := range map[string]string{
 		`[{cron: "0 22 * *", for: 6h}]`:                              "is not a valid cron expression",
 		`[{cron: "0 25 * * *", for: 6h}]`:                            "the hour is 25; use 0 to 23",
-		`[{cron: "0 0 31 2 *", for: 6h}]`:                            "never comes: there is no such day",
+		`[{cron: "0 0 31 2 *", for: 6h}]`:                            "never matches: there is no such day",
 		`[{cron: "TZ=UTC 0 0 1 2 *", for: 6h}]`:                      "use time_zone",
 		`[{cron: "0 0 * * *"}]`:                                      "for: is missing",
 		`[{for: 6h}]`:                                                "cron: is missing",

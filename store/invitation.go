@@ -16,7 +16,7 @@ var (
 	ErrRevoked      = fmt.Errorf("the invitation was revoked: %w", ErrConflict)
 	ErrExpired      = fmt.Errorf("the invitation has expired: %w", ErrConflict)
 	ErrUsedUp       = fmt.Errorf("the invitation is used up: %w", ErrConflict)
-	ErrNameTaken    = fmt.Errorf("the cluster has a node of that name: %w", ErrConflict)
+	ErrNameTaken    = fmt.Errorf("the cluster already has a node with that name: %w", ErrConflict)
 	ErrDisabledNode = fmt.Errorf("the node was disabled after the invitation was made: %w", ErrConflict)
 )
 

@@ -21,7 +21,7 @@ func ForDifferences(d record.Differences) record.Differences {
 		note(true, "These are only the last known values of "+listOf(u.Nodes, u.Count)+", because no agent answers there.")
 	}
 	for _, gap := range d.NotChecked {
-		note(true, sentence("settings not read on "+listOf(gap.Nodes, gap.Count)+": "+Plain(gap.Why)))
+		note(true, sentence("settings not read on "+listOf(gap.Nodes, gap.Count)+": "+gap.Why))
 	}
 	note(d.Compared > 0, "Compared "+Plural(d.Compared, "setting")+".")
 	note(d.Hidden > 0, "Did not compare "+Plural(d.Hidden, "setting")+" with free text, because such values might be secret and stay on the nodes.")

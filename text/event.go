@@ -40,7 +40,7 @@ func ForListedEvent(e record.Event, campaign bool) record.Event {
 	e = ForEvent(e)
 	e.Text = EventLine(&e, campaign)
 	if e.Type == record.EventStepSkipped && e.Explanation == nil {
-		e.Explanation = &record.Explanation{Headline: Plain(e.Text)}
+		e.Explanation = &record.Explanation{Headline: e.Text}
 	}
 	return e
 }

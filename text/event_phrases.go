@@ -62,7 +62,7 @@ func (e event) whySkipped() string {
 	case record.ActionLeave:
 		return "the node is down already"
 	}
-	return "its when is false"
+	return "the step's condition is false"
 }
 
 // about returns the data of the event's code or wait.

@@ -7,7 +7,7 @@ import (
 )
 
 var execReasons = map[record.ExecResult]string{
-	record.ExecUnsupported: "its agent does not know exec; upgrade it",
+	record.ExecUnsupported: "its agent does not support the exec command; upgrade it",
 	record.ExecUnreachable: "its agent is not registered; start it, or forget the node",
 	record.ExecNotAsked:    "the time was over before its turn; choose fewer nodes, or a shorter timeout",
 }

@@ -116,16 +116,12 @@ func (d draft) reported(key string) draft {
 		adviceText(report.Advice)
 }
 
-// done returns the explanation in plain wording, or nil if the draft is empty.
+// done returns the explanation, or nil if the draft is empty.
 func (d draft) done() *record.Explanation {
 	if d.Headline == "" {
 		return nil
 	}
-	e := &record.Explanation{Headline: Plain(d.Headline), Advice: Plain(d.Advice), Command: d.Command}
-	for _, line := range d.Cause {
-		e.Cause = append(e.Cause, Plain(line))
-	}
-	return e
+	return &d.Explanation
 }
 
 // oneLine joins the headline, the cause and the advice into one line. The result is the message for codes that define no one-line

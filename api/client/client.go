@@ -285,7 +285,7 @@ func errorOf(answer *http.Response, body []byte) error {
 	} else if json.Unmarshal(body, e) != nil || e.Message == "" {
 		e.Message = fmt.Sprintf("the server answered %d %s", answer.StatusCode, http.StatusText(answer.StatusCode))
 		if answer.StatusCode == http.StatusNotFound {
-			e.Message = fmt.Sprintf("%s answered 404 Not Found, which is no answer of a control plane: give the address of its API with --server, "+
+			e.Message = fmt.Sprintf("%s answered 404 Not Found, which is not a response from a control plane: give the address of its API with --server, "+
 				"not that of an agent or another server", answer.Request.URL.Host)
 		}
 	}
@@ -294,7 +294,7 @@ func errorOf(answer *http.Response, body []byte) error {
 		e.Message = fmt.Sprintf("replicore at %s is too old for this command; upgrade all replicas (it answered: %s)", answer.Request.URL.Host, e.Message)
 	}
 	if answer.StatusCode < 400 {
-		e.Message = fmt.Sprintf("%s answered %d %s, which is no answer of a control plane; nothing was changed",
+		e.Message = fmt.Sprintf("%s answered %d %s, which is not a response from a control plane; nothing was changed",
 			answer.Request.URL.Host, answer.StatusCode, http.StatusText(answer.StatusCode))
 		if location, err := answer.Location(); err == nil {
 			e.Message = fmt.Sprintf("%s redirects to %s://%s; nothing was changed: use that address with --server",
@@ -389,7 +389,7 @@ func explained(err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		err = errors.New("no answer in time")
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		err = fmt.Errorf("%w: name the file with its root by --ca-file, or choose its context with --context", err)
+		err = fmt.Errorf("%w: pass the server's root certificate with --ca-file, or choose the server's context with --context", err)
 	}
 	return err
 }

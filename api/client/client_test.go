@@ -468,7 +468,7 @@ func TestServersWithTLSAreProvenByTheirNames(t *testing.T) {
 	}{
 		{address, roots, ""},
 		{"https://localhost:" + port, roots, "the server's certificate is not for localhost, but for 127.0.0.1"},
-		{"https://" + address, nil, "not signed by a root that is trusted here: name the file with its root by --ca-file"},
+		{"https://" + address, nil, "not signed by a root that is trusted here: pass the server's root certificate with --ca-file"},
 		{"http://" + address, nil, "needs TLS: write its address as https://" + address},
 	} {
 		made, err := client.New(client.Config{Servers: []string{c.server}, TLS: c.tls, Patience: time.Millisecond})

@@ -32,7 +32,7 @@ const (
 )
 
 // ErrTooMany means that showing another run would exceed the limit on the total number of nodes.
-var ErrTooMany = errors.New("the runs that are shown live have too many nodes")
+var ErrTooMany = errors.New("the limit of nodes in live views has been reached")
 
 // Config holds the functions that read runs.
 type Config struct {

@@ -74,9 +74,9 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 				return text.Prediction(predicted)
 			}))
 		}
-		fmt.Fprint(cmd.OutOrStdout(), text.Plain(report.String()))
+		fmt.Fprint(cmd.OutOrStdout(), report.String())
 		if err != nil {
-			return errors.New(text.Plain(err.Error()))
+			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), verdict)
 		return nil

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"errors"
 	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/join"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func joinCommand() *cobra.Command {
@@ -29,10 +27,7 @@ file and gets a certificate for the node that the file names.`,
   repliagent join https://core.example:16016 --token-file token --user replicante --password-file pw --allow restart,patch`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := join.Run(cmd.Context(), args, o, os.Stdin, cmd.OutOrStdout()); err != nil {
-				return errors.New(text.Plain(err.Error()))
-			}
-			return nil
+			return join.Run(cmd.Context(), args, o, os.Stdin, cmd.OutOrStdout())
 		}}
 	flags := cmd.Flags()
 	flags.SortFlags = false

@@ -19,7 +19,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func (t *tool) apply() *cobra.Command {
@@ -83,7 +82,7 @@ func (f *applyFlags) add(cmd *cobra.Command, pruneHelp string) {
 // read checks the flags, and reads the files that they name.
 func (f *applyFlags) read(t *tool, args []string) (none *files.Set, _ error) {
 	if f.prune != (len(f.labels) > 0) {
-		return none, exit.Usagef("--prune and --label must be used together; give both, as in --prune --label repo=dba")
+		return none, exit.Usagef("--prune and --label must be used together\n  Give both, as in --prune --label repo=dba")
 	}
 	// --prune implies -R. Otherwise, moving a file into a subfolder would delete the file's documents from the server.
 	f.from.Recursive = f.from.Recursive || f.prune
@@ -120,7 +119,7 @@ func (t *tool) printWarnings(items []client.Applied) {
 	}
 	for _, item := range items {
 		for _, w := range item.Warnings {
-			w.Message = "warning: " + text.Plain(w.Message)
+			w.Message = "warning: " + w.Message
 			t.NoteWrapped(record.Problem(w).String())
 		}
 		if item.TextChanged {
@@ -214,7 +213,7 @@ func (t *tool) schema() *cobra.Command {
 			"A server has the same schemas at /schemas/KIND.json.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !slices.Contains(schema.Kinds, args[0]) {
-				return exit.Usagef("%q is not a kind of file; use one of %s", args[0], strings.Join(schema.Kinds, ", "))
+				return exit.Usagef("%q is not a kind of file\n  Use one of %s.", args[0], strings.Join(schema.Kinds, ", "))
 			}
 			_, err := fmt.Fprint(t.Out, string(schema.JSON(args[0], playbook.Keys)))
 			return err

@@ -21,7 +21,7 @@ func TestAWrongCommandLineSaysWhatToType(t *testing.T) {
 		"schedule create":                     "did you mean replictl apply?",
 		"node logs db-1":                      "did you mean replictl run logs?",
 		"playbook run restart":                "did you mean replictl run start?",
-		"playbook frob x":                     "use get, list, revisions or stats",
+		"playbook frob x":                     "Use get, list, revisions or stats",
 		"playbook delete x":                   "playbooks are kept",
 		"run rolling-restart":                 "replictl run start rolling-restart",
 	} {

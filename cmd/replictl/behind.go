@@ -21,7 +21,7 @@ func clusterBehind(t *tool) *cobra.Command {
 	cmd := &cobra.Command{Use: "behind", Short: "List the nodes that lag, or need an upgrade, a restart, a reboot or system updates", Args: usage.Needs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !slices.Contains(append([]record.Need{"", record.NeedUnknownUpdates}, record.Needs...), record.Need(need)) {
-				return exit.Usagef("%q is not a valid --need; use version, restart, reboot, lag, updates or unknown_updates", need)
+				return exit.Usagef("%q is not a valid --need\n  Use version, restart, reboot, lag, updates or unknown_updates.", need)
 			}
 			c, err := t.conn.Client()
 			if err != nil {

@@ -44,7 +44,7 @@ func TestWithoutAServerTheClusterIsMissing(t *testing.T) {
 	d := newOperator(t)
 	gone := d.Serve("core-2")
 	gone.Close()
-	s := d.fails(exit.Usage, "the cluster is missing; give it with --cluster", "node", "list", "--server", gone.URL)
+	s := d.fails(exit.Usage, "the cluster is missing\n  Give it with --cluster", "node", "list", "--server", gone.URL)
 	if !strings.Contains(s.err, "the clusters could not be read from "+gone.URL) {
 		t.Errorf("the cause is not named: %s", s.err)
 	}

@@ -23,11 +23,6 @@ func flagWords(message string) string {
 		"query.permission: expected value to be", "PERMISSION must be", "body.role: expected value to be", "ROLE must be").Replace(message)
 }
 
-// errorText formats a plain error message. If the message ends with advice, the advice goes on a second line.
-func errorText(message string) string {
-	return "replictl: " + text.ExplainLine(text.Plain(message)).String()
-}
-
 // conclude prints the error that cmd ended with, suggests what to type next, and returns the exit code.
 func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int {
 	if err == nil {
@@ -36,7 +31,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	var chosen *exit.Status
 	if errors.As(err, &chosen) {
 		if chosen.Err != nil {
-			t.NoteWrapped(errorText(chosen.Err.Error()))
+			t.NoteWrapped("replictl: " + chosen.Err.Error())
 		}
 		t.Suggest(chosen.Next...)
 		return chosen.Code
@@ -60,19 +55,19 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		t.conn.NoteProxy()
 		return exit.NoServer
 	case !answered:
-		t.NoteWrapped(errorText(flagWords(err.Error())))
+		t.NoteWrapped("replictl: " + flagWords(err.Error()))
 		return exit.Error
 	}
 	for _, p := range answer.Problems {
 		if p.Line > 0 { // problems without a line number are already in the message
-			t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, text.Plain(p.Message)))
+			t.NoteWrapped(fmt.Sprintf("%s:%d:%d: %s", cmp.Or(p.File, "playbook"), p.Line, p.Column, p.Message))
 		}
 	}
 	corrected := t.find.Correct(ctx, cmd, answer.Code)
 	if message := corrected.Apply(err.Error()); answer.Explanation != nil && message == answer.Message {
 		t.NoteWrapped(flagWords(strings.Join(render.Message("replictl: ", answer.Explanation), "\n")))
 	} else { // the server sent no explanation, or replictl has added details that the explanation lacks
-		t.NoteWrapped(errorText(flagWords(message)))
+		t.NoteWrapped("replictl: " + flagWords(message))
 	}
 	if answer.Code == "" { // API errors always have a code, so this response may come from a proxy
 		t.conn.NoteProxy()

@@ -23,7 +23,7 @@ The action must have read_only: true in the agent's config file. It gets no argu
 The exit code is 3 unless the action has succeeded on every chosen node.`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if asked.Timeout <= 0 || asked.Timeout > record.MaxExecTimeout {
-				return exit.Usagef("--timeout must be above 0s and at most %s; use a playbook for actions that take longer", record.MaxExecTimeout)
+				return exit.Usagef("--timeout must be above 0s and at most %s\n  Use a playbook for actions that take longer.", record.MaxExecTimeout)
 			}
 			asked.Action = args[0]
 			asked.Cluster, err = t.find.ClusterFor(cmd.Context(), "")

@@ -64,7 +64,7 @@ func freezeEnd(cmd *cobra.Command, length time.Duration, until string, now time.
 		}
 	}
 	if !end.After(now) {
-		return nil, exit.Usagef("the freeze would end at %s, and it is %s now; give a later end", render.Clock(end), render.Clock(now))
+		return nil, exit.Usagef("the freeze would end at %s, and it is %s now\n  Give a later end.", render.Clock(end), render.Clock(now))
 	}
 	return &end, nil
 }
@@ -73,7 +73,7 @@ func freezeEnd(cmd *cobra.Command, length time.Duration, until string, now time.
 func createFreeze(ctx context.Context, t *tool, freeze *record.Freeze) error {
 	for label := range freeze.Spec.Selector {
 		if strings.HasSuffix(label, "!") {
-			return exit.Usagef("--selector: a freeze cannot select by !=; write the labels that the clusters have")
+			return exit.Usagef("--selector: a freeze cannot select by !=\n  Write the labels that the clusters have.")
 		}
 	}
 	c, err := t.conn.Client()
@@ -83,7 +83,7 @@ func createFreeze(ctx context.Context, t *tool, freeze *record.Freeze) error {
 	var refused *client.Error
 	switch old, err := c.Freeze(ctx, freeze.Name); {
 	case err == nil && (old.Spec.To == nil || old.Spec.To.After(time.Now())):
-		return exit.Failure("freeze "+freeze.Name+" exists already; choose another name, or delete it first", render.Suggest("see it", "freeze get "+freeze.Name))
+		return exit.Failure("freeze "+freeze.Name+" exists already\n  Choose another name, or delete it first.", render.Suggest("see it", "freeze get "+freeze.Name))
 	case err != nil && (!errors.As(err, &refused) || refused.Code != render.NotFound):
 		return err
 	}

@@ -30,7 +30,7 @@ as __meta_replicante_role.`,
 				return exit.Usagef("--for must be ansible or prometheus, not %s", format)
 			}
 			if format == "prometheus" && (port < 1 || port > 65535) {
-				return exit.Usagef("--port is missing; give the port of the exporter on each node, such as --port 9121")
+				return exit.Usagef("--port is missing\n  Give the port of the exporter on each node, such as --port 9121")
 			}
 			nodes, err := t.knownNodes(cmd.Context(), t.settings.Cluster)
 			if err != nil {

@@ -74,7 +74,7 @@ func (t *tool) ownContext() (contexts.File, string, error) {
 	kept, exists := file.Contexts[name]
 	switch {
 	case exists && kept.Server != servers:
-		return file, "", exit.Usagef("the context %s is for %s, not for %s; add another context and log in with: replictl context set NAME --server %s && replictl login --context NAME",
+		return file, "", exit.Usagef("the context %s is for %s, not for %s\n  Add another context and log in with: replictl context set NAME --server %s && replictl login --context NAME",
 			name, kept.Server, servers, servers)
 	case !exists:
 		made := contexts.Context{Server: servers}
@@ -100,7 +100,7 @@ func (t *tool) awaitLogin(ctx context.Context, c *client.Client) error {
 		case ctx.Err() != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded):
 			return ctx.Err()
 		case ctx.Err() != nil:
-			return errors.New("the login was not completed within 10 minutes; try again with: replictl login")
+			return errors.New("the login was not completed within 10 minutes\n  Try again with: replictl login")
 		case err != nil || accepted:
 			return err
 		case !asked:

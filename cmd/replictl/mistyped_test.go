@@ -54,6 +54,6 @@ func TestLastIsTheNewestRunOfTheClusterThatIsNamed(t *testing.T) {
 		t.Errorf("the last run is %s, not %s", got.ID, run.ID)
 	}
 	d.fails(exit.Error, "there is no run of cluster orders", "run", "cancel", "last", "-c", "orders")
-	d.fails(exit.Usage, "remove the flag", "run", "cancel", run.ID, "-c", "orders")
+	d.fails(exit.Usage, "Remove the flag", "run", "cancel", run.ID, "-c", "orders")
 	d.fails(exit.Error, "did you mean demo?", "run", "get", "last", "-c", "dmeo")
 }

@@ -61,7 +61,7 @@ The node counts as down until you run replictl node release. Repeat the command 
 			case lasts < time.Second || lasts > record.MaxHoldFor:
 				return exit.Usagef("--for must be from 1s to 7d")
 			case ask.OverrideFreeze && f.reason == "":
-				return exit.Usagef("--override-freeze requires --reason; give the reason why this hold cannot wait")
+				return exit.Usagef("--override-freeze requires --reason\n  Give the reason why this hold cannot wait.")
 			}
 			if err := checkOverride(false, ask.Override, f.reason); err != nil {
 				return err
@@ -94,7 +94,7 @@ func nodeRelease(t *tool) *cobra.Command {
 		Long: "Release your own hold, or one that is overdue, and wait until the node is healthy again. If nobody holds the node,\nthe command still succeeds.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if force && f.reason == "" {
-				return exit.Usagef("--force requires --reason; give the reason why the holder cannot release the node")
+				return exit.Usagef("--force requires --reason\n  Give the reason why the holder cannot release the node.")
 			}
 			h, err := f.connect(cmd.Context(), t, args[0])
 			if err == nil {

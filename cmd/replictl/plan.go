@@ -123,7 +123,7 @@ func (h *hinted) Unwrap() error { return h.error }
 // readDraft reads the file of plan --file. It returns the file, the name of the playbook or campaign in it, and the cluster to plan for.
 func (t *tool) readDraft(ctx context.Context, given string, flags startFlags) (draft client.File, name, cluster string, err error) {
 	if flags.revision != 0 {
-		return draft, "", "", exit.Usagef("--file and --revision cannot be given together; choose either a file or a stored revision")
+		return draft, "", "", exit.Usagef("--file and --revision cannot be given together\n  Choose either a file or a stored revision.")
 	}
 	found, err := files.Read(t.Console, files.Sources{}, []string{flags.file})
 	if err != nil {
@@ -157,7 +157,7 @@ func onlyPlaybook(draft client.File) (string, error) {
 	case len(names) == 1:
 		return names[0], nil
 	case len(names) > 1:
-		return "", exit.Usagef("PLAYBOOK is missing: %s has %s; name one of them", draft.Name, text.List(names))
+		return "", exit.Usagef("PLAYBOOK is missing: %s has %s\n  Name one of them.", draft.Name, text.List(names))
 	}
 	if _, _, err := files.Validate([]client.File{draft}); err != nil {
 		return "", err

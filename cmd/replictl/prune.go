@@ -38,7 +38,7 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 	}
 	for _, document := range toPrune(t, stored, labels, inFiles, hidden) {
 		if err := document.remove(ctx, document.name); err != nil {
-			return items, fmt.Errorf("everything in the files is stored, but %s %s was not deleted: %w; run the command again", strings.ToLower(document.kind), document.name, err)
+			return items, fmt.Errorf("everything in the files is stored, but %s %s was not deleted: %w\n  Run the command again.", strings.ToLower(document.kind), document.name, err)
 		}
 		items = append(items, applied{Applied: client.Applied{Kind: document.kind, Name: document.name}, Deleted: true})
 	}

@@ -44,7 +44,7 @@ If the newest run is a child, "last" means its campaign, unless you give --clust
 // the user might expect it to restrict the command.
 func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("cluster") && args[0] != lookup.LastRun {
-		return errors.New("--cluster cannot be used with a run id; remove the flag, or write \"last\" instead of the id")
+		return errors.New("--cluster cannot be used with a run id\n  Remove the flag, or write \"last\" instead of the id.")
 	}
 	return nil
 }

@@ -83,9 +83,9 @@ func (l *ruleList) Set(given string) error {
 func checkOverride(limit bool, rules []record.Rule, reason string) error {
 	switch {
 	case limit && reason == "":
-		return exit.Usagef("--override-limit requires --reason; give the reason why the cluster can spare more nodes")
+		return exit.Usagef("--override-limit requires --reason\n  Give the reason why the cluster can spare more nodes.")
 	case len(rules) > 0 && reason == "":
-		return exit.Usagef("--override requires --reason; give the reason why the override is safe")
+		return exit.Usagef("--override requires --reason\n  Give the reason why the override is safe.")
 	}
 	return nil
 }
@@ -190,10 +190,10 @@ finish an INCOMPLETE node.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			state := record.NodeState(strings.ToUpper(args[2]))
 			if state != record.NodeDone && state != record.NodeFailed {
-				return exit.Usagef("%q is not a valid result; use DONE or FAILED", args[2])
+				return exit.Usagef("%q is not a valid result\n  Use DONE or FAILED.", args[2])
 			}
 			if reason == "" {
-				return exit.Usagef("the reason is missing; give it with --reason, for example what you saw on the node")
+				return exit.Usagef("the reason is missing\n  Give it with --reason, for example what you saw on the node.")
 			}
 			return t.resolve(cmd.Context(), args[0], record.Command{Verb: record.VerbResolve, Node: args[1], State: state, Reason: reason})
 		}}

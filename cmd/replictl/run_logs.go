@@ -27,7 +27,7 @@ for a day. With these flags, the action's stdout and stderr both go to standard 
 and go to standard error.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if (follow || full) && len(args) < 2 {
-				return exit.Usagef("--follow and --full are for one node; name the node, as in: replictl run logs RUN NODE --follow")
+				return exit.Usagef("--follow and --full are for one node\n  Name the node, as in: replictl run logs RUN NODE --follow")
 			}
 			return t.withRun(cmd.Context(), args[0], func(c *client.Client, runID string) error {
 				if follow || full {

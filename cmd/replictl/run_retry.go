@@ -70,7 +70,7 @@ func readRevision(text string, command *record.Command) (err error) {
 	}
 	command.Revision, err = strconv.ParseInt(text, 10, 64)
 	if err != nil || command.Revision < 1 {
-		return exit.Usagef("%q is not a valid --revision; use a number from 1, or latest", text)
+		return exit.Usagef("%q is not a valid --revision\n  Use a number from 1, or latest.", text)
 	}
 	return nil
 }

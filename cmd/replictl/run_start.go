@@ -65,9 +65,9 @@ names to --node. A campaign ignores RCTL_CLUSTER and the cluster of the context.
 func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	switch {
 	case flags.ifBusy != "" && flags.ifBusy != "queue" && flags.ifBusy != "fail":
-		return exit.Usagef("%q is not a valid --if-busy; use queue or fail", flags.ifBusy)
+		return exit.Usagef("%q is not a valid --if-busy\n  Use queue or fail.", flags.ifBusy)
 	case flags.overrideFreeze && flags.reason == "":
-		return exit.Usagef("--override-freeze requires --reason; give the reason why this run cannot wait")
+		return exit.Usagef("--override-freeze requires --reason\n  Give the reason why this run cannot wait.")
 	case flags.waitTimeout < 0 || flags.revision < 0:
 		return exit.Usagef("--wait-timeout and --revision cannot be negative")
 	}
@@ -140,10 +140,10 @@ func readParams(playbook string, given []string) (map[string]any, error) {
 	for _, text := range given {
 		name, value, ok := strings.Cut(text, "=")
 		if !ok || name == "" {
-			return nil, exit.Usagef("%q is not a valid param; write it as name=value", text)
+			return nil, exit.Usagef("%q is not a valid param\n  Write it as name=value", text)
 		}
 		if record.IsBuiltin(playbook) && name == "to" && strings.TrimSpace(value) == "" {
-			return nil, exit.Usagef("param %s is empty; give a value, or leave the param out to use its default", name)
+			return nil, exit.Usagef("param %s is empty\n  Give a value, or leave the param out to use its default.", name)
 		}
 		if _, twice := params[name]; twice {
 			return nil, exit.Usagef("param %s is given twice", name)
@@ -235,7 +235,7 @@ func readAt(flags startFlags, now time.Time) (time.Time, error) {
 		return at, err
 	}
 	if !at.After(now) {
-		return at, exit.Usagef("--at %s has passed (it is %s now); write a later time", render.Clock(at), render.Clock(now))
+		return at, exit.Usagef("--at %s has passed (it is %s now)\n  Write a later time.", render.Clock(at), render.Clock(now))
 	}
 	return at, nil
 }

@@ -43,7 +43,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.Role, n.Shards, n.StatusReason = "", nil, ""
 	n.UnsafeToStop, n.MinHealthyCopies, n.Hangs = "", 0, false
 	if err == nil && info.NodeID != "" && info.NodeID != n.NodeID {
-		err = fmt.Errorf("%s is that of node %q", theAgent(n), info.NodeID)
+		err = fmt.Errorf("%s belongs to node %q", theAgent(n), info.NodeID)
 	}
 	if err != nil {
 		n.Status, n.StatusReason = record.StatusUnreachable, record.CleanText(err.Error(), record.MaxReason)

@@ -22,7 +22,7 @@ func Enrolled(c *x509.Certificate) time.Time {
 // CheckNotReplaced fails if a node's certificate predates the replacement of the node. A zero time means no replacement.
 func CheckNotReplaced(c *x509.Certificate, replaced time.Time) error {
 	if enrolled := Enrolled(c); enrolled.Before(replaced) {
-		return fmt.Errorf("the node was replaced at %s, and this certificate is an older one, from %s",
+		return fmt.Errorf("the node was replaced at %s, and this certificate was issued earlier, at %s",
 			replaced.UTC().Format(time.RFC3339), enrolled.UTC().Format(time.RFC3339))
 	}
 	return nil

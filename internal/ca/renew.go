@@ -120,7 +120,7 @@ func (a *Authority) renew(present *x509.Certificate, above []*x509.Certificate, 
 	}
 	if _, err := present.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: validAt,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
-		return nil, fmt.Errorf("the present certificate is not one of this authority: %w", err)
+		return nil, fmt.Errorf("the current certificate was not issued by this authority: %w", err)
 	}
 	parsed, err := x509.ParseCertificateRequest(request)
 	if err != nil {

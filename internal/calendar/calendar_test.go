@@ -280,7 +280,7 @@ func TestAPeriodWithoutTimesOrWindowsHoldsAlways(t *testing.T) {
 
 func TestAnExpressionWithBothDaysSaysWhichDaysItMeans(t *testing.T) {
 	for text, want := range map[string]string{
-		"0 2 1-7 * 6":       `comes on days 1 to 7 of the month and on every Saturday too, because one of the two fields is enough; for the first Saturday of the month write "0 2 * * SAT#1"`,
+		"0 2 1-7 * 6":       `comes on days 1 to 7 of the month and on every Saturday too, because cron needs only one of the two day fields to match; for the first Saturday of the month write "0 2 * * SAT#1"`,
 		"30 4 15-21 1 MON":  `for the third Monday of the month write "30 4 * 1 MON#3"`,
 		"0 2 15 * 1,5":      "comes on day 15 of the month and on every Monday and every Friday too",
 		"0 2 1,2,9-12 * 1":  "comes on days 1, 2 and 9 to 12 of the month and on every Monday too",

@@ -51,7 +51,7 @@ func ParseCron(text string, zone *time.Location) (*Cron, error) {
 		return nil, errors.New("cannot name a time zone; use time_zone")
 	}
 	if strings.HasPrefix(strings.TrimSpace(text), "@every") {
-		return nil, errors.New("cannot be @every: it has no times of its own; use five fields, such as */30 * * * *")
+		return nil, errors.New("cannot be @every: an interval has no fixed start times; use five fields, such as */30 * * * *")
 	}
 	c := &Cron{text: strings.TrimSpace(text), zone: zone}
 	fields, without := strings.Fields(text), [5]bool{}

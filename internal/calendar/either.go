@@ -13,7 +13,7 @@ func (c *Cron) EitherDay() string {
 	if c.spec.Dom&starBit != 0 || c.spec.Dow&starBit != 0 {
 		return ""
 	}
-	text := fmt.Sprintf("comes on %s of the month and on %s too, because one of the two fields is enough; ", c.daysOfMonth(), c.daysOfWeek())
+	text := fmt.Sprintf("comes on %s of the month and on %s too, because cron needs only one of the two day fields to match; ", c.daysOfMonth(), c.daysOfWeek())
 	const week = 1<<7 - 1
 	for day, name := range weekdays {
 		if c.spec.Dow != 1<<day || len(c.days.ofWeek) > 0 || c.days.lastOfMonth {

@@ -239,7 +239,7 @@ func TestProblemsOfACoreFileHaveAPlace(t *testing.T) {
 		{"merge key", "etcd: &e {endpoints: [http://a:1]}\nstore: {<<: *e, url: sqlite:///x.db}", "the.yaml:2:9: merge keys (<<) are not supported"},
 		{"tag", minimal + "name: !!str 5\n", `the.yaml:4:7: the tag "!!str" is not supported`},
 		{"number for a duration", minimal + "runs: {finished_ttl: 7200}\n", "the.yaml:4:22: runs.finished_ttl: must be a duration with a unit, such as 7200s"},
-		{"binding for two", minimal + "auth: {bindings: [{user: a, token: b, role: viewer}]}\n", "the.yaml:4:19: auth.bindings[0]: a binding is for one user, one group or"},
+		{"binding for two", minimal + "auth: {bindings: [{user: a, token: b, role: viewer}]}\n", "the.yaml:4:19: auth.bindings[0]: a binding must name exactly one user, group or"},
 		{"unknown role", minimal + "auth: {bindings: [{user: a, role: root}]}\n", `auth.bindings[0]: "root" is not a role`},
 		{"short ttl of the audit", minimal + "audit: {ttl: 59m}\n", "the.yaml:4:9: audit.ttl: must be at least 1h, not 59m"},
 		{"short ttl", minimal + "runs: {finished_ttl: 59m}\n", "the.yaml:4:8: runs.finished_ttl: must be at least 1h, not 59m"},

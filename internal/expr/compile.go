@@ -133,7 +133,7 @@ func character(text string, place common.Location) int {
 // the message.
 func beyondMessage(x ast.Expr) string {
 	if name := x.AsIdent(); name == "nodes" || name == "results" {
-		return "the message of an approval sees params and run only, not " + name
+		return "an approval message can use only params and run, not " + name
 	}
 	return ""
 }

@@ -139,7 +139,7 @@ func (s *Scope) unknownName(text, name string, k Kind) string {
 			return name + " cannot be part of an expression; write wait_for: " + name + ", and check the rest with health"
 		}
 	case name == "before":
-		return "only wait_for of a step sees before, which is the node before the step"
+		return "the variable before (the node's state before the step) is available only in a step's wait_for"
 	}
 	if k == ForGuard {
 		known = slices.DeleteFunc(known, func(name string) bool { return name == "node" })
@@ -148,7 +148,7 @@ func (s *Scope) unknownName(text, name string, k Kind) string {
 		}
 	}
 	if k == forMessage && name == "node" {
-		return "the message of an approval sees params and run only, not node"
+		return "an approval message can use only params and run, not node"
 	}
 	if slices.Contains(known, name) {
 		return name + " is a variable, not a type; { } cannot follow it"

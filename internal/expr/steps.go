@@ -11,8 +11,8 @@ import (
 // maxStepsInAll is the size of a Steps budget. It corresponds to about ten seconds of CPU time.
 const maxStepsInAll = 50_000_000
 
-var errTooManyInAll = errors.New("needs too many steps in all (more than 50,000,000); simplify it: one that goes through nodes " +
-	"for each node takes a hundred times as long where there are ten times as many")
+var errTooManyInAll = errors.New("needs too many steps in all (more than 50,000,000); simplify it: an expression that loops over all nodes " +
+	"for each node has a quadratic cost")
 
 // Steps is a cost budget that several evaluations share, for example when one expression is evaluated for every node. The zero
 // value is a full budget. It is not safe for concurrent use.

@@ -22,7 +22,7 @@ const (
 )
 
 // ErrUnavailable means that the issuer cannot be reached. The caller's credentials may still be valid.
-var ErrUnavailable = errors.New("the issuer of logins cannot be asked")
+var ErrUnavailable = errors.New("the identity provider cannot be reached")
 
 // issuer is an issuer of tokens. Its discovery document is fetched on first use, and cached.
 type issuer struct {

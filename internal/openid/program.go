@@ -50,7 +50,7 @@ func (p *Programs) Identify(ctx context.Context, signed string) (name, subject s
 	claimed := issuerOf(signed)
 	known := p.issuers[claimed]
 	if known == nil {
-		return "", "", fmt.Errorf("the token is of no known program: auth.jwt has none with the issuer %.300q", claimed)
+		return "", "", fmt.Errorf("the token matches no configured program: auth.jwt has none with the issuer %.300q", claimed)
 	}
 	provider, err := known.discover(ctx)
 	if err != nil {
@@ -83,7 +83,7 @@ func (p *Programs) Identify(ctx context.Context, signed string) (name, subject s
 		reasons = append(reasons, "for "+config.Name+", "+why)
 	}
 	slices.Sort(reasons)
-	return "", "", fmt.Errorf("the token is of no known program: %s", strings.Join(reasons, "; "))
+	return "", "", fmt.Errorf("the token matches no configured program: %s", strings.Join(reasons, "; "))
 }
 
 // issuerOf returns a token's unverified issuer claim, or "" if the token is malformed.

@@ -93,7 +93,7 @@ func (e *RefusedError) Error() string {
 // not respond, and a *RefusedError if the provider refused the login. Any other error also means that the login is rejected.
 func (p *Provider) End(ctx context.Context, attempt Attempt, query url.Values) (User, error) {
 	if attempt.State == "" || subtle.ConstantTimeCompare([]byte(attempt.State), []byte(query.Get("state"))) != 1 {
-		return User{}, errors.New("this browser has not begun this login")
+		return User{}, errors.New("this login was not started in this browser")
 	}
 	if code := query.Get("error"); code != "" {
 		return User{}, &RefusedError{code, query.Get("error_description")}
@@ -106,7 +106,7 @@ func (p *Provider) End(ctx context.Context, attempt Attempt, query url.Values) (
 	defer cancel()
 	answer, err := p.client(provider).Exchange(ctx, query.Get("code"), oauth2.VerifierOption(attempt.Verifier))
 	if refused := (*oauth2.RetrieveError)(nil); errors.As(err, &refused) {
-		return User{}, fmt.Errorf("the provider refuses the code: %s", cmp.Or(refused.ErrorDescription, refused.ErrorCode, refused.Response.Status))
+		return User{}, fmt.Errorf("the identity provider rejected the authorization code: %s", cmp.Or(refused.ErrorDescription, refused.ErrorCode, refused.Response.Status))
 	} else if err != nil {
 		return User{}, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}

@@ -31,7 +31,7 @@ func (p *Provider) lacks(token claims) bool {
 	return token.text(p.userClaim()) == "" || token[p.groupsClaim()] == nil || p.userClaim() == emailClaim && !verified
 }
 
-var errOtherSubject = errors.New("the userinfo endpoint of the provider answers about somebody else than its token")
+var errOtherSubject = errors.New("the provider's userinfo response and its ID token identify different users")
 
 // userInfo fetches claims from the provider's userinfo endpoint. It returns errOtherSubject if they belong to a different subject.
 func userInfo(ctx context.Context, provider *oidc.Provider, login *oauth2.Token, subject string) (claims, error) {
@@ -61,7 +61,7 @@ func (p *Provider) userOf(found *found) (User, error) {
 			verified, known = found.userInfo["email_verified"]
 		}
 		if verified != true && verified != "true" && (known || p.config.UserClaim == "") { // Cognito sends the string "true"
-			return User{}, fmt.Errorf("the provider does not say that it has verified the address %.300q; where it always does, set auth.oidc.user_claim: email", user.Name)
+			return User{}, fmt.Errorf("the provider does not say that it has verified the address %.300q; if the provider verifies all addresses, set auth.oidc.user_claim: email", user.Name)
 		}
 	}
 	user.Groups, user.NoGroups = p.groupsOf(found)

@@ -77,11 +77,11 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`is not a valid time`, `never comes`, `time_zone: `, `cron: `, `cannot be given together`, `must be later than from`, `is not a valid cluster`,
 	`name 1 to \d+ patterns`, `tokens issued for other services`, `claims: is empty`, `logging in requires TLS`, `auth\.oidc\.(issuer|client_id) is missing`,
 	`has no command`, `: (name|data_dir) is missing`, `needs exactly one of the keys file, env and credential`, `is not a valid credential name`,
-	`must be exclusive with maintenance`, `must both have pick`, `remove groups\.at_once`, `has no meaning in maintenance`, `without before in maintenance`,
+	`must be exclusive with maintenance`, `must both have pick`, `remove groups\.at_once`, `has no meaning in maintenance`, `in maintenance, be an expression`,
 	`this step only waits`, `param \w+ (allows|must have the type|may be left out|has no bounds)`, `may be over before this step begins`,
 	`needs either choices or pattern`, `is not in the command`, `which is not declared`, `has the choice`, `\$\{args\.\w+\} cannot be`, `declares args`,
 	`has a pattern of more than \d+ bytes`, // JSON Schema counts characters, not bytes
-	`a binding is for one`, `is not a valid pattern`,
+	`a binding must name exactly one`, `is not a valid pattern`,
 	`api\.listen: (is )?none`, `only an agent can use`, `would run commands for whoever`, `needs TLS; set`, `but the tls section is set`,
 	`another hook is already named`, `is not an event type`, `is not a network`, `not by \S+$`, `is not used for (Slack|Alertmanager)`, `secret_file: is missing`,
 	`matchers: (applies only|must have)`, `is not a valid label name`, `is not a regular expression`, `does not apply to an Alertmanager hook`,

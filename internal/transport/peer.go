@@ -81,7 +81,7 @@ var (
 )
 
 // ErrNoPeer means that a certificate names no peer, or several.
-var ErrNoPeer = errors.New("the certificate does not say of which replica or node it is")
+var ErrNoPeer = errors.New("the certificate does not identify a replica or node")
 
 // PeerIn returns the peer that a certificate names, or ErrNoPeer. It does not verify the certificate.
 func PeerIn(certificate *x509.Certificate) (Peer, error) {

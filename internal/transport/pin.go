@@ -37,7 +37,7 @@ func FindRoot(ctx context.Context, address string, wanted func(*x509.Certificate
 					return err
 				}
 				if !server.IsController() {
-					return fmt.Errorf("%s answers, and not a replica of the control plane", server)
+					return fmt.Errorf("%s answered instead of a control plane replica", server)
 				}
 				root = certificate
 				return nil

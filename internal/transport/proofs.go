@@ -69,7 +69,7 @@ func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, at 
 	}
 	peer, err = PeerIn(chain[0])
 	if err == nil && peer.Installation != m.self.Installation {
-		err = fmt.Errorf("the certificate is of another installation: it is for %s, and ours for %s", peer, m.self)
+		err = fmt.Errorf("the certificate belongs to another installation: it is for %s, and ours for %s", peer, m.self)
 	}
 	return peer, firstToEnd(verified[0]).NotAfter, err
 }

@@ -246,7 +246,7 @@ func (t *target) config() *tls.Config {
 				return ca.CheckNotReplaced(state.PeerCertificates[0], t.replaced)
 			}
 			if peer.Controller == anyController {
-				return fmt.Errorf("%s answers, and not a replica of the control plane", found)
+				return fmt.Errorf("%s answered instead of a control plane replica", found)
 			}
 			return fmt.Errorf("%s answers, and not %s", found, peer)
 		},

@@ -105,7 +105,7 @@ func (c *treeCheck) alias(n *yaml.Node, depth int) treeSize {
 	case !visited:
 		c.fail(n, CodeYAML, "*%s refers to an anchor of another document; define &%s in this one", n.Value, n.Value)
 	case known.nodes == 0:
-		c.fail(n, CodeYAML, "*%s refers to a value that contains it, so it never ends", n.Value)
+		c.fail(n, CodeYAML, "*%s is a circular reference", n.Value)
 	case depth+known.height > MaxDepth:
 		c.tooDeep(n)
 	}

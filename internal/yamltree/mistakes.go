@@ -117,7 +117,7 @@ var failureHints = []struct{ failure, hint string }{
 	{"did not find expected key", "check the indentation of this line: keys of one mapping begin in the same column"},
 	{"did not find expected '-' indicator", "check the indentation of this line: items of one list begin with - in the same column"},
 	{"did not find expected ',' or", "inside {…} and […], text that contains a comma, a colon, a bracket or a quote has to be quoted as a whole"},
-	{"did not find expected node content", "a value is missing, or a bracket or comma is too many"},
+	{"did not find expected node content", "a value is missing, or there is an extra bracket or comma"},
 	{"could not find expected ':'", "a key is followed by a colon and a space, as in batch: 1"},
 	{"did not find expected comment or line break", "text that begins with > or | has to be quoted"},
 	{anchorFailure, "text that begins with * or & has to be quoted"},
@@ -136,7 +136,7 @@ func failureHint(failure string) string {
 // quotedPart matches a value that begins with a quoted part and continues after it, such as: "zone" in node.attributes.
 var quotedPart = regexp.MustCompile(`(?:: +|- +)("[^"]*"|'[^']*') +[^\s#,:}\]]`)
 
-const quotedPartHint = "text that begins with a quote ends with the next one: put the whole text in quotes of the other kind, as in '\"a\" in node.attributes'"
+const quotedPartHint = "a quoted string ends at the next quote: put the whole text in quotes of the other kind, as in '\"a\" in node.attributes'"
 
 // invisibleSeparator matches an invisible character that is used as indentation, or between a key and its value.
 var invisibleSeparator = regexp.MustCompile(`(^[ \t]*|: *|- *)[\p{Cf}\x{a0}\x{2000}-\x{200a}\x{202f}\x{205f}\x{3000}]`)

@@ -211,5 +211,5 @@ func (s *database) runVersion(ctx context.Context, runID string) (runVersion, er
 
 // staleTerm returns the error for a write to a run that a later term has claimed.
 func staleTerm(stored runVersion, term int64) error {
-	return fmt.Errorf("%w: term %d has claimed the run, this is term %d", store.ErrStaleTerm, stored.Term, term)
+	return fmt.Errorf("%w: term %d has claimed the run, but this request belongs to term %d", store.ErrStaleTerm, stored.Term, term)
 }

@@ -71,11 +71,11 @@ func translate(err error) error {
 	case hasCode(err, codeAuthenticationFailed):
 		return fmt.Errorf("%w: MongoDB refuses the user or its password: check both in store.url, and authSource, the database that the user was created in: %w", store.ErrUnusable, err)
 	case hasCode(err, codeUnauthorized):
-		return fmt.Errorf("%w: the user of store.url lacks a right: grant it the role readWrite on the database: %w", store.ErrUnusable, err)
+		return fmt.Errorf("%w: the MongoDB user in store.url lacks a privilege: grant it the role readWrite on the database: %w", store.ErrUnusable, err)
 	case hasCode(err, codeIllegalOperation):
 		return fmt.Errorf("%w: %s: %w", store.ErrUnusable, standalone, err)
 	case hasCode(err, codeDocumentTooLarge, codeUpdateTooLarge, codeReplaceTooLarge):
-		return fmt.Errorf("%w: it has grown over 16 MiB, the most that MongoDB's documents hold: %w", store.ErrNotStorable, err)
+		return fmt.Errorf("%w: it has grown over 16 MiB, which is MongoDB's document size limit: %w", store.ErrNotStorable, err)
 	case hasCode(err, codeBadValue, codeOverflow, codeInvalidBSON, codeDollarPrefixed):
 		return fmt.Errorf("%w: %w", store.ErrNotStorable, err)
 	case hasCode(err, codeOutOfDiskSpace):

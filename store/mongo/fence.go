@@ -126,7 +126,7 @@ func (s *database) explainFence(ctx context.Context, term int64) error {
 	case err != nil:
 		return err
 	case doc.Term.Term > term:
-		return fmt.Errorf("%w: term %d has begun, this is term %d", store.ErrStaleTerm, doc.Term.Term, term)
+		return fmt.Errorf("%w: term %d has begun, but this request belongs to term %d", store.ErrStaleTerm, doc.Term.Term, term)
 	case doc.Term.Term < term:
 		return fmt.Errorf("%w: the latest term is %d, this is term %d", store.ErrConflict, doc.Term.Term, term)
 	}

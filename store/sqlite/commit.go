@@ -221,5 +221,5 @@ func (s *Store) SetWaiting(ctx context.Context, term int64, runID string, wait r
 
 // staleTerm returns the error for a write to a run that a later term has claimed.
 func staleTerm(run record.Run, term int64) error {
-	return fmt.Errorf("term %d has claimed the run, this is term %d: %w", run.Term, term, store.ErrStaleTerm)
+	return fmt.Errorf("term %d has claimed the run, but this request belongs to term %d: %w", run.Term, term, store.ErrStaleTerm)
 }

@@ -70,9 +70,9 @@ func translate(path string, err error) error {
 		} else {
 			_ = open.Close()
 		}
-		return fmt.Errorf("%s cannot be opened, let this user write it and its directory: %w: %w", path, store.ErrUnusable, err)
+		return fmt.Errorf("%s cannot be opened, give this user write access to the file and its directory: %w: %w", path, store.ErrUnusable, err)
 	case codes.SQLITE_READONLY, codes.SQLITE_PERM, codes.SQLITE_AUTH:
-		return fmt.Errorf("%s cannot be opened for writing, let this user write it and its directory: %w: %w", path, store.ErrUnusable, err)
+		return fmt.Errorf("%s cannot be opened for writing, give this user write access to the file and its directory: %w: %w", path, store.ErrUnusable, err)
 	}
 	return err
 }

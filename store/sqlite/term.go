@@ -118,7 +118,7 @@ func (w *writer) fence(term int64) error {
 	case err != nil:
 		return err
 	case latest.Term > term:
-		return fmt.Errorf("term %d has begun, this is term %d: %w", latest.Term, term, store.ErrStaleTerm)
+		return fmt.Errorf("term %d has begun, but this request belongs to term %d: %w", latest.Term, term, store.ErrStaleTerm)
 	case latest.Term < term:
 		return fmt.Errorf("the latest term is %d, this is term %d: %w", latest.Term, term, store.ErrConflict)
 	}

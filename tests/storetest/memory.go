@@ -238,7 +238,7 @@ func (m *Memory) fence(term int64) error {
 	case m.term == nil:
 		return fmt.Errorf("terms: %w", store.ErrNotFound)
 	case m.term.Term > term:
-		return fmt.Errorf("term %d has begun, this is term %d: %w", m.term.Term, term, store.ErrStaleTerm)
+		return fmt.Errorf("term %d has begun, but this request belongs to term %d: %w", m.term.Term, term, store.ErrStaleTerm)
 	case m.term.Term < term:
 		return fmt.Errorf("the latest term is %d, this is term %d: %w", m.term.Term, term, store.ErrConflict)
 	}

@@ -49,9 +49,9 @@ const (
 
 var (
 	errNoProvider = problem.New(http.StatusNotFound, problem.CodeNoProvider,
-		"this installation has no provider where people log in (auth.oidc); use a token: replictl auth token create makes one")
+		"this installation has no identity provider (auth.oidc); use a token: replictl auth token create makes one")
 	errProviderUnavailable = problem.New(http.StatusServiceUnavailable, problem.CodeProviderUnavailable,
-		"the provider where people log in does not answer: try again in a moment")
+		"the identity provider does not answer: try again in a moment")
 	errLoginRefused = problem.New(http.StatusUnauthorized, problem.CodeLoginRefused,
 		"the login was refused, or took longer than 10 minutes: begin it again; the log of the replica says why")
 	errManyGroups = fmt.Errorf("groups that have a role here, and the limit is %d: have the provider send fewer", maxGroups)

@@ -54,7 +54,7 @@ var (
 		"this replica does not know the token, and the primary store does not answer: try again in a moment, or at another replica")
 	ErrManyLogins = problem.New(http.StatusTooManyRequests, problem.CodeTooManyRequests,
 		"the login is not valid, and too many such requests came from this address: try again in a minute")
-	errBadCaller = problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+HeaderOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; leave it out to ask for the program itself")
+	errBadCaller = problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+HeaderOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; omit the header to act as the program itself")
 )
 
 // OpenPaths are the paths that need no login.

@@ -117,7 +117,7 @@ func (r *Rights) forbidden(ctx context.Context, permission access.Permission, ta
 	if target != nil {
 		scope = " for " + of("cluster", target.Cluster) + " and " + of("playbook", target.Playbook)
 	}
-	return problem.Forbidden(fmt.Sprintf("%s may not do this: it needs the role %s%s%s", who, strings.Join(roles, " or "), scope, hint))
+	return problem.Forbidden(fmt.Sprintf("%s is not allowed to do this without the role %s%s%s", who, strings.Join(roles, " or "), scope, hint))
 }
 
 // otherSpelling returns a user who has a role, and whose name differs from the caller's only in case. It returns "" if there is none.
@@ -243,7 +243,7 @@ func (r *Rights) SeesFreeze(ctx context.Context) func(*record.Freeze) bool {
 
 // errTaken refuses to replace a document that the caller may not see. It reveals only that the name is taken.
 func errTaken(kind, name string) error {
-	return problem.Forbidden(fmt.Sprintf("a %s that you may not see has the name %q: choose another name", kind, name))
+	return problem.Forbidden(fmt.Sprintf("a %s that is hidden from you already has the name %q: choose another name", kind, name))
 }
 
 // MayStore fails unless the caller has write permission on the playbook and the clusters of each document. A schedule also requires

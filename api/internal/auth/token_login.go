@@ -35,7 +35,7 @@ var (
 		"the link was used already, or is older than 10 minutes: replictl page prints another one")
 	errBadToken = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
 		"the token is not valid: it is not complete, was revoked, or has expired")
-	errNoToken = problem.Forbidden("only a caller with a token can log a browser in")
+	errNoToken = problem.Forbidden("cannot log the browser in: the caller is not authenticated with a token")
 )
 
 // loginCodes maps the codes in login links to their tokens. Only the replica that made a code knows it.

@@ -26,7 +26,7 @@ const (
 )
 
 var errManyOutputs = problem.Busy(fmt.Sprintf(
-	"this replica reads the output of as many nodes as it may (%d, and %d for one caller): try again in a moment, or at another replica",
+	"this replica has reached its limit of node output streams (%d, and %d for one caller): try again in a moment, or at another replica",
 	maxOutputNodes, maxOutputNodesFor))
 
 // Agents reads output from agents; agent/client implements it. It returns the errors of agent/wire.
@@ -71,7 +71,7 @@ func (s *Streams) newOutputStream(ctx context.Context, in *OutputRequest) (*outp
 		return nil, problem.NoRun(in.ID, err)
 	}
 	if run.Campaign != nil {
-		return nil, problem.BadRequest(fmt.Sprintf("run %s is of a campaign, which runs no commands: ask for the output of one of its runs", in.ID))
+		return nil, problem.BadRequest(fmt.Sprintf("run %s is a campaign, which runs no commands itself: ask for the output of one of its runs", in.ID))
 	}
 	stream := &outputStream{streams: s, reader: readerOf(ctx, view.TargetOf(&run))}
 	revisits := in.Follow && in.Action == "" && revisitsNodes(&run)

@@ -32,9 +32,9 @@ const (
 )
 
 var (
-	errManyLive    = problem.Busy("this replica shows live runs of as many nodes as it may: try again in a moment, or at another replica")
+	errManyLive    = problem.Busy("this replica has reached its limit of nodes in live views: try again in a moment, or at another replica")
 	errManyStreams = problem.Busy(fmt.Sprintf(
-		"this replica sends as many event streams as it may (%d): try again in a moment, or at another replica", maxStreams))
+		"this replica has reached its limit of event streams (%d): try again in a moment, or at another replica", maxStreams))
 )
 
 // Config holds the dependencies of streams.

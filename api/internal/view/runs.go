@@ -135,7 +135,7 @@ func (r *Runs) Nodes(ctx context.Context, id string, states []record.NodeState, 
 	after, continued := strings.CutPrefix(page.Cursor, memoryCursor)
 	if continued && memory == nil {
 		return nil, "", problem.New(http.StatusServiceUnavailable, problem.CodeStoreUnavailable,
-			"this list was begun by a leader that no longer leads: read it again from its beginning")
+			"the leader changed while this list was being read: read it again from its beginning")
 	}
 	inMemory := memory != nil && (continued || page.Cursor == "")
 	degraded, err := r.read(ctx, inMemory, inMemory && (memory.delayed || continued), func(ctx context.Context) (err error) {

@@ -186,7 +186,7 @@ func groupKey(v *View, n *ledger.Node, seen *Facts) (string, error) {
 		}
 		return key, nil
 	}
-	return "", fmt.Errorf("expression %s returns neither a string nor an integer nor true or false", groups.By)
+	return "", fmt.Errorf("expression %s must return a string, an integer or a boolean", groups.By)
 }
 
 // missed returns the nodes that miss this stage because they failed in an earlier `pick` stage.

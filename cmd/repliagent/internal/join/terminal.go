@@ -11,8 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
-
-	"github.com/replicante-io/playbooks/text"
 )
 
 var errNoAnswer = errors.New("the question was not answered")
@@ -31,7 +29,7 @@ func newTerminal(in *os.File, out io.Writer) *terminal {
 }
 
 func (t *terminal) say(format string, args ...any) {
-	fmt.Fprintln(t.out, text.Plain(fmt.Sprintf(format, args...)))
+	fmt.Fprintf(t.out, format+"\n", args...)
 }
 
 // ask returns the answer to a question, which may be "".
@@ -79,7 +77,7 @@ func (t *terminal) confirm(ctx context.Context, question string) (bool, error) {
 // harmless because the program then exits.
 func (t *terminal) read(ctx context.Context, question string, read func() (string, error)) (string, error) {
 	answered := make(chan *string, 1)
-	fmt.Fprint(t.out, text.Plain(question)+" ")
+	fmt.Fprint(t.out, question+" ")
 	go func() {
 		if line, err := read(); err == nil {
 			answered <- &line

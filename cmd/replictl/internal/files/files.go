@@ -77,7 +77,7 @@ func Read(c *console.Console, s Sources, args []string) (*Set, error) {
 	}
 	names = append(names, args...)
 	if len(names) == 0 {
-		return nil, exit.Usagef("no file is given; name files with -f")
+		return nil, exit.Usagef("no file is given\n  Name files with -f")
 	}
 	all := &Set{console: c, seen: map[string]bool{}}
 	for _, name := range names {
@@ -101,7 +101,7 @@ func splitNames(value string) ([]string, error) {
 		return []string{value}, nil // reading the file will report the error later
 	}
 	if slices.Contains(names, "") {
-		return nil, exit.Usagef("--file has an empty value in %q; give a value, or omit the flag", value)
+		return nil, exit.Usagef("--file has an empty value in %q\n  Give a value, or omit the flag.", value)
 	}
 	for _, name := range names {
 		if _, err := os.Stat(name); name != "-" && errors.Is(err, fs.ErrNotExist) {
@@ -203,7 +203,7 @@ func (s *Set) add(name string, from io.Reader) error {
 	}
 	s.size += len(data)
 	if s.size > maxTotalText {
-		return fmt.Errorf("read %s: the files have more than %d MiB together; name fewer files", name, maxTotalText>>20)
+		return fmt.Errorf("read %s: the files have more than %d MiB together\n  Name fewer files.", name, maxTotalText>>20)
 	}
 	s.Files = append(s.Files, client.File{Name: sentName(name), Data: data})
 	return nil

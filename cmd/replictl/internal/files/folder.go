@@ -52,7 +52,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 		return fmt.Errorf("read %s: folders are nested more than %d deep", path, maxFolderDepth)
 	}
 	if len(f.seen) > maxFolders {
-		return fmt.Errorf("read %s: it contains more than %d folders; name only the folders that contain your documents", f.root, maxFolders)
+		return fmt.Errorf("read %s: it contains more than %d folders\n  Name only the folders that contain your documents.", f.root, maxFolders)
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -80,9 +80,9 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 			}
 		case !document:
 		case !info.Mode().IsRegular():
-			return fmt.Errorf("read %s: it is not a regular file; name it with -f to read it anyway", below)
+			return fmt.Errorf("read %s: it is not a regular file\n  Name it with -f to read it anyway.", below)
 		case len(f.paths) == maxFiles:
-			return fmt.Errorf("read %s: it contains more than %d .yaml, .yml and .json files; name only the folders that contain your documents", f.root, maxFiles)
+			return fmt.Errorf("read %s: it contains more than %d .yaml, .yml and .json files\n  Name only the folders that contain your documents.", f.root, maxFiles)
 		default:
 			f.paths = append(f.paths, below)
 		}

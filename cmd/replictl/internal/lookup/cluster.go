@@ -29,7 +29,7 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	if f.Settings.Cluster != "" && (name == "" || f.Settings.ClusterGiven) {
 		return f.Settings.Cluster, nil
 	}
-	missing := errors.New("the cluster is missing; give it with --cluster, RCTL_CLUSTER or a context (see replictl cluster list)")
+	missing := errors.New("the cluster is missing\n  Give it with --cluster, RCTL_CLUSTER or a context (see replictl cluster list)")
 	c, err := f.Client()
 	if err != nil {
 		return "", err
@@ -64,7 +64,7 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	case len(found) > 1:
 		names := namesOf(found, func(c *client.Cluster) string { return c.ClusterID })
 		slices.Sort(names)
-		return "", &exit.Status{Code: exit.Usage, Err: errors.New("the cluster is missing; choose one of " + text.List(names)), Next: f.withCluster(names)}
+		return "", &exit.Status{Code: exit.Usage, Err: errors.New("the cluster is missing\n  Choose one of " + text.List(names)), Next: f.withCluster(names)}
 	}
 	f.Settings.Cluster = found[0].ClusterID
 	f.Console.Note("using cluster %s, the only one", f.Settings.Cluster)

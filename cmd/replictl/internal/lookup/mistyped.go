@@ -59,11 +59,11 @@ func (f *Finder) correctPlaybook(ctx context.Context, name string) Correction {
 	if record.IsBuiltin(name) {
 		var answer *client.Error
 		if _, err := f.Connected.BuiltinPlaybooks(ctx); errors.As(err, &answer) && answer.TooOld {
-			return Correction{hint: ": replicore is too old for built-in playbooks; upgrade all replicas", Next: []render.Suggestion{}}
+			return Correction{hint: ": replicore is too old for built-in playbooks\n  Upgrade all replicas.", Next: []render.Suggestion{}}
 		}
 	}
 	if slices.Contains(known, record.BuiltinPrefix+name) {
-		return Correction{hint: "; apply it first, or use " + record.BuiltinPrefix + name}
+		return Correction{hint: "\n  Apply it first, or use " + record.BuiltinPrefix + name}
 	}
 	if hint := usage.NameHint(name, known); hint != "" {
 		return Correction{hint: hint, Next: []render.Suggestion{render.Suggest("see what is stored", "playbook list")}}
@@ -121,7 +121,7 @@ func (f *Finder) Existing(ctx context.Context, source Source, args ...string) []
 func nodesHint(nodes, known []string) string {
 	for _, node := range nodes {
 		if strings.ContainsAny(node, ", ") {
-			return "; name one node at a time"
+			return "\n  Name one node at a time."
 		}
 		if hint := usage.NameHint(node, known); hint != "" {
 			return hint

@@ -53,7 +53,7 @@ func (f *Finder) RunID(ctx context.Context, c *client.Client, name string) (stri
 	case 1:
 		return found[0], nil
 	}
-	return "", exit.Usagef("%q matches the ids of %d runs: %s; use a longer prefix", name, len(found), text.List(found))
+	return "", exit.Usagef("%q matches the ids of %d runs: %s\n  Use a longer prefix.", name, len(found), text.List(found))
 }
 
 // CampaignID resolves name to the id of a campaign's run. If "last" resolves to a child run, it returns the child's campaign.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // Exec returns a row for each node. Identical output is printed only for the first node, except with -o wide. Lines are never
@@ -47,7 +46,7 @@ func execLines(g *record.ExecGroup) (lines []string) {
 			lines = append(lines, prefix+strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "  "))
 		}
 	}
-	add("", text.Plain(g.Reason))
+	add("", g.Reason)
 	add("", g.Stdout)
 	add("stderr: ", g.Stderr)
 	switch {

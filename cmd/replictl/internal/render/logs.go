@@ -53,7 +53,7 @@ func Logs(logs []ActionLog, wide bool) string {
 			line += fmt.Sprintf("  exit code %d", *log.ExitCode)
 		}
 		if log.Error != nil {
-			line += ": " + layout.OneLine(text.Plain(log.Error.Message))
+			line += ": " + layout.OneLine(log.Error.Message)
 		}
 		fmt.Fprintln(w, line)
 		if digest := text.Digest(log.Digest); digest != "" && wide {

@@ -22,7 +22,7 @@ func Nodes(items []record.Node, allClusters bool) layout.Listing {
 	}
 	return layout.List(as, items, func(n *record.Node) []string {
 		return []string{n.NodeID, string(n.Status), layout.Dash(n.Role), presence(*n), layout.Dash(n.StoreVersion), layout.When(n.ObservedTS), agentPlace(n.AgentURL),
-			layout.Dash(layout.OneLine(text.Plain(holderAndReason(n)))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine),
+			layout.Dash(layout.OneLine(holderAndReason(n))), n.ClusterID, layout.Dash(n.AgentVersion), layout.Dash(n.Machine),
 			layout.Dash(worstProblem(n.Findings))}
 	})
 }
@@ -67,7 +67,7 @@ func Node(n record.Node) string {
 		lines = append(lines, []string{"Hangs:", "its last two probes have timed out, so it counts as down"})
 	}
 	if n.Objection() != "" {
-		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(text.Plain(n.UnsafeToStop))})
+		lines = append(lines, []string{"Unsafe to stop:", layout.OneLine(n.UnsafeToStop)})
 	}
 	lines = slices.Concat(lines, nodeWritesLines(&n), upkeepLines(&n))
 	if n.Restart != nil {
@@ -145,7 +145,7 @@ func presence(n record.Node) string {
 
 // status returns the status of a node with the reason for it.
 func status(n record.Node) string {
-	return string(n.Status) + layout.OneLine(optional(": ", text.Plain(n.StatusReason)))
+	return string(n.Status) + layout.OneLine(optional(": ", n.StatusReason))
 }
 
 const agentSilent = "unknown: the agent does not answer"
@@ -174,7 +174,7 @@ func upkeepLines(n *record.Node) (lines [][]string) {
 		restart = optional("unknown: ", u.RestartUnknown)
 	}
 	for _, line := range [][]string{{"Driver:", u.Driver}, {"Started:", layout.When(u.StoreStartTS)}, {"Booted:", layout.When(u.BootTS)},
-		{"Needs restart:", layout.OneLine(text.Plain(restart))}, {"Needs reboot:", layout.OneLine(text.Plain(reboot))},
+		{"Needs restart:", layout.OneLine(restart)}, {"Needs reboot:", layout.OneLine(reboot)},
 		{"Packages:", layout.OneLine(u.UnfinishedPackages)}} {
 		if line[1] != "" && line[1] != "-" {
 			lines = append(lines, line)
@@ -184,7 +184,7 @@ func upkeepLines(n *record.Node) (lines [][]string) {
 		lines = append(lines, []string{"Unpredicted:", layout.OneLine(text.Unpredicted(change))})
 	}
 	for _, caveat := range u.Caveats {
-		lines = append(lines, []string{"Caveat:", layout.OneLine(caveat.Code + ": " + text.Plain(caveat.Message))})
+		lines = append(lines, []string{"Caveat:", layout.OneLine(caveat.Code + ": " + caveat.Message)})
 	}
 	return lines
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func problemNodeLines(v View) []string {
@@ -18,7 +17,7 @@ func problemNodeLines(v View) []string {
 		for i := range nodes {
 			lines = append(lines, Message(fmt.Sprintf("  %s %s: ", nodes[i].Node, nodes[i].State), explainNode(&nodes[i]))...)
 			if now, down := v.Down[nodes[i].Node]; down {
-				lines = append(lines, Message("    ", &record.Explanation{Headline: "it is " + string(now.Status) + " now" + optional(": ", text.Plain(now.StatusReason)),
+				lines = append(lines, Message("    ", &record.Explanation{Headline: "it is " + string(now.Status) + " now" + optional(": ", now.StatusReason),
 					Advice: "This run does nothing more for the node. If its server is stopped, start it."})...)
 			}
 		}
@@ -54,7 +53,7 @@ func gateReasons(run *record.Run) map[string]string {
 			}
 			for _, one := range Items(group.Waiting.Data, "named") {
 				if node := Field(one, "node"); node != "" {
-					reasons[node] = "not healthy yet: " + text.Plain(Field(one, "message"))
+					reasons[node] = "not healthy yet: " + Field(one, "message")
 				}
 			}
 		}
@@ -68,7 +67,7 @@ func runWaitReason(node *record.RunNode, run *record.Run) string {
 		return ""
 	}
 	if w := run.Waiting; w != nil && w.Node == node.Node {
-		return text.Plain(w.Message)
+		return w.Message
 	}
 	switch node.Stages[len(node.Stages)-1].State {
 	case record.NodeStagePassed:
@@ -91,7 +90,7 @@ func nodeReason(node *record.RunNode) string {
 	case !node.State.Final():
 		return workReason(node)
 	case node.Error != nil:
-		return text.Plain(node.Error.Message)
+		return node.Error.Message
 	case len(node.History) > 0:
 		return node.History[len(node.History)-1].Reason
 	}
@@ -112,10 +111,10 @@ func ResolvedReason(node *record.RunNode) string {
 func workReason(node *record.RunNode) string {
 	if len(node.Stages) > 0 {
 		if stopped := node.Stages[len(node.Stages)-1].Interrupted; stopped != nil && !stopped.Done && stopped.Error != nil {
-			return "running its `always` steps after an error: " + text.Plain(stopped.Error.Message)
+			return "running its `always` steps after an error: " + stopped.Error.Message
 		}
 		if w := node.Stages[len(node.Stages)-1].Waiting; w != nil {
-			return text.Plain(w.Message)
+			return w.Message
 		}
 	}
 	if node.State == record.NodeWaiting && len(node.History) > 0 {
@@ -141,9 +140,9 @@ func retryReason(node *record.RunNode) string {
 	case ended.Error == nil || ended.Step != current.Step || ended.Stage != current.Stage:
 		return ""
 	case ended.Postponed():
-		return "the last attempt could not begin: " + text.Plain(ended.Error.Message)
+		return "the last attempt could not begin: " + ended.Error.Message
 	}
-	return fmt.Sprintf("%sattempt %d failed: %s", runs, ended.Attempt, text.Plain(ended.Error.Message))
+	return fmt.Sprintf("%sattempt %d failed: %s", runs, ended.Attempt, ended.Error.Message)
 }
 
 // maintenanceReason describes the node's unfinished maintenance step, or returns "". Maintenance steps are not listed in the
@@ -158,7 +157,7 @@ func maintenanceReason(node *record.RunNode) string {
 	case a.State.InFlight():
 		return step + " runs"
 	case a.Error != nil:
-		return step + " " + string(a.State) + ": " + text.Plain(a.Error.Message)
+		return step + " " + string(a.State) + ": " + a.Error.Message
 	case node.Maintenance != nil && node.Maintenance.Task == record.TaskAwaiting:
 		return step + " has not taken effect yet"
 	}

@@ -167,5 +167,5 @@ func nodeAndReason(node record.Node) string {
 	if node.StatusReason == "" {
 		return node.NodeID
 	}
-	return node.NodeID + " (" + layout.Cut(text.Plain(node.StatusReason), 160) + ")"
+	return node.NodeID + " (" + layout.Cut(node.StatusReason, 160) + ")"
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // Field returns data[key] as text, or "" if the value is missing or nil.
@@ -94,7 +93,7 @@ func failureText(err *record.Error) string {
 	return layout.OneLine(errorLine(err))
 }
 
-func errorLine(e *record.Error) string { return cmp.Or(text.Plain(e.Message), e.Code) }
+func errorLine(e *record.Error) string { return cmp.Or(e.Message, e.Code) }
 
 // Items returns the objects in the list data[key].
 func Items(data record.Document, key string) (objects []record.Document) {

@@ -107,7 +107,7 @@ func OtherWork(all []record.Error, w *record.Wait) (lines []string) {
 
 // nodeWritesLines returns the rows for what a node reports on writes, on other work and on its hand-over.
 func nodeWritesLines(n *record.Node) (lines [][]string) {
-	add := func(name, value string) { lines = append(lines, []string{name, layout.OneLine(text.Plain(value))}) }
+	add := func(name, value string) { lines = append(lines, []string{name, layout.OneLine(value)}) }
 	if !n.Upkeep.KnowsDatastore() {
 		return nil
 	}

@@ -24,7 +24,7 @@ func keysOf(c contexts.Context) map[string]any {
 // SetContext creates or changes a context, and writes the file. The first context becomes the current one.
 func SetContext(file *contexts.File, name string, context contexts.Context, path string) error {
 	if contexts.IsDev(name) {
-		return fmt.Errorf("the context %s belongs to replicore dev; choose another name", name)
+		return fmt.Errorf("the context %s belongs to replicore dev\n  Choose another name.", name)
 	}
 	file.Set(name, context)
 	if len(file.Contexts) == 1 {
@@ -34,7 +34,7 @@ func SetContext(file *contexts.File, name string, context contexts.Context, path
 }
 
 // SeeContexts is the hint to append to an error about an unknown context.
-const SeeContexts = "; list the contexts with: replictl context list"
+const SeeContexts = "\n  List the contexts with: replictl context list"
 
 // ContextHint returns a "did you mean" hint for a misspelt context name, or "".
 func ContextHint(name string, file contexts.File) string {

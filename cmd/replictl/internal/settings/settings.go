@@ -115,11 +115,11 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	case v.problem != nil:
 		return v.problem
 	case !slices.Contains(Formats, s.Format):
-		return fmt.Errorf("%q is not a valid output; use table, wide, name, json or yaml", s.Format)
+		return fmt.Errorf("%q is not a valid output\n  Use table, wide, name, json or yaml.", s.Format)
 	case hclog.LevelFromString(s.LogLevel) == hclog.NoLevel:
-		return fmt.Errorf("%q is not a valid log level; use trace, debug, info, warn, error or off", s.LogLevel)
+		return fmt.Errorf("%q is not a valid log level\n  Use trace, debug, info, warn, error or off.", s.LogLevel)
 	case s.LogFormat != "text" && s.LogFormat != "json":
-		return fmt.Errorf("%q is not a valid log format; use text or json", s.LogFormat)
+		return fmt.Errorf("%q is not a valid log format\n  Use text or json.", s.LogFormat)
 	}
 	return nil
 }

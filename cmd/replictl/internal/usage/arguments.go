@@ -21,18 +21,18 @@ var Permissions = []string{"read", "start", "control", "approve", "reject", "wri
 
 // arguments explains each placeholder that appears in usage lines, for the error about a missing argument.
 var arguments = map[string]string{
-	"RUN":         "a run id, a prefix of an id, or \"last\"; list the runs with: replictl run list",
-	"PLAYBOOK":    "the name of a playbook; list the playbooks with: replictl playbook list",
-	"ACTION":      "an action that is marked read_only in the agent's config file; list the actions of a node with: replictl node get NODE",
-	"SCHEDULE":    "the name of a schedule; list the schedules with: replictl schedule list",
-	"FREEZE":      "the name of a freeze; list the freezes with: replictl freeze list",
-	"CLUSTER":     "the name of a cluster; list the clusters with: replictl cluster list",
-	"NODE":        "the name of a node; list the nodes of a cluster with: replictl node list --cluster C",
-	"NAME":        "the name of a context; list the contexts with: replictl context list",
-	"HOOK":        "the name of a hook from the notify section of replicore.yaml; list the hooks that have pending events with: replictl notify list",
+	"RUN":         "a run id, a prefix of an id, or \"last\"\n  List the runs with: replictl run list",
+	"PLAYBOOK":    "the name of a playbook\n  List the playbooks with: replictl playbook list",
+	"ACTION":      "an action that is marked read_only in the agent's config file\n  List the actions of a node with: replictl node get NODE",
+	"SCHEDULE":    "the name of a schedule\n  List the schedules with: replictl schedule list",
+	"FREEZE":      "the name of a freeze\n  List the freezes with: replictl freeze list",
+	"CLUSTER":     "the name of a cluster\n  List the clusters with: replictl cluster list",
+	"NODE":        "the name of a node\n  List the nodes of a cluster with: replictl node list --cluster C",
+	"NAME":        "the name of a context\n  List the contexts with: replictl context list",
+	"HOOK":        "the name of a hook from the notify section of replicore.yaml\n  List the hooks that have pending events with: replictl notify list",
 	"KIND":        "a kind of file: " + strings.Join(schema.Kinds, ", "),
-	"TOKEN":       "the id of a token; list the tokens with: replictl auth token list",
-	"BINDING":     "the id of a binding; list the bindings with: replictl auth bindings",
+	"TOKEN":       "the id of a token\n  List the tokens with: replictl auth token list",
+	"BINDING":     "the id of a binding\n  List the bindings with: replictl auth bindings",
 	"CALLER":      "the name of the program that the token is for, as used in role bindings",
 	"ROLE":        "a role: " + render.Roles(record.Roles),
 	"PERMISSION":  "what you want to do: " + strings.Join(Permissions, ", "),
@@ -66,7 +66,7 @@ func flagMeant(cmd *cobra.Command, args []string) string {
 	for _, arg := range args {
 		switch name := strings.TrimLeft(arg, "-‐‑–—−"); {
 		case name != arg && name != "" && arg[0] != '-':
-			return "; use plain hyphens instead of a typographic dash, as in " + strings.Repeat("-", min(len(name), 2)) + name
+			return "\n  Use plain hyphens instead of a typographic dash, as in " + strings.Repeat("-", min(len(name), 2)) + name
 		case strings.Contains(arg, "=") && cmd.Flags().Lookup("param") != nil:
 			return "; for a param, write -p " + layout.ShellWord(arg)
 		}

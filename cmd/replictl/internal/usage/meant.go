@@ -72,7 +72,7 @@ func commandHint(cmd *cobra.Command, args []string) string {
 	for _, sub := range cmd.Commands() {
 		own = append(own, sub.Name())
 	}
-	return "; use " + either(own)
+	return "\n  Use " + either(own)
 }
 
 // meant returns the commands that the user probably meant, given that args[0] is not a subcommand of cmd. It searches all commands

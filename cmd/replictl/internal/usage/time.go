@@ -48,5 +48,5 @@ func parseAt(flag, text string, now time.Time) (time.Time, error) {
 	} else if at, err := calendar.ParseMoment(text, now.Location()); err == nil {
 		return at, nil
 	}
-	return time.Time{}, exit.Usagef("%q is not a valid %s; write 03:00 (today or tomorrow), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or +2h", text, flag)
+	return time.Time{}, exit.Usagef("%q is not a valid %s\n  Write 03:00 (today or tomorrow), '2026-12-29 03:00', 2026-12-29T03:00:00+01:00, or +2h.", text, flag)
 }

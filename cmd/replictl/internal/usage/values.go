@@ -94,7 +94,7 @@ func checkFilled(cmd *cobra.Command) error {
 			empty = len(list.GetSlice()) == 0 || slices.Contains(list.GetSlice(), "")
 		}
 		if empty && err == nil && f.Name != "reason" && cmd.Name() != "set" {
-			err = exit.Usagef("--%s has an empty value; give a value, or omit the flag", f.Name)
+			err = exit.Usagef("--%s has an empty value\n  Give a value, or omit the flag.", f.Name)
 		}
 	})
 	return err
