@@ -318,7 +318,7 @@ func (a *Agent) recover(ctx context.Context) error {
 	changes := make([]journal.Change, 0, len(open))
 	for _, e := range open {
 		if e.Action.State.Phase == wire.PhaseRunning {
-			e.Fail(wire.CodeLost, "the agent stopped while the action ran; what was left of it was stopped")
+			e.Fail(wire.CodeLost, "the agent stopped while the action ran; the action's remaining processes were stopped")
 		} else {
 			e.Fail(wire.CodeNeverStarted, "the agent stopped before the action was started")
 		}

@@ -79,7 +79,7 @@ func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *out
 	if interrupted {
 		state = stopped(ctx)
 		if e.left != "" {
-			state.Error = failure(errorOf(state).Code, fmt.Sprintf("%s: its command ended with %s, but what it had started was still running: %s; "+
+			state.Error = failure(errorOf(state).Code, fmt.Sprintf("%s: its command ended with %s, but its child processes were still running: %s; "+
 				"a daemon must be started by a service manager such as systemd, or by an action with daemon: true", context.Cause(ctx), e.command.ProcessState, e.left))
 		}
 	}
@@ -216,6 +216,6 @@ func conclusion(state *os.ProcessState, err error) wire.State {
 	case errors.As(err, &exit) || state != nil && !state.Success():
 		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeExit, "the command ended with "+state.String())}
 	default:
-		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, "the command's end cannot be read: "+err.Error())}
+		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeFailed, "the command's exit status cannot be read: "+err.Error())}
 	}
 }

@@ -54,13 +54,13 @@ func (a *Agent) checkExec(setup *Setup, request wire.ExecRequest) (Command, time
 	limit, err := time.ParseDuration(request.Timeout)
 	switch {
 	case request.Cluster != a.cfg.ClusterID || request.Node != a.cfg.NodeID:
-		return command, 0, invalid("the agent at this address is that of node %s of cluster %s", a.cfg.NodeID, a.cfg.ClusterID)
+		return command, 0, invalid("the agent at this address belongs to node %s of cluster %s", a.cfg.NodeID, a.cfg.ClusterID)
 	case err != nil || limit <= 0 || limit > record.MaxExecTimeout:
 		return command, 0, invalid("timeout: %q is not a duration of at most %s", request.Timeout, record.MaxExecTimeout)
 	case !external || !configured:
-		return command, 0, invalid("the agent's file has no action %q; add it with read_only: true, and reload the agent", name)
+		return command, 0, invalid("the agent's configuration has no action %q; add it with read_only: true, and reload the agent", name)
 	case !command.ReadOnly:
-		return command, 0, invalid("the agent's file does not mark action %s as read_only: true; run it in a playbook", name)
+		return command, 0, invalid("the agent's configuration does not mark action %s as read_only: true; run it in a playbook", name)
 	case command.Timeout > 0:
 		limit = min(limit, command.Timeout)
 	}

@@ -60,7 +60,7 @@ func (a *Agent) admit(f fence) error {
 				"term %d has ended: this agent has received requests of term %d", f.term, highest)}
 		case f.term-highest > MaxTermJump:
 			return &wire.Fenced{Reason: wire.FencedTermJump, Term: highest, Message: fmt.Sprintf(
-				"term %d is rejected: it is more than %d above term %d, the highest that this agent has received requests of",
+				"term %d is rejected: it is more than %d above term %d, the highest term that this agent has seen",
 				f.term, MaxTermJump, highest)}
 		case !known && len(a.terms) >= maxInstallations:
 			return &wire.Fenced{Reason: wire.FencedInstallation, Message: fmt.Sprintf(

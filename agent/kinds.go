@@ -52,7 +52,7 @@ func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, er
 		return nil, invalid("this agent has no action %q", request.Kind)
 	}
 	if request.Metadata[wire.MetaEffect] == string(record.EffectNone) && record.Effect(command.Effect).TakesOut() {
-		return nil, invalid("the effect of action %s has changed from none to %s since the run decided to send it; retry the node", name, command.Effect)
+		return nil, invalid("the effect of action %s has changed from none to %s since the run prepared the step; retry the node", name, command.Effect)
 	}
 	if _, err := argEnvironment(request.Args); err != nil {
 		return nil, err
@@ -205,10 +205,10 @@ func (a *Agent) prepareLoop(request wire.ActionRequest, limit time.Duration) (ex
 		err := decoder.Decode(&args)
 		var wrong *json.UnmarshalTypeError
 		if errors.As(err, &wrong) {
-			return nil, invalid("args.%s cannot be a %s: the arguments of %s are like {count: 10, delay: 1s}", wrong.Field, wrong.Value, wire.KindLoop)
+			return nil, invalid("args.%s cannot be a %s: the arguments of %s must have the form {count: 10, delay: 1s}", wrong.Field, wrong.Value, wire.KindLoop)
 		}
 		if err != nil {
-			return nil, invalid("the arguments of %s are like {count: 10, delay: 1s}: %s", wire.KindLoop, err)
+			return nil, invalid("the arguments of %s must have the form {count: 10, delay: 1s}: %s", wire.KindLoop, err)
 		}
 	}
 	count, delay := int64(10), time.Second

@@ -16,7 +16,7 @@ import (
 // maxOutputReaders limits the number of concurrent requests for output.
 const maxOutputReaders = 64
 
-var errManyReaders = errors.New("the agent sends output to as many readers as it may")
+var errManyReaders = errors.New("the agent has reached its limit of output readers")
 
 func (a *Agent) getOutput(w http.ResponseWriter, r *http.Request) error {
 	id, err := canonicalID(r.PathValue("id"))

@@ -84,7 +84,7 @@ func splitOutput(output []byte) (before string, object json.RawMessage, after st
 	}
 	if len(rest) == 0 || rest[0] != '{' {
 		if line := firstLine(string(rest)); line != "" {
-			return "", nil, "", fmt.Errorf("the probe printed no JSON object, but: %s", line)
+			return "", nil, "", fmt.Errorf("the probe's output is not a JSON object: %s", line)
 		}
 		return "", nil, "", errors.New("the probe printed nothing")
 	}

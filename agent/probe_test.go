@@ -67,7 +67,7 @@ func TestTheOutputOfAProbeIsServedInThePublishedForm(t *testing.T) {
 func TestANodeWhoseProbeFailsIsUnavailableOrUnknown(t *testing.T) {
 	cases := map[string]struct{ script, status, reason string }{
 		"exit status":    {"echo no connection >&2; exit 1", wire.StatusUnavailable, ""},
-		"no JSON":        {"echo fine", wire.StatusUnknown, "no JSON object, but: fine"},
+		"no JSON":        {"echo fine", wire.StatusUnknown, "not a JSON object: fine"},
 		"not valid JSON": {`echo '{"status": HEALTHY}'`, wire.StatusUnknown, "line 1, column 12 at status: invalid character 'H'"},
 		"no value":       {`printf 'warning\n{"status": "HEALTHY", "shards": [\n "a",\n {"id": "é", "lag": {"value": , "unit": "s"}}]}'`, wire.StatusUnknown, "line 4, column 31 at shards[1].lag.value: invalid character ','"},
 		"half an output": {`printf '{"status": "HEALTHY",\n"shards": [{"id": "s"}'`, wire.StatusUnknown, "line 2, column 23 at shards[1]: unexpected EOF"},

@@ -98,11 +98,11 @@ func checkSecret(value string) error {
 	case value == "":
 		return errors.New("it is empty")
 	case len(value) < mask.MinSecret:
-		return fmt.Errorf("it is shorter than %d bytes, and could not be hidden in the output of commands", mask.MinSecret)
+		return fmt.Errorf("it is shorter than %d bytes, which is too short to redact from command output", mask.MinSecret)
 	case len(value) > MaxSecret:
 		return fmt.Errorf("it is larger than %d bytes", MaxSecret)
 	case !utf8.ValidString(value) || strings.IndexByte(value, 0) >= 0:
-		return errors.New("it is not a text in UTF-8")
+		return errors.New("it is not valid UTF-8")
 	}
 	return nil
 }

@@ -191,7 +191,7 @@ func TestTheBoundsHoldWithSecretsToo(t *testing.T) {
 	}
 	s := serve(t, agent.Config{Secrets: values(map[string]string{"pin": "1234"}), Actions: map[string]agent.Command{"use": sh(`cat ` + file + ` >"$REPLICANTE_OUTPUT"`)}})
 	state := s.end(s.post(external+"use", "", nil))
-	if len(numbers) > wire.MaxPayload || state.Phase != wire.PhaseFailed || string(state.Payload) != "null" || !strings.Contains(message(state), "bytes with *** in the place of secrets") {
+	if len(numbers) > wire.MaxPayload || state.Phase != wire.PhaseFailed || string(state.Payload) != "null" || !strings.Contains(message(state), "bytes with *** substituted for secrets") {
 		t.Errorf("a payload that grows from %d bytes: %s %s with %d bytes", len(numbers), state.Phase, state.Error, len(state.Payload))
 	}
 

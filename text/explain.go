@@ -107,15 +107,6 @@ func (d draft) lines(label string) []string {
 	return append([]string{sentence(label + d.Headline)}, d.Cause...)
 }
 
-// reported appends an agent's message, d.data[key], to the cause. If the message ends with an instruction, that instruction becomes
-// the advice. A cause from the server's log gets a line of its own.
-func (d draft) reported(key string) draft {
-	logged, message := cutLogCause(d.data.text(key))
-	report := ExplainLine(message)
-	return d.causeLines(values{"Logged": logged, "Report": report.Headline}.sentences("The server's log reports {Logged}.", "The agent reports: {Report}.")...).
-		adviceText(report.Advice)
-}
-
 // done returns the explanation, or nil if the draft is empty.
 func (d draft) done() *record.Explanation {
 	if d.Headline == "" {

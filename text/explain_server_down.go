@@ -1,20 +1,6 @@
 package text
 
-import (
-	"strings"
-
-	"github.com/replicante-io/playbooks/record"
-)
-
-// cutLogCause separates the cause that a server's log reports from the rest of an agent's message. The cause may be empty.
-func cutLogCause(message string) (cause, rest string) {
-	logged, found := strings.CutPrefix(message, record.LogReports)
-	if !found {
-		return "", message
-	}
-	cause, rest, _ = strings.Cut(logged, "; ")
-	return cause, rest
-}
+import "strings"
 
 // explainServerDown gives the command that reads the log a line of its own, so that the command can be copied.
 func explainServerDown(v values) draft {

@@ -28,13 +28,6 @@ func writesExplainers() map[string]explainer {
 	}
 }
 
-// quoted works like reported, but keeps the agent's instruction on a line of its own in the cause. Use it if the instruction may end
-// with a command, which further advice would spoil.
-func (d draft) quoted(key string) draft {
-	report := draft{data: d.data}.reported(key)
-	return d.causeLines(report.Details()...)
-}
-
 // explainNewPrimary explains the first seconds after a hand-over, in which the safety rules usually block the old primary's stop.
 func explainNewPrimary(v values) draft {
 	return v.headline("the cluster has to settle after the hand-over of node {next}").reported("why").

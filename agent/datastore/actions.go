@@ -107,7 +107,7 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 			decoder := json.NewDecoder(bytes.NewReader(args))
 			decoder.DisallowUnknownFields()
 			if err := decoder.Decode(&w.args); err != nil {
-				return fmt.Errorf("the arguments can be even_unknown, in_place, skip_failed_sources, start_check, switchover, to, version and versions: %w", err)
+				return fmt.Errorf("the action accepts only the arguments even_unknown, in_place, skip_failed_sources, start_check, switchover, to, version and versions: %w", err)
 			}
 		}
 		if !slices.Contains([]record.StartCheck{"", record.RefuseAll, record.RefuseDataLoss, record.WarnOnly}, w.args.StartCheck) {
@@ -163,7 +163,7 @@ func (w *work) handOver(ctx context.Context) error {
 	case status.Cause(driver.Unsupported) != "":
 		return errors.New(status.Cause(driver.Unsupported))
 	case status.Status == wire.StatusUnknown:
-		return fmt.Errorf("nobody knows whether it is the primary: %s", status.Reason)
+		return fmt.Errorf("the agent cannot tell whether this node is the primary: %s", status.Reason)
 	case w.args.Switchover:
 		return w.switchOver(ctx, &status)
 	case w.handsOver(&status):

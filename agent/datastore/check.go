@@ -125,7 +125,7 @@ func (d *Datastore) peers(ctx context.Context) (peers map[string]error, err erro
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%s cannot be asked for its peers: %w", d.file.Address, err)
+		return nil, fmt.Errorf("%s cannot be queried for its peers: %w", d.file.Address, err)
 	}
 	return peers, nil
 }
@@ -135,7 +135,7 @@ func (d *Datastore) checkPeers(ctx context.Context, line func(name, value string
 	problems := []error{err}
 	for _, address := range slices.Sorted(maps.Keys(peers)) {
 		if err := peers[address]; err != nil {
-			problems = append(problems, fmt.Errorf("peer %s cannot be asked: %w", address, err))
+			problems = append(problems, fmt.Errorf("peer %s cannot be queried: %w", address, err))
 		} else {
 			line("Peer", address+" answers")
 		}

@@ -134,9 +134,9 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	switch {
 	case file.Unit != "":
 	case file.Allows("restart", "upgrade") && file.Replace.Restart == "" && !kind.Restarts:
-		problems = append(problems, errors.New("datastore.allow: the agent does not know how to restart; set datastore.unit, or replace.restart to the name of an action"))
+		problems = append(problems, errors.New("datastore.allow: the agent has no way to restart the datastore; set datastore.unit, or replace.restart to the name of an action"))
 	case file.Allows("reboot") && file.Replace.Reboot == "":
-		problems = append(problems, errors.New("datastore.allow: reboot needs to know that the server starts at boot; set datastore.unit, or replace.reboot"))
+		problems = append(problems, errors.New("datastore.allow: before a reboot, the agent must verify that the server starts at boot; set datastore.unit, or replace.reboot"))
 	}
 	return kind, errors.Join(problems...)
 }

@@ -202,7 +202,7 @@ func TestAServerThatOnlyWakesUpHasNotRestarted(t *testing.T) {
 	n.facts()
 	n.write("state", "hung")
 	n.write("restart.sh", "rm state")
-	if end, ran := n.run(record.ActionRestart, ""); !strings.Contains(string(end.Error), "give even_unknown") || ran != "" {
+	if end, ran := n.run(record.ActionRestart, ""); !strings.Contains(string(end.Error), "set even_unknown") || ran != "" {
 		t.Errorf("want a refusal of the silent server; got %s after %q", end.Error, ran)
 	}
 	if end, _ := n.run(record.ActionRestart, `{"even_unknown": true}`); !strings.Contains(string(end.Error), "has not restarted") {

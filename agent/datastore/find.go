@@ -66,7 +66,7 @@ func Find() (found []Found, companions []string, err error) {
 // Errors that Try can return with any driver. A rejected login matches neither of them.
 var (
 	ErrDown        = errors.New("the datastore is down")
-	ErrUnsupported = errors.New("the agent cannot work with this")
+	ErrUnsupported = errors.New("the agent does not support this setup")
 )
 
 // Trial is the result of Try. It describes the inspected datastore.
@@ -142,7 +142,7 @@ func (d *Datastore) tryPeers(ctx context.Context) (warnings []string, err error)
 		case required:
 			return nil, fmt.Errorf("%w: %s: %w", peer.Summary, address, peer.Err)
 		default:
-			warnings = append(warnings, fmt.Sprintf("member %s cannot be asked: %v", address, err))
+			warnings = append(warnings, fmt.Sprintf("member %s cannot be queried: %v", address, err))
 		}
 	}
 	return warnings, nil

@@ -149,7 +149,7 @@ func (d *departure) awaitFailover(ctx context.Context) error {
 	if d.status.Status != wire.StatusUnavailable || d.began.Sub(d.status.primaryAt) >= justNow {
 		return nil
 	}
-	d.call.Say("it has just gone down as the primary; waiting %s for its failover", failoverTime)
+	d.call.Say("this primary has just gone down; waiting %s for its failover", failoverTime)
 	d.progress.say("this primary has just gone down, and the datastore gets a minute to fail over")
 	if !retry.Sleep(ctx, failoverTime) {
 		return ctx.Err()

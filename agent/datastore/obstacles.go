@@ -51,8 +51,8 @@ func (d *Datastore) obstacles(ctx context.Context, status *serverStatus) []recor
 	return slices.Concat(unsafe, status.OtherWork(), d.caveats(ctx, status))
 }
 
-const noHandOver = "it is a primary with replicas, and cannot hand its role over; if nothing fails over by itself, write primary: in_place " +
-	"in its agent's file, or else name an action in replace.hand_over"
+const noHandOver = "it is a primary with replicas, and cannot hand its role over; if the cluster has no automatic failover, set primary: in_place " +
+	"in the agent's configuration, or else name an action in replace.hand_over"
 
 // caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
 func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.Obstacle {
@@ -69,15 +69,15 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 	downtime, offline := status.Cause(driver.Downtime), status.Cause(driver.Offline)
 	switch {
 	case d.handsOver(status) && !d.allows(record.ActionHandOver):
-		add(record.ObstacleKeepsRole, "it is the primary, and its agent may not hand the role over; add hand_over to datastore.allow", record.ActionLeave)
+		add(record.ObstacleKeepsRole, "it is the primary, and its agent is not allowed to hand the role over; add hand_over to datastore.allow", record.ActionLeave)
 	case d.handsOver(status):
 	case !d.stopsInPlace(status):
 		add(record.ObstacleNoHandOver, agent.JoinReasons(status.Cause(driver.NoSuccessor), noHandOver), record.StopActions...)
 		return caveats
 	case status.Duty == driver.Alone:
-		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can take its place")
+		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can become the primary")
 	case status.Duty == driver.CannotHandOver:
-		downtime = cmp.Or(downtime, "it is the primary and stops in place, so nothing can be written until it is back")
+		downtime = cmp.Or(downtime, "this primary stops without a hand-over, so writes fail until it is back")
 	}
 	if d.stopsInPlace(status) {
 		add(record.ObstacleDataLoss, status.Cause(driver.Loss))

@@ -178,7 +178,7 @@ func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
 	}
 	// The installation may have replaced files. The old server would mistake a setting of the new version for an error.
 	if err := w.refuseBadStart(ctx, &status, record.HarmFileError); err != nil {
-		return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
+		return fmt.Errorf("the packages are installed, but the datastore was not restarted: %w", err)
 	}
 	// A failover during the installation or the start check may have made this server the primary.
 	if latest, _ := w.server.check(ctx); latest.answers() {
@@ -186,7 +186,7 @@ func (w *work) restartOnce(ctx context.Context, before *serverStatus) error {
 	}
 	if !w.stopsInPlace(&status) {
 		if _, err := w.leave(ctx); err != nil {
-			return fmt.Errorf("the packages are installed, but it was not restarted: %w", err)
+			return fmt.Errorf("the packages are installed, but the datastore was not restarted: %w", err)
 		}
 	}
 	w.watchStart(ctx, status.last)
@@ -214,7 +214,7 @@ func (w *work) checkVersion(plan installer.Plan, before, after *serverStatus) er
 		wanted = &change
 	}
 	if wanted != nil {
-		return fmt.Errorf("%s %s is installed, but the datastore runs version %s: its unit may start another program", wanted.Package, wanted.To, after.StoreVersion)
+		return fmt.Errorf("%s %s is installed, but the datastore runs version %s: its systemd unit may point to a different binary", wanted.Package, wanted.To, after.StoreVersion)
 	}
 	return nil
 }

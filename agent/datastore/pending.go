@@ -115,7 +115,7 @@ func (f *pendingFile) change(change func(*pendingWork)) error {
 	change(&next)
 	text, _ := json.Marshal(next) // these field types always encode
 	if err := atomicfile.Write(f.path, text, 0o600); err != nil {
-		return fmt.Errorf("write what is left to do: %w", err)
+		return fmt.Errorf("save the agent's pending work: %w", err)
 	}
 	f.cached = &next
 	return nil

@@ -97,7 +97,7 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 		case err != nil:
 			status.Degrade(wire.StatusUnhealthy, "%s", err)
 		case todo.Stop.pending(status.StartID) && todo.Stop.Held:
-			status.Degrade(wire.StatusUnhealthy, "it has left service for a hold")
+			status.Degrade(wire.StatusUnhealthy, "the node is out of service because of a hold")
 		case todo.Stop.pending(status.StartID):
 			status.Degrade(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
 		case todo.Finish:
@@ -115,7 +115,7 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 		if last == nil {
 			status.Degrade(wire.StatusUnhealthy, "action %s (after_start) has not run yet", d.file.AfterStart)
 		} else {
-			status.Degrade(wire.StatusUnhealthy, "after_start is owed, and is tried again: %s", last.err)
+			status.Degrade(wire.StatusUnhealthy, "the after_start action has failed, and will be retried: %s", last.err)
 		}
 		if last == nil || began.Sub(last.at) > afterStartPause {
 			status.Owed = record.ActionAfterStart

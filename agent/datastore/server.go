@@ -281,7 +281,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	if s.refuses(context.WithoutCancel(ctx)) {
 		return s.unavailable(), nil
 	}
-	return f, fmt.Errorf("%s cannot be asked: %w", cmp.Or(s.config.Address, s.config.Unit), err)
+	return f, fmt.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
 }
 
 // askProbe returns the facts from the probe, unless the driver reports a problem with the unit. A probe cannot hand over the primary

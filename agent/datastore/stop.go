@@ -68,9 +68,9 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 	case !w.handsOver(status) && !w.stopsInPlace(status):
 		return w.refuseWithoutHandOver(status)
 	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryDuty != driver.None && w.file.Primary == "":
-		return fmt.Errorf("it was the primary when it last answered, and may still serve: %s", status.Reason)
+		return fmt.Errorf("it was the primary when it last answered, and may still be serving clients: %s", status.Reason)
 	case status.Status == wire.StatusUnknown && !w.args.EvenUnknown: // comes last, because even_unknown lifts none of the refusals above
-		return fmt.Errorf("nobody knows whether a stop is safe: %s; to go on, give even_unknown", status.Reason)
+		return fmt.Errorf("the agent cannot tell whether the node is safe to stop: %s; to stop it anyway, set even_unknown", status.Reason)
 	}
 	for _, caveat := range w.machineCheck.fresh(ctx, status) {
 		if caveat.Kind == record.ObstacleUnsupported && slices.Contains(caveat.Actions, w.kind) {
@@ -113,7 +113,7 @@ func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *s
 	if restarted, err := w.restartedBefore(ctx); err != nil {
 		return after, err
 	} else if restarted {
-		w.call.Say("an earlier attempt has restarted it")
+		w.call.Say("an earlier attempt already restarted the datastore")
 		after, _ = w.server.check(ctx)
 		if err := w.noteStopSeen(); err != nil {
 			return after, err
@@ -222,10 +222,10 @@ func (w *work) awaitPrimary(ctx context.Context) error {
 		err = driver.Await(ctx, finishTimeout, w.finish)
 	}
 	if err != nil {
-		return fmt.Errorf("it has not returned as the only primary: %w", err)
+		return fmt.Errorf("the node has restarted, but is not confirmed as the only primary: %w", err)
 	}
 	if status, _ := w.server.check(ctx); status.answers() && status.Duty == driver.None {
-		return errors.New("it has not returned as the primary: something else fails over, so remove primary: in_place")
+		return errors.New("the node is no longer the primary after its restart: another tool does automatic failover, so remove primary: in_place")
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ func (r *reading) get(ctx context.Context, secrets agent.Secrets) (map[string]an
 	}
 	secure, err := r.TLS.Load()
 	if err != nil {
-		return nil, fmt.Errorf("its tls cannot be used: %w", err)
+		return nil, fmt.Errorf("its TLS settings cannot be used: %w", err)
 	}
 	answer, err := transport.NewClient(transport.ClientConfig{NewConnections: true, Foreign: secure}).Do(request)
 	if errors.Is(err, syscall.ECONNREFUSED) {
@@ -80,7 +80,7 @@ func (r *reading) get(ctx context.Context, secrets agent.Secrets) (map[string]an
 	}
 	defer func() { _ = answer.Body.Close() }()
 	if answer.StatusCode/100 == 3 { // a redirect says nothing about the datastore; it may lead to a login page
-		return map[string]any{"refused": false}, fmt.Errorf("it redirects (%d), and readings do not follow; write the final URL", answer.StatusCode)
+		return map[string]any{"refused": false}, fmt.Errorf("it redirects (%d), and a health reading never follows redirects; write the final URL", answer.StatusCode)
 	}
 	values := map[string]any{"refused": false, "code": int64(answer.StatusCode)}
 	if answer.StatusCode/100 != 2 && !r.AnyCode {

@@ -119,7 +119,7 @@ func (h *Hub) AcceptAgent(header http.Header, allowed func(cluster, node string)
 
 func (h *Hub) checkRoom() error {
 	if open, most := h.Agents(); open >= most {
-		return fmt.Errorf("this replica holds %d agents, as many as its limit of open files allows", open)
+		return fmt.Errorf("this replica holds %d agents, and has reached its limit of open files", open)
 	}
 	return nil
 }

@@ -103,7 +103,7 @@ func (l *link) keep(ctx context.Context) {
 func (l *link) dial(ctx context.Context) (*transport.Upgraded, error) {
 	replica, known := l.hub.replica(l.instance)
 	if !known {
-		return nil, errors.New("it has stopped, hangs, or has lost etcd")
+		return nil, errors.New("that replica is stopped, hung, or disconnected from etcd")
 	}
 	return transport.DialUpgrade(transport.ExpectController(ctx), l.hub.client, upgradeURL(replica.Advertise), transport.ProtocolLink,
 		http.Header{headerInstance: {l.instance}, headerFrom: {l.hub.config.Instance}})

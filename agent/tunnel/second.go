@@ -64,7 +64,7 @@ func (h *Hub) invite(ctx context.Context, to address) (*transport.Upgraded, erro
 		return nil, err
 	}
 	if answer.Status != http.StatusOK {
-		return nil, fmt.Errorf("%w: it opens no second connection: %.300q", wire.ErrNotSent, strings.TrimSpace(string(answer.body)))
+		return nil, fmt.Errorf("%w: the agent did not open a second connection: %.300q", wire.ErrNotSent, strings.TrimSpace(string(answer.body)))
 	}
 	select {
 	case conn := <-arrived:
@@ -93,7 +93,7 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 	if instance == h.config.Instance {
 		arrived := h.redeem(ticket)
 		if arrived == nil {
-			return nil, fmt.Errorf("%w: nobody waits for this connection", transport.ErrBadUpgrade)
+			return nil, fmt.Errorf("%w: no request is waiting for this connection", transport.ErrBadUpgrade)
 		}
 		serve = func(_ context.Context, conn *transport.Upgraded) error {
 			select {

@@ -3,7 +3,7 @@ package wire
 import "errors"
 
 // ErrCannotExec means that the agent does not support POST /exec.
-var ErrCannotExec = errors.New("the agent does not know exec")
+var ErrCannotExec = errors.New("the agent does not support the exec command")
 
 // MaxExecOutput limits the size of stdout and of stderr in an ExecAnswer, in bytes.
 const MaxExecOutput = 16 << 10

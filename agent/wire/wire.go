@@ -14,13 +14,13 @@ var (
 	ErrNotSent = errors.New("cannot connect to the agent")
 	// ErrCannotCall means that the fault is in the control plane, not in the agent. The caller lacks a resource such as file
 	// descriptors, or cannot reach the replica that holds the agent's tunnel.
-	ErrCannotCall = errors.New("the control plane cannot call it now")
+	ErrCannotCall = errors.New("the control plane cannot reach the agent now")
 	// ErrBadURL means that the agent's URL is invalid, so retrying cannot help. The error also matches ErrNotSent.
 	ErrBadURL = errors.New("the agent's URL is not valid")
 	// ErrNotFound means that the agent does not know the ID.
-	ErrNotFound = errors.New("the agent does not know this action")
+	ErrNotFound = errors.New("the agent has no record of this action")
 	// ErrExists means that the agent already knows an action with this ID.
-	ErrExists = errors.New("the agent has this action already")
+	ErrExists = errors.New("the agent has already received this action")
 	// ErrRejected means that the agent will never run the action: its kind is unknown, or its arguments are not valid.
 	ErrRejected = errors.New("the agent rejects this action")
 	// ErrCannotStop means that the agent does not know how to cancel actions.

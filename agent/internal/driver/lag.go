@@ -83,7 +83,7 @@ func (t *LagTracker[P]) Measure(ctx context.Context, limit time.Duration, m Meas
 			m.Doubt.Used.Store(true)
 			return nil, "", nil
 		default:
-			return nil, fmt.Sprintf("it has not yet applied what its primary had %s ago", time.Since(t.samples[0].at).Round(time.Second)), nil
+			return nil, fmt.Sprintf("it has not yet applied the writes that its primary had %s ago", time.Since(t.samples[0].at).Round(time.Second)), nil
 		}
 	}
 }

@@ -32,7 +32,7 @@ func Failed(err error) bool { return errors.As(err, new(*Failure)) }
 // another cause.
 func (t *Tool) RefreshFailed(err error, reasons []string) error {
 	if len(reasons) == 0 {
-		return fmt.Errorf("%s cannot refresh its lists: %w. Correct the cause, and retry the run", t.Name, err)
+		return fmt.Errorf("%s cannot refresh its package lists: %w. Correct the cause, and retry the run", t.Name, err)
 	}
 	return fmt.Errorf("%s cannot refresh a source: %s. Correct the source and retry the run, or start a run with -p skip_failed_sources=true", t.Name, quote(reasons))
 }

@@ -40,7 +40,7 @@ func (t *Tool) RefuseRemoval(name string) error {
 // CheckChosen returns an error if this node cannot get the version that another node has chosen. That version may be empty.
 func (t *Tool) CheckChosen(name, chosen string, available []string) error {
 	if chosen != "" && !slices.Contains(available, chosen) {
-		return fmt.Errorf("this node's %s has no version %s of %s, which the others get; check its sources", t.Name, chosen, name)
+		return fmt.Errorf("this node's %s has no version %s of %s, which the run installs on the other nodes; check its sources", t.Name, chosen, name)
 	}
 	return nil
 }
@@ -73,14 +73,14 @@ func (t *Tool) CheckPatch(plan Plan, kept []string, system string) error {
 			return otherSeries(change)
 		}
 		if slices.Contains(kept, change.Package) {
-			return fmt.Errorf("%s would install %s, which a patch has to leave out", t.Name, change)
+			return fmt.Errorf("%s would install %s, which must not be part of a patch", t.Name, change)
 		}
 	}
 	return nil
 }
 
 func otherSeries(c Change) error {
-	return fmt.Errorf("%s is another release series, which needs its own procedure; nothing was installed", c)
+	return fmt.Errorf("%s changes the release series, which needs a dedicated upgrade procedure; nothing was installed", c)
 }
 
 // Sources maps each installed package to the source package from which it was built.

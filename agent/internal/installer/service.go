@@ -235,7 +235,7 @@ func (t *Tool) launch(ctx context.Context, args []string) (printed string, err e
 		return ended(u)
 	})
 	if err != nil {
-		return "", fmt.Errorf("%s goes on in %s: %w", t.Name, unit, err)
+		return "", fmt.Errorf("%s is still running in unit %s: %w", t.Name, unit, err)
 	}
 	output, err := os.ReadFile(log.Name())
 	printed = string(output)

@@ -92,7 +92,7 @@ func outdated(files []string) string {
 	if len(files) == 0 {
 		return ""
 	}
-	return "the process is older than " + Some(files)
+	return "the server has not been restarted since the update of " + Some(files)
 }
 
 // Some joins the first three names, and adds "and more" if there are others.
@@ -121,7 +121,7 @@ func needsReboot(root, running string, booted time.Time) string {
 			continue
 		}
 		if changed := info.Sys().(*syscall.Stat_t).Ctim; time.Unix(changed.Unix()).After(booted) {
-			return "kernel " + version + " was installed after the boot of " + running
+			return "kernel " + version + " was installed after the machine booted with kernel " + running
 		}
 	}
 	if _, err := os.Stat(filepath.Join(root, "run/reboot-required")); err != nil {

@@ -200,7 +200,7 @@ func Service(pid int) (unit string) {
 }
 
 // ErrNoListener means that nothing on this machine listens at an address.
-var ErrNoListener = errors.New("nothing on this machine listens there")
+var ErrNoListener = errors.New("no process on this machine listens at that address")
 
 // Listener returns the process that serves an address. It is like SocketHolder, but follows Docker's published ports to the container.
 func Listener(address string) (int, error) {

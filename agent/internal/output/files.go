@@ -143,7 +143,7 @@ func (f *Files) ReadPayload(hide mask.Mask) (json.RawMessage, error) {
 	}
 	raw = hide.Payload(raw) // mask first, because the errors below quote the payload
 	if len(raw) > wire.MaxPayload {
-		return nil, fmt.Errorf("%s contains more than %d bytes with %s in the place of secrets", name, wire.MaxPayload, mask.Placeholder)
+		return nil, fmt.Errorf("%s contains more than %d bytes with %s substituted for secrets", name, wire.MaxPayload, mask.Placeholder)
 	}
 	if err := wire.CheckJSON(raw); err != nil {
 		return nil, fmt.Errorf("%s contains a JSON object that cannot be stored: %w", name, err)

@@ -17,7 +17,7 @@ func Become(name string) (*syscall.Credential, []string, error) {
 	account, err := user.Lookup(name)
 	if err != nil {
 		if account, err = user.LookupId(name); err != nil {
-			return nil, nil, fmt.Errorf("there is no user %q on this machine in /etc/passwd; for one from LDAP or SSSD, begin the command with runuser", name)
+			return nil, nil, fmt.Errorf("there is no user %q on this machine in /etc/passwd; for an LDAP or SSSD user, begin the command with runuser", name)
 		}
 	}
 	ids := []string{account.Uid, account.Gid}

@@ -45,7 +45,7 @@ type session struct {
 type loginError struct{ cause error }
 
 func (e loginError) Error() string {
-	return fmt.Sprintf("the driver cannot log in, which needs a quorum and a member that has caught up: %s", e.cause)
+	return fmt.Sprintf("the driver cannot log in, because a login needs a quorum and a member that has caught up: %s", e.cause)
 }
 
 func (e loginError) Unwrap() error { return e.cause }
@@ -169,7 +169,7 @@ func refusedByLearner(err error) bool {
 // anyVoter tries the voters in turn, until a voter succeeds or rejects the password. Each attempt has its own timeout,
 // so a hung voter cannot use up all the time.
 func anyVoter(ctx context.Context, voters []*client, try func(context.Context, *client) error) error {
-	err := errors.New("a learner does not name the other members; write some of them into datastore.options.voters")
+	err := errors.New("an etcd learner cannot list the other members; list some voting members in datastore.options.voters")
 	for _, voter := range voters {
 		asking, cancel := driver.PeerContext(ctx)
 		err = try(asking, voter)
@@ -210,7 +210,7 @@ func (c *client) readStartID(ctx context.Context) (string, error) {
 	}
 	id, err := c.readStartTime(ctx)
 	if err != nil {
-		return "", fmt.Errorf("the agent sees neither its process nor its metrics: %w", err)
+		return "", fmt.Errorf("the agent can neither find etcd's process nor read its metrics: %w", err)
 	}
 	return id, nil
 }

@@ -101,7 +101,7 @@ func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
 		sick.Kill()
 		l.await(d, "it objects while another is down", objects)
 		leader.Kill()
-		if err := d.HandOver(t.Context(), nil); err != nil && !strings.Contains(err.Error(), "too few voters") {
+		if err := d.HandOver(t.Context(), nil); err != nil && !strings.Contains(err.Error(), "too few voting members") {
 			t.Errorf("want no hand-over without a fit voter; got %v", err)
 		}
 		for _, d := range []driver.Driver{d, l.open(others[0])} { // the new driver cannot log in

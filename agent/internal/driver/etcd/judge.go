@@ -28,7 +28,7 @@ func judge(a answers) (f driver.Facts) {
 	f.StartID = a.StartID
 	if a.LoginError != "" {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.LoginError)
-		f.Mark(driver.Unsafe, "the other members cannot be asked without a login")
+		f.Mark(driver.Unsafe, "the driver cannot query the other members without a login")
 		judgeWritesWithoutLogin(a.LoginError, &f)
 		return f
 	}
@@ -40,7 +40,7 @@ func judge(a answers) (f driver.Facts) {
 	case a.MembersError != "":
 		f.Degrade(wire.StatusUnhealthy, "its lag cannot be measured: %s", a.MembersError)
 	case c.self == nil:
-		f.Degrade(wire.StatusNotInCluster, "it is not in the list of members")
+		f.Degrade(wire.StatusNotInCluster, "this node is not in etcd's member list")
 	default:
 		c.describe(&f)
 		for _, m := range c.all {
@@ -163,7 +163,7 @@ func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
 		}
 	}
 	if len(c.others)-len(unfit) < min(c.quorum(), len(c.others)) {
-		f.Mark(driver.Unsafe, "the quorum needs %d of %d voters, and cannot count on %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
+		f.Mark(driver.Unsafe, "the quorum needs %d of %d voters, and these members are not ready: %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
 	}
 }
 
@@ -180,7 +180,7 @@ func (c *cluster) leaderStatus(replies map[uint64]reply) (*pb.StatusResponse, er
 		return nil, fmt.Errorf("its leader %s is not in its list of members", hex(c.own.Leader))
 	}
 	if err := replies[leader.ID].checkHealth(leader); err != nil {
-		return nil, fmt.Errorf("its leader %s is not well: %w", name(leader), err)
+		return nil, fmt.Errorf("its leader %s is unhealthy: %w", name(leader), err)
 	}
 	return replies[leader.ID].Status, nil
 }
@@ -275,7 +275,7 @@ type candidate struct {
 // the voters that caught up form a quorum, because the successor has to win an election.
 func (c *cluster) chooseSuccessor(candidates []candidate, to string) (*pb.Member, error) {
 	var fit []candidate
-	reasons := []error{errors.New("too few voters are fit for an election")}
+	reasons := []error{errors.New("too few voting members are healthy and caught up to elect a new leader")}
 	for _, r := range candidates {
 		if r.err != nil {
 			reasons = append(reasons, fmt.Errorf("%s: %w", name(r.member), r.err))

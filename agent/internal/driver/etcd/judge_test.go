@@ -76,7 +76,7 @@ func TestAMemberIsJudgedByItsLeaderAndTheQuorum(t *testing.T) {
 		{"two of five voters are down", "follower", func(a *answers) { a.addVoter(true); a.addVoter(true) }, want{UnsafeToStop: "3 of 5 voters"}},
 		{"one of four voters is down", "follower", func(a *answers) { a.addVoter(true) }, want{UnsafeToStop: "3 of 4 voters"}},
 		{"removed member", "cut-off", func(a *answers) { withoutThird(a); a.Own.Leader = a.Members[0].ID },
-			want{Status: wire.StatusNotInCluster, Reason: "not in the list"}},
+			want{Status: wire.StatusNotInCluster, Reason: "not in etcd's member list"}},
 		{"unlisted leader", "follower", func(a *answers) { a.Own.Leader = 0xabc },
 			want{Status: unhealthy, Reason: "leader abc is not in its list", UnsafeToStop: "leader abc"}},
 		{"login is impossible", "no-quorum", func(a *answers) { *a = answers{LoginError: "cannot log in"} },
@@ -115,9 +115,9 @@ func TestTheSuccessorIsTheFirstVoterToCatchUp(t *testing.T) {
 		{"all have caught up", "leader", nil, "etcd-3", ""},
 		{"the fastest voter lags", "leader", lags(3), "etcd-2", ""},
 		{"the fastest voter is cut off", "leader-with-voter-cut-off", nil, "etcd-2", ""},
-		{"no voter has caught up", "leader-with-voter-cut-off", lags(2), "", "too few voters…2 entries behind…no leader"},
-		{"no quorum for the election", "leader-with-voter-cut-off", func(a *answers) { a.addVoter(true) }, "", "too few voters"},
-		{"no other voter", "single", nil, "", "too few voters"},
+		{"no voter has caught up", "leader-with-voter-cut-off", lags(2), "", "too few voting members…2 entries behind…no leader"},
+		{"no quorum for the election", "leader-with-voter-cut-off", func(a *answers) { a.addVoter(true) }, "", "too few voting members"},
+		{"no other voter", "single", nil, "", "too few voting members"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			a := recorded.Load[answers](t, row.recording)

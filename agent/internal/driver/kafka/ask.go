@@ -93,7 +93,7 @@ func (k *kafka) seesAllTopics(ctx context.Context) error {
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: new("no-such-topic.repliagent")}}
 	answer, err := request.RequestWith(ctx, k.own())
 	if err == nil && len(answer.Topics) == 1 && answer.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
-		return errors.New("its user may not describe all topics; repliagent check prints the rights")
+		return errors.New("the driver's user lacks the Describe permission on some topics; repliagent check lists the required privileges")
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	case time.Now().After(by):
 		return driver.Warn(notes, "the broker has not regained the leadership of its partitions after %s: %s; run a preferred election once it is in sync", timeout, err)
 	}
-	return driver.Harmless(fmt.Errorf("it does not lead its partitions again yet: %w", err))
+	return driver.Harmless(fmt.Errorf("the broker has not yet regained the leadership of its partitions: %w", err))
 }
 
 // elect requests the preferred leader elections that the broker still needs. It returns nil only if no election was needed.

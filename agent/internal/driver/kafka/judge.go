@@ -35,9 +35,9 @@ func isBroker(apis []kmsg.Key) (bool, error) {
 	serves := func(key kmsg.Key) bool { return slices.Contains(apis, key) }
 	switch {
 	case serves(kmsg.LeaderAndISR) || !serves(kmsg.DescribeQuorum):
-		return false, unsupported("this is Kafka with ZooKeeper, or another server without KRaft, and the driver knows only KRaft")
+		return false, unsupported("this is Kafka with ZooKeeper, or another server without KRaft, and the driver supports only KRaft")
 	case !serves(kmsg.Metadata) && !serves(kmsg.DescribeCluster):
-		return false, unsupported("this is a controller of a Kafka before 3.7, which does not answer clients")
+		return false, unsupported("this controller does not answer clients, because its Kafka is older than 3.7")
 	}
 	return serves(kmsg.Metadata), nil
 }
@@ -62,7 +62,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, "it is fenced")
 	}
 	if a.Quorum == nil {
-		f.Degrade(wire.StatusUnhealthy, "the active controller cannot be asked: %s", a.ControllerError)
+		f.Degrade(wire.StatusUnhealthy, "the active controller cannot be queried: %s", a.ControllerError)
 		f.Mark(driver.Unsafe, "no active controller answers")
 		return f
 	}
@@ -172,7 +172,7 @@ func (q *quorumHealth) judge(n *node, f *driver.Facts) {
 	}
 	others := len(q.voters) - 1
 	if others < majority {
-		f.Mark(driver.Downtime, "without it the controllers have no majority, so no leader of a partition can change")
+		f.Mark(driver.Downtime, "the controllers lose their quorum without this node, so partition leaders cannot be elected")
 	}
 	if others-len(problems) < min(majority, others) {
 		f.Mark(driver.Unsafe, "the controllers need %d of %d voters, and %s", majority, len(q.voters), strings.Join(problems, ", and "))
@@ -224,7 +224,7 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 	}
 	f.Attributes["partitions"], f.Attributes["out_of_sync"] = len(held), len(behind)
 	if len(behind) > 0 {
-		f.Degrade(wire.StatusUnhealthy, "it is not in sync in %s", summarize(behind))
+		f.Degrade(wire.StatusUnhealthy, "the broker is not an in-sync replica of %s", summarize(behind))
 	}
 	if len(atRisk) > 0 {
 		f.Mark(driver.Unsafe, "%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", "))

@@ -50,17 +50,17 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 		{"healthy broker and voter", "combined", nil, want{}},
 		{"healthy broker", "broker", nil, want{Role: "SECONDARY"}},
 		{"healthy controller", "controller", nil, want{}},
-		{"a broker that is out of sync may stop", "out-of-sync", nil, want{Status: unhealthy, Reason: "not in sync in numbers-"}},
+		{"a broker that is out of sync may stop", "out-of-sync", nil, want{Status: unhealthy, Reason: "not an in-sync replica of numbers-"}},
 		{"another broker is out of sync", "other-out-of-sync", nil, want{UnsafeToStop: "too few replicas in sync; waiting for node 3"}},
 		{"topic with one replica", "single-replica", nil, want{Offline: "the topic lonely would be offline"}},
 		{"the target of a reassignment is no replica yet", "reassignment", nil,
 			want{UnsafeToStop: "numbers-0…waiting for node 3", Offline: "lonely"}},
 		{"a broker and a voter are down", "broker-and-voter-down", nil, want{UnsafeToStop: "waiting for node 3…2 of 3 voters, and node 4"}},
-		{"no quorum", "no-quorum", nil, want{Status: unhealthy, Reason: "controller cannot be asked", UnsafeToStop: "no active controller"}},
+		{"no quorum", "no-quorum", nil, want{Status: unhealthy, Reason: "controller cannot be queried", UnsafeToStop: "no active controller"}},
 		{"active controller", "controller", func(a *answers) { a.Quorum.Leader = 4 }, want{Role: "PRIMARY"}},
 		{"controller without a vote", "controller", func(a *answers) { a.Quorum.Leader = 1; a.removeVoter(4) },
 			want{Role: "LEARNER", Status: unhealthy, Reason: "has not caught up"}},
-		{"two voters", "combined", func(a *answers) { a.Quorum.Leader = 1; a.removeVoter(4) }, want{Downtime: "no majority"}},
+		{"two voters", "combined", func(a *answers) { a.Quorum.Leader = 1; a.removeVoter(4) }, want{Downtime: "lose their quorum"}},
 		{"a dead broker is still listed as in sync", "combined", func(a *answers) { a.fetched(3, 4*time.Second, 4*time.Second) },
 			want{UnsafeToStop: "numbers-0 and 2 more partitions…waiting for node 3"}},
 		{"metadata lag at the limit", "broker", func(a *answers) { a.fetched(3, 0, testMaxLag) }, want{}},
@@ -120,7 +120,7 @@ func TestTwoActiveControllersWithACommonOriginAreASplit(t *testing.T) {
 		ours.Quorum.Leader, ours.Cluster.ClusterID, ours.Node.Voters = 1, row.ours, listed
 		ours.fetched(4, time.Hour, time.Hour)
 		stray.Quorum, stray.Cluster.ClusterID = &quorum{Leader: 4, Voters: []fetcher{{4, 1, 1}}, Endpoints: listed}, row.theirs
-		recorded.Want{Downtime: "no majority"}.Check(t, judge(stray, testMaxLag))
+		recorded.Want{Downtime: "lose their quorum"}.Check(t, judge(stray, testMaxLag))
 		if row.change != nil {
 			row.change(&ours)
 		}
@@ -204,7 +204,7 @@ func TestTheAPIsRevealTheKindOfServer(t *testing.T) {
 	}{
 		{[]kmsg.Key{kmsg.DescribeQuorum, kmsg.Metadata}, true, ""},
 		{[]kmsg.Key{kmsg.DescribeQuorum, kmsg.DescribeCluster}, false, ""},
-		{[]kmsg.Key{kmsg.DescribeQuorum}, false, "before 3.7"},
+		{[]kmsg.Key{kmsg.DescribeQuorum}, false, "older than 3.7"},
 		{[]kmsg.Key{kmsg.DescribeQuorum, kmsg.Metadata, kmsg.LeaderAndISR}, false, "ZooKeeper"},
 		{[]kmsg.Key{kmsg.Metadata}, false, "without KRaft"},
 	} {

@@ -114,7 +114,7 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	n.PID, _ = machine.Listener(k.config.Address) // after an error the PID is 0, for which StartID returns ""
 	n.StartID, n.Version = machine.StartID(n.PID), versionOf(n.PID)
 	if n.StartID == "" {
-		return nil, errors.New("the agent sees no process that listens at " + k.config.Address + "; run it on that machine, as root or as Kafka's user")
+		return nil, errors.New("the agent sees no process that listens at " + k.config.Address + "; run the agent on Kafka's machine, as root or as Kafka's user")
 	}
 	if err := readID(ctx, k.own(), n); err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func readID(ctx context.Context, from kmsg.Requestor, n *node) error {
 		case !own:
 			continue
 		case !n.Broker && strings.Contains(settings[rolesKey], "broker"):
-			return unsupported("this is the controller's listener of a node that is a broker too; write the broker's listener into datastore.address")
+			return unsupported("the address is the controller listener of a combined broker and controller; write the broker's listener into datastore.address")
 		}
 		for role := range strings.SplitSeq(settings[rolesKey], ",") {
 			role = strings.TrimSpace(role)

@@ -107,7 +107,7 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	}
 
 	t.Log("a user who sees no topics, and the wrong listener")
-	if _, err := l.open(l.brokers[0], "blind").Status(t.Context()); err == nil || !strings.Contains(err.Error(), "all topics") {
+	if _, err := l.open(l.brokers[0], "blind").Status(t.Context()); err == nil || !strings.Contains(err.Error(), "lacks the Describe permission") {
 		t.Errorf("want an error about the rights; got %v", err)
 	}
 	l.await(l.open(l.controllers[0], "replicante"), "it is refused", func(f driver.Facts) bool {
@@ -213,7 +213,7 @@ func TestASingleNodeAnnouncesItsDowntime(t *testing.T) {
 	t.Parallel()
 	l := start(drivertest.NewLab(t), oldest, combined)
 	l.await(l.open(l.brokers[0], "replicante"), "it announces downtime", func(f driver.Facts) bool {
-		return free(f) && strings.Contains(f.Cause(driver.Offline), "numbers") && strings.Contains(f.Cause(driver.Downtime), "no majority")
+		return free(f) && strings.Contains(f.Cause(driver.Offline), "numbers") && strings.Contains(f.Cause(driver.Downtime), "lose their quorum")
 	})
 }
 

@@ -122,7 +122,7 @@ func describeQuorum(ctx context.Context, from kmsg.Requestor) (*quorum, error) {
 	case answer.ErrorCode != 0:
 		return nil, refusal("DescribeQuorum", answer.ErrorCode)
 	case len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1:
-		return nil, errors.New("DescribeQuorum does not describe the metadata")
+		return nil, errors.New("the DescribeQuorum response lacks the metadata partition")
 	}
 	log := answer.Topics[0].Partitions[0]
 	q := &quorum{Leader: log.LeaderID, Epoch: log.LeaderEpoch, Voters: fetchers(log.CurrentVoters), Observers: fetchers(log.Observers),

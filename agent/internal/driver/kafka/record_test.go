@@ -52,7 +52,7 @@ func TestRecordAnswers(t *testing.T) {
 
 	lift := l.Lag(l.Servers[2])
 	writer := drivertest.StartWriter(l, 500*time.Millisecond)
-	l.record("out-of-sync", third, func(f driver.Facts) bool { return strings.Contains(f.Reason, "not in sync") })
+	l.record("out-of-sync", third, func(f driver.Facts) bool { return strings.Contains(f.Reason, "not an in-sync replica") })
 	l.record("other-out-of-sync", first, objects("waiting for node 3"))
 	writer.Stop()
 

@@ -44,7 +44,7 @@ func (k *kafka) Snapshot(ctx context.Context) (none driver.Snapshot, err error) 
 	case err != nil:
 		return none, err
 	case len(answer.Resources) != 1:
-		return none, errors.New("DescribeConfigs does not describe the node")
+		return none, errors.New("the DescribeConfigs response lacks this node")
 	case answer.Resources[0].ErrorCode == kerr.ClusterAuthorizationFailed.Code:
 		return driver.Snapshot{NotChecked: "the driver's user lacks the permission DescribeConfigs on the cluster"}, nil
 	case answer.Resources[0].ErrorCode != 0:

@@ -67,7 +67,7 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 		err = errors.New("it sees no primary")
 	case own.Arbiter:
 		if a.View, err = readView(peers, m.loggedIn.Get(own.Primary), own); err != nil {
-			err = fmt.Errorf("its primary %s cannot be asked: %w", own.Primary, err)
+			err = fmt.Errorf("its primary %s cannot be queried: %w", own.Primary, err)
 		}
 	case own.serves():
 		if a.View, err = readView(ctx, m.own(), own); err != nil {
@@ -139,7 +139,7 @@ func readConfig(ctx context.Context, from *client, me string) (setConfig, error)
 		return setConfig{}, err
 	}
 	if newSet(answer.Config, me).self.Host == "" {
-		return setConfig{}, fmt.Errorf("%s is not in the configuration of the set", me)
+		return setConfig{}, fmt.Errorf("%s is not in the replica set's configuration", me)
 	}
 	return answer.Config, nil
 }

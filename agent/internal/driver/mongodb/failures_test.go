@@ -69,7 +69,7 @@ func TestAStepDownOrAFreezeThatFailsIsReported(t *testing.T) {
 	defer cancel()
 	statustest.Fails(t, d.HandOver(soon, notes), "no other member has taken over")
 	lift := l.refuse(s, "replSetFreeze", 0)
-	statustest.Fails(t, d.Finish(ctx, notes), "stand for election again", refusedByServer)
+	statustest.Fails(t, d.Finish(ctx, notes), "unfreeze the member", refusedByServer)
 	lift()
 	l.Must(d.Finish(ctx, notes))
 	l.awaitPrimary(s)

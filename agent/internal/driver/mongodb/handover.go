@@ -273,7 +273,7 @@ func (m *mongodb) awaitReturn(ctx context.Context, own *hello, s *set, notes dri
 	return err
 }
 
-const awaitsElection = "its priority makes it the primary again; waiting for that election"
+const awaitsElection = "this member will be re-elected primary because of its priority; waiting for that election"
 
 // handBack makes the current primary step down in favor of this member, before MongoDB starts a priority takeover.
 // A priority takeover holds the election while the primary still accepts writes. Under load the candidate often loses,
@@ -355,7 +355,7 @@ func (c *client) stepDown(ctx context.Context, asideSeconds, holdSeconds int) er
 
 func (m *mongodb) thaw(ctx context.Context) error {
 	if err := m.own().run(ctx, nil, "replSetFreeze", 0); err != nil && !hasCode(err, codeNotSecondary) {
-		return fmt.Errorf("let it stand for election again: %w", err)
+		return fmt.Errorf("unfreeze the member: %w", err)
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ const idleGap = 20 * time.Second
 // judge turns the answers of one status check into facts.
 func judge(a answers, c driver.Config) (f driver.Facts) {
 	if role := a.shardedRole(); role != "" {
-		return driver.NotSupported("this is %s of a sharded cluster, and the driver knows only replica sets and standalone servers", role)
+		return driver.NotSupported("this is %s of a sharded cluster, and the driver supports only replica sets and standalone servers", role)
 	}
 	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: own.role(), StartID: own.startID(), StoreID: cmp.Or(own.Me, c.Address), StoreVersion: a.Version}
@@ -82,9 +82,9 @@ func judgeWithoutView(a answers, f *driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ViewError)
 		f.Mark(driver.Unsafe, "%s", a.ViewError)
 	case a.Removed:
-		f.Degrade(wire.StatusNotInCluster, "it is not in the configuration of its set")
+		f.Degrade(wire.StatusNotInCluster, "this member is not in the replica set's configuration")
 	case a.Own.WithoutConfig:
-		f.Degrade(wire.StatusJoining, "it has no configuration of a replica set yet")
+		f.Degrade(wire.StatusJoining, "this member has no replica set configuration yet")
 	default:
 		f.Degrade(wire.StatusJoining, "it is copying data or recovering, and may have no users yet: %s", a.ViewError)
 		f.Mark(driver.Unsafe, "it is copying data or recovering")
@@ -128,8 +128,8 @@ func judgeState(own *hello, current status, f *driver.Facts) {
 		f.NotKnown("myState", current.State)
 	case own.serves():
 	case current.State == stateInitialSync:
-		f.Degrade(wire.StatusJoining, "it is starting, or copying the data of the set")
-		f.Mark(driver.Unsafe, "an initial sync would begin again")
+		f.Degrade(wire.StatusJoining, "this member is starting, or doing its initial sync")
+		f.Mark(driver.Unsafe, "a restart would make its initial sync start over")
 	case current.State == stateRollback:
 		f.Degrade(wire.StatusUnhealthy, "it is rolling back writes that the primary lacks")
 		f.Mark(driver.Unsafe, "it is rolling back")
@@ -173,9 +173,9 @@ func (s *set) downtime() string {
 	case len(s.others) == 0:
 		return "it is the only member of its set"
 	case s.self.votes() && count(s.others, member.votes) < s.majority():
-		return "without its vote the set has no majority, and so no primary"
+		return "without this member's vote, the replica set loses its majority and its primary"
 	case s.self.acknowledges() && count(s.others, member.acknowledges) < s.writeMajority():
-		return fmt.Sprintf("writes with w: majority wait until it is back: they need %d voters that have the data without a delay", s.writeMajority())
+		return fmt.Sprintf("writes with w: majority wait until it is back: they need %d voting members that hold data and are not delayed", s.writeMajority())
 	}
 	return ""
 }
@@ -220,7 +220,7 @@ func lagBeyondDelay(primary *hello, secondary reply, delay, maxLag time.Duration
 	lag := primary.LastWrite.OpTime.since(secondary.Hello.LastWrite.OpTime) - delay
 	measured := measuredLag{Lag: driver.Seconds(lag)}
 	if lag > maxLag+idleGap {
-		measured.Problem = fmt.Sprintf("it is %s further behind its primary than its delay of %s", lag, delay)
+		measured.Problem = fmt.Sprintf("it is %s behind its primary, on top of its configured delay of %s", lag, delay)
 	}
 	return measured
 }
@@ -249,11 +249,11 @@ func (s *set) judgeVoters(own *hello, replies map[string]reply, f *driver.Facts)
 	}
 	switch names := strings.Join(problems, ", "); {
 	case lacks(voting, s.majority(), member.votes):
-		f.Mark(driver.Unsafe, "a primary needs %d votes, and cannot count on %s", s.majority(), names)
+		f.Mark(driver.Unsafe, "a primary needs %d votes, and these members are not ready: %s", s.majority(), names)
 	case s.self.acknowledges() && lacks(healthy, s.writeMajority(), member.acknowledges):
-		f.Mark(driver.Unsafe, "majority writes need %d members, and cannot count on %s", s.writeMajority(), names)
+		f.Mark(driver.Unsafe, "majority writes need %d members, and these members are not ready: %s", s.writeMajority(), names)
 	case own.leads() && lacks(healthy, 1, member.electable):
-		f.Mark(driver.Unsafe, "no member can take its role: %s", names)
+		f.Mark(driver.Unsafe, "no other member can become the primary: %s", names)
 	}
 }
 
@@ -263,7 +263,7 @@ func (r reply) check(own *hello, host string) error {
 	case theirs == nil:
 		return errors.New(r.Error)
 	case theirs.SetName != own.SetName || theirs.Me != host:
-		return errors.New("it does not answer as that member of the set")
+		return errors.New("the server at its address is not the expected member of the replica set")
 	case !theirs.serves():
 		return errors.New("it is recovering")
 	case theirs.Primary == "":
@@ -290,7 +290,7 @@ func writablePrimary(own *hello, primary reply) (*hello, error) {
 	case own.Writable:
 		return own, nil
 	case own.leads():
-		return nil, errors.New("it has been elected, and takes no writes yet")
+		return nil, errors.New("this member has been elected primary, but does not accept writes yet")
 	case own.Primary == "":
 		return nil, errors.New("it sees no primary")
 	}
@@ -299,7 +299,7 @@ func writablePrimary(own *hello, primary reply) (*hello, error) {
 		err = errors.New("it takes no writes")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("its primary %s is not well: %w", own.Primary, err)
+		return nil, fmt.Errorf("its primary %s is unhealthy: %w", own.Primary, err)
 	}
 	return primary.Hello, nil
 }

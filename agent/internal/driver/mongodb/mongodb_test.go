@@ -101,7 +101,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 
 	lift := l.Lag(sick)
 	l.Must(l.Write(t.Context(), 1))
-	l.await(d, "it objects while another lags", objects("majority writes need 2 members, and cannot count on "+l.address(sick)))
+	l.await(d, "it objects while another lags", objects("majority writes need 2 members, and these members are not ready: "+l.address(sick)))
 	l.await(primary, "the primary objects too", objects(l.address(sick)))
 	if err := primary.HandOver(t.Context(), statustest.Notes{}); err == nil || !strings.Contains(err.Error(), l.address(sick)) {
 		t.Errorf("want no hand-over while the only electable member lags; got %v", err)
@@ -194,7 +194,7 @@ func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
 	}
 	l.probe(late, delay-2, `"status":"HEALTHY"`)
 	l.Lag(late)
-	l.await(d, "it is too far behind", func(f driver.Facts) bool { return strings.Contains(f.Reason, "further behind") })
+	l.await(d, "it is too far behind", func(f driver.Facts) bool { return strings.Contains(f.Reason, "on top of its configured delay") })
 	l.probe(late, delay-2, "s behind")
 }
 
@@ -225,7 +225,7 @@ func TestAnInitialSyncHoldsBothSides(t *testing.T) {
 	joining := l.add("--replSet", "rs0", "--oplogSize", "64", "--setParameter", `failpoint.initialSyncHangBeforeCopyingDatabases={"mode":"alwaysOn"}`)
 	d := l.open(joining)
 	l.await(d, "it has no set", func(f driver.Facts) bool {
-		return f.Status == wire.StatusJoining && strings.Contains(f.Reason, "no configuration") && f.StartID != ""
+		return f.Status == wire.StatusJoining && strings.Contains(f.Reason, "no replica set configuration") && f.StartID != ""
 	})
 	reconfigure := func(version int, members ...any) {
 		l.do(first, &root, "replSetReconfig", bson.M{"_id": "rs0", "version": version, "members": members}, nil)

@@ -86,7 +86,7 @@ func TestRecordAnswers(t *testing.T) {
 		l.record("single", source, leading)
 		joining := l.add("--replSet", "rs0", "--oplogSize", "64", "--setParameter", `failpoint.initialSyncHangBeforeCopyingDatabases={"mode":"alwaysOn"}`)
 		d := l.open(joining)
-		l.record("without-config", d, hasReason("no configuration"))
+		l.record("without-config", d, hasReason("no replica set configuration"))
 		reconfigure := func(version int, members ...any) {
 			l.do(first, &root, "replSetReconfig", bson.M{"_id": "rs0", "version": version, "members": members}, nil)
 		}

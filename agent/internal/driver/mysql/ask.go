@@ -229,7 +229,7 @@ func (m *mysql) Joining(ctx context.Context) string {
 		return ""
 	}
 	if donor := findDonor(m.component.own, m.askNodes(ctx, m.component.peers)); donor != "" {
-		return "it is copying all data from " + donor
+		return "this node is receiving a state transfer from " + donor
 	}
 	return ""
 }

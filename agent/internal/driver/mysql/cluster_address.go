@@ -30,7 +30,7 @@ func readGaleraOptions(p process, release string) (galeraOptions, error) {
 		return galeraOptions{}, err
 	}
 	if g.address == nil {
-		return galeraOptions{}, errors.New("the agent finds it in no option file")
+		return galeraOptions{}, errors.New("the agent cannot find the setting in any option file")
 	}
 	g.bootstrappedByHand = g.bootstrappedByHand && p.env["_WSREP_NEW_CLUSTER"] == ""
 	return g, nil

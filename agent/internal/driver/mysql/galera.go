@@ -47,20 +47,20 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	switch state := own.Variables["wsrep_local_state_comment"]; {
 	case !own.inPrimaryComponent():
 		f.Degrade(wire.StatusUnhealthy, "it is not in the primary component")
-		f.Mark(driver.Unsafe, "it is not in the primary component, so there may be none that it could join again")
+		f.Mark(driver.Unsafe, "it is not in the primary component, so it may find no cluster to rejoin after a restart")
 		return
 	case strings.HasPrefix(state, "Join"):
 		f.Degrade(wire.StatusJoining, "it is catching up with the cluster (%s)", state)
 		f.Mark(driver.Unsafe, "it is catching up with the cluster")
 	case own.is("wsrep_desync"):
 		f.Degrade(wire.StatusUnhealthy, "it is desynced (wsrep_desync)")
-		f.AddWork(record.WorkBackup, time.Time{}, "somebody has desynced it, perhaps for a backup",
+		f.AddWork(record.WorkBackup, time.Time{}, "the node was desynced, perhaps for a backup",
 			"If no backup is running, run SET GLOBAL wsrep_desync = OFF on the node.")
 	case strings.HasPrefix(state, "Donor"):
 		f.Degrade(wire.StatusUnhealthy, "it is a donor, or is locked for a backup")
-		f.Mark(driver.Unsafe, "a joining node or a backup is copying its data") // a donor takes the same locks as a backup
+		f.Mark(driver.Unsafe, "a joining node or a backup is copying data from this node") // a donor takes the same locks as a backup
 	case !own.isSynced():
-		f.Degrade(wire.StatusUnhealthy, "it does not serve: its state is %s, and wsrep_reject_queries is %s", state, own.Variables["wsrep_reject_queries"])
+		f.Degrade(wire.StatusUnhealthy, "the node does not accept queries: its state is %s, and wsrep_reject_queries is %s", state, own.Variables["wsrep_reject_queries"])
 	}
 
 	others := summarizeNodes(own, a.Nodes)
@@ -168,7 +168,7 @@ func summarizeNodes(own *server, nodes []reply) nodeSummary {
 		case r.Refused:
 			n.faults = append(n.faults, "; "+r.Address+" is joining or down")
 		case r.err() != nil:
-			n.faults = append(n.faults, "; "+r.Address+" cannot be asked: "+r.err().Error())
+			n.faults = append(n.faults, "; "+r.Address+" cannot be queried: "+r.err().Error())
 		case r.Server.Variables["wsrep_cluster_state_uuid"] != own.Variables["wsrep_cluster_state_uuid"]:
 			n.faults = append(n.faults, "; "+r.Address+" is in another cluster")
 		case !r.Server.isSynced():

@@ -28,7 +28,7 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 
 	t.Log("a node is desynced")
 	second.do("SET GLOBAL wsrep_desync = ON")
-	desynced := other.sees("status=UNHEALTHY", "somebody has desynced it")
+	desynced := other.sees("status=UNHEALTHY", "the node was desynced")
 	w.sees(healthy, "needs 2 other synced nodes, and has 1; "+second.address()+" is not synced")
 	second.followAdvice(`SET GLOBAL \w+ = \w+`, desynced.OtherWork())
 	other.sees(healthy)
@@ -60,7 +60,7 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 	if first.status(t.Context(), "wsrep_local_state_comment") == "Synced" {
 		donor, bystander = other, w
 	}
-	donor.sees("status=UNHEALTHY", "a joining node or a backup is copying its data")
+	donor.sees("status=UNHEALTHY", "a joining node or a backup is copying data from this node")
 	bystander.sees(healthy, "and has 0", third.address()+" is joining or down")
 	l.Must(os.Remove(gate))
 	fleet.AwaitHealthy()
@@ -70,7 +70,7 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 
 	t.Log("the others hang")
 	thawSecond, thawThird := second.Freeze(), third.Freeze()
-	w.sees("status=UNHEALTHY", "lag=absent", "cannot be asked")
+	w.sees("status=UNHEALTHY", "lag=absent", "cannot be queried")
 	thawSecond()
 	thawThird()
 	w.sees(healthy, spare)

@@ -89,7 +89,7 @@ func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
 	}
 	if own.isReadOnly() { // for example after a crash, or after a failover to another server
-		f.Degrade(wire.StatusUnhealthy, "it is read-only and replicates from no source; make it writable, or a replica")
+		f.Degrade(wire.StatusUnhealthy, "the server is read-only, but is not a replica; make it writable, or a replica")
 		return
 	}
 	f.Shards[0].Lag = driver.Seconds(0)
@@ -106,7 +106,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 		f.Explained = refusedLogin(own.link().number("last_io_errno")) != ""
 	}
 	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
-		f.Mark(driver.Unsafe, "somebody has stopped its replication, or has not started it")
+		f.Mark(driver.Unsafe, "replication was stopped on this replica, or was never started")
 		if len(a.Activity.Connections) == 0 { // a backup may stop replication, and starts it again
 			f.NeedsPerson(driver.Unsafe, "its replication is stopped",
 				"When nobody needs the replica's present data any more, run "+own.choose("START ALL SLAVES", "START REPLICA")+" on it. "+
@@ -122,7 +122,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	for i, source := range a.Sources {
 		last := chain[i]
 		if err := source.checkSourceOf(last); err != nil {
-			f.Degrade(wire.StatusUnhealthy, "its source %s cannot be asked: %s", last.sourceAddress(), err)
+			f.Degrade(wire.StatusUnhealthy, "its source %s cannot be queried: %s", last.sourceAddress(), err)
 			f.Mark(driver.Unsafe, "the primary cannot be queried, so this replica may have writes that no other server has")
 			return
 		}
@@ -150,7 +150,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 func (r reply) checkSourceOf(replica *server) error {
 	err := r.err()
 	if err == nil && replica.link().is("replica_io_running") && !replica.mayFollow(r.Server.id()) {
-		return fmt.Errorf("the server there has server_id %s, and the replica is connected to %s", r.Server.id(), replica.link()["source_server_id"])
+		return fmt.Errorf("the server at that address has server_id %s, and the replica is connected to %s", r.Server.id(), replica.link()["source_server_id"])
 	}
 	return err
 }
@@ -162,9 +162,9 @@ func unsupportedSource(chain []*server, source *server) string {
 	case source.unsupported() != "":
 		return "its source " + last.sourceAddress() + " " + source.unsupported()
 	case slices.ContainsFunc(chain, func(s *server) bool { return s.id() == source.id() }):
-		return "it replicates in a ring, or from one, through " + last.sourceAddress() + "; the driver does not know primary-primary replication"
+		return "its replication sources form a loop through " + last.sourceAddress() + "; the driver does not support primary-primary replication"
 	case len(chain) > longestChain:
-		return fmt.Sprintf("none of the %d servers above it is a primary", longestChain)
+		return fmt.Sprintf("none of the %d servers upstream of this replica is a primary", longestChain)
 	}
 	return ""
 }
@@ -217,7 +217,7 @@ func judgeLag(chain []*server, hops []hop, maxLag time.Duration, f *driver.Facts
 	for i, h := range hops {
 		lag, behind := h.judge(chain[i].link(), maxLag)
 		if behind != "" && i > 0 {
-			behind = "its source " + chain[i-1].sourceAddress() + " is not well: " + behind
+			behind = "its source " + chain[i-1].sourceAddress() + " is unhealthy: " + behind
 		}
 		if behind != "" {
 			f.Degrade(wire.StatusUnhealthy, "%s", behind)
@@ -257,7 +257,7 @@ func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, probl
 	case h.Link["sql_remaining_delay"] != "": // the replica is waiting out its delay, so it has applied every transaction that is due
 		age = max(0, delay-time.Duration(h.Link.number("sql_remaining_delay"))*time.Second)
 	case h.Link["seconds_behind_source"] == "":
-		return nil, unmeasured + "it does not say how old the transaction is that it applies"
+		return nil, unmeasured + "the replica does not report the age of the transaction that it is applying"
 	case age > delay+maxLag:
 		problem = fmt.Sprintf("it is %s behind its primary; its delay is %s, and max_lag is %s", age, delay, maxLag)
 	}

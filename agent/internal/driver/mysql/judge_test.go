@@ -87,11 +87,11 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 
 		{"healthy replica", "replica", nil, want{Role: "SECONDARY"}},
 		{"lagging replica", "lagging", nil, want{Status: unhealthy, Reason: "behind its primary"}},
-		{"stopped replication", "stopped", nil, want{Status: unhealthy, Reason: "is stopped", UnsafeToStop: "somebody has stopped"}},
+		{"stopped replication", "stopped", nil, want{Status: unhealthy, Reason: "is stopped", UnsafeToStop: "replication was stopped"}},
 		{"the primary is down", "primary-down", nil,
-			want{Status: unhealthy, Reason: "not connected…3301 cannot be asked", UnsafeToStop: "writes that no other server has"}},
+			want{Status: unhealthy, Reason: "not connected…3301 cannot be queried", UnsafeToStop: "writes that no other server has"}},
 		{"stopped applier", "replica", changes{setLink("replica_sql_running", "No")},
-			want{Status: unhealthy, Reason: "is stopped", UnsafeToStop: "somebody has stopped"}},
+			want{Status: unhealthy, Reason: "is stopped", UnsafeToStop: "replication was stopped"}},
 		{"failed applier", "replica", changes{setLink("replica_sql_running", "No"), setLink("last_sql_errno", "1062")},
 			want{Status: unhealthy, Reason: "failed with error 1062"}},
 		{"connecting", "replica", changes{setLink("replica_io_running", "Connecting")}, want{Status: unhealthy, Reason: "not connected"}},
@@ -110,7 +110,7 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 		{"delayed by an hour", "delayed", nil, want{}},
 		{"delayed, at the limit", "delayed", changes{applying, setHop("seconds_behind_source", "3601")}, want{}},
 		{"delayed, over the limit", "delayed", changes{applying, setHop("seconds_behind_source", "3602")}, want{Status: unhealthy, Reason: "delay is 1h"}},
-		{"delayed, of unknown age", "delayed", changes{applying, setHop("seconds_behind_source", "")}, want{Status: unhealthy, Reason: "how old"}},
+		{"delayed, of unknown age", "delayed", changes{applying, setHop("seconds_behind_source", "")}, want{Status: unhealthy, Reason: "the age of the transaction"}},
 		{"delayed, and receives nothing", "delayed", changes{func(a *answers) { a.Hops[0].Behind = "5s behind" }}, want{Status: unhealthy, Reason: "5s behind"}},
 
 		{"only replica", "replica", changes{detachSibling}, want{Downtime: "commits block until it is back"}},
@@ -130,7 +130,7 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 		{"old MySQL as the source", "replica", changes{setSource("version", "8.0.21")}, want{Unsupported: "its source…has version 8.0.21"}},
 		{"Group Replication", "primary", changes{setOwn("group_replication_group_name", "g")}, want{Unsupported: "Group Replication"}},
 		{"two sources", "replica", changes{func(a *answers) { a.Own.Links = slices.Repeat(a.Own.Links, 2) }}, want{Unsupported: "2 sources"}},
-		{"ring", "chain", changes{setOwn("server_id", "1")}, want{Unsupported: "in a ring"}},
+		{"ring", "chain", changes{setOwn("server_id", "1")}, want{Unsupported: "form a loop"}},
 	} {
 		runBoth(t, row.name, func(t *testing.T, folder string) {
 			row.want.Check(t, judge(load(t, folder, row.recording, row.changes...), testOptions, new(history), testTime))
@@ -163,8 +163,8 @@ func TestADisconnectedReplicaIsExpectedBackForAnHour(t *testing.T) {
 		soon, later         want
 	}{
 		{"primary", "primary", "primary", noTrace, want{Duty: driver.CannotHandOver}, want{Duty: driver.Alone}},
-		{"semi-synchronous", "replica", "sibling-down", changes{uncounted}, want{UnsafeToStop: "acknowledge commits…3303"}, want{Downtime: "commits block"}},
-		{"asynchronous", "replica", "sibling-down", changes{asynchronous}, want{UnsafeToStop: "last replica…3303"}, want{}},
+		{"semi-synchronous", "replica", "sibling-down", changes{uncounted}, want{UnsafeToStop: "acknowledge semi-synchronous commits…3303"}, want{Downtime: "commits block"}},
+		{"asynchronous", "replica", "sibling-down", changes{asynchronous}, want{UnsafeToStop: "last healthy replica…3303"}, want{}},
 		{"detached sibling", "replica", "replica", changes{asynchronous, detachSibling}, want{}, want{}},
 		{"new source", "replica", "sibling-down", changes{asynchronous, setSource("server_id", "9"), setLink("source_server_id", "9")}, want{}, want{}},
 	} {
@@ -198,7 +198,7 @@ func TestAGaleraNodeIsJudgedByItsStateAndItsComponent(t *testing.T) {
 		{"desynced", "desynced", nil, want{Status: unhealthy, Reason: "wsrep_desync"}},
 		{"lagging", "lagging", nil, want{Status: unhealthy, Reason: "behind the cluster"}},
 		{"a node has left", "node-left", nil, want{UnsafeToStop: "cluster of 3 needs 2 other synced nodes, and has 1"}},
-		{"donor", "donor", nil, want{Status: unhealthy, Reason: "a donor", UnsafeToStop: "copying its data…3303 is joining or down"}},
+		{"donor", "donor", nil, want{Status: unhealthy, Reason: "a donor", UnsafeToStop: "copying data from this node…3303 is joining or down"}},
 		{"beside a donor and a joiner", "beside-donor", nil, want{UnsafeToStop: "and has 0…is not synced"}},
 		{"cut off", "cut-off", nil, want{Status: unhealthy, Reason: "primary component", UnsafeToStop: "primary component"}},
 		{"last node", "last-node", nil, want{UnsafeToStop: "without a bootstrap"}},
@@ -213,7 +213,7 @@ func TestAGaleraNodeIsJudgedByItsStateAndItsComponent(t *testing.T) {
 		{"another node has an unknown state", "synced", changes{setNode("wsrep_local_state_comment", "NEW")}, want{UnsafeToStop: "and has 1…NEW"}},
 		{"joining", "synced", changes{setOwn("wsrep_local_state_comment", "Joined")},
 			want{Status: wire.StatusJoining, Reason: "catching up", UnsafeToStop: "catching up"}},
-		{"rejects queries", "synced", changes{setOwn("wsrep_reject_queries", "ALL")}, want{Status: unhealthy, Reason: "does not serve"}},
+		{"rejects queries", "synced", changes{setOwn("wsrep_reject_queries", "ALL")}, want{Status: unhealthy, Reason: "does not accept queries"}},
 		{"another node is not ready", "synced", changes{setNode("wsrep_ready", "OFF")}, want{UnsafeToStop: "is not synced"}},
 		{"a node of another cluster answers", "synced", changes{setNode("wsrep_cluster_state_uuid", "other")}, want{UnsafeToStop: "another cluster"}},
 		{"the others hang", "synced", changes{func(a *answers) { a.Nodes = slices.Repeat([]reply{{Error: "timeout"}}, 2) }},

@@ -135,7 +135,7 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 			return err
 		})
 		if slices.Contains(own.galeraMembers(), noAddress) {
-			peers[noAddress] = errors.New("a node does not say where it serves clients; set wsrep_node_incoming_address in each node's file")
+			peers[noAddress] = errors.New("a Galera node does not report its client address; set wsrep_node_incoming_address in each node's file")
 		}
 		return peers, nil
 	}

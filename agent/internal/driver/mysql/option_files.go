@@ -43,7 +43,7 @@ func readProcess(pid int) (process, error) {
 	case err != nil || len(args) == 0 || !slices.Contains(Kind.Programs, machine.Name(pid)):
 		return process{}, errors.New("the agent cannot inspect the server's process")
 	case machine.HasOtherRoot(pid):
-		return process{}, errors.New("the server has another root directory than the agent")
+		return process{}, errors.New("the server and the agent have different root directories")
 	}
 	p := process{args: args[1:], env: map[string]string{}, etc: "/etc", cannotRead: func(path string) bool { return machine.CannotRead(pid, path) }}
 	for entry := range strings.SplitSeq(string(env), "\x00") {

@@ -33,7 +33,7 @@ var optionCases = []optionCase{
 	{name: "a value as the next argument", file: "ADDRa\n", args: "--wsrep-cluster-address gcomm://"},
 	{name: "a bootstrap in the file", file: "ADDRa\nwsrep-new-cluster\n", nodes: "a", bootstraps: true},
 	{name: "a bootstrap that is turned off", file: "ADDRa\nwsrep-new-cluster\nwsrep_new_cluster=OFF\n", nodes: "a"},
-	{name: "no address", doubt: "in no option file"},
+	{name: "no address", doubt: "in any option file"},
 	{name: "an abbreviation", file: "ADDR\nwsrep_cluster_addr=secret\n", doubt: "main:3"},
 	{name: "an open quote", file: "wsrep_cluster_address='secret#'\n", doubt: "main:2"},
 	{name: "an open group", file: "ADDR\n[secret\n", doubt: "main:3"},

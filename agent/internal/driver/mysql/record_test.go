@@ -144,7 +144,7 @@ func recordGalera(t *testing.T) {
 	w.record("synced", healthy, spare)
 
 	second.do("SET GLOBAL wsrep_desync = ON")
-	other.record("desynced", "somebody has desynced it")
+	other.record("desynced", "the node was desynced")
 	second.do("SET GLOBAL wsrep_desync = OFF")
 
 	other.sees(healthy, spare)
@@ -164,7 +164,7 @@ func recordGalera(t *testing.T) {
 		donor, bystander = bystander, donor
 		return strings.HasPrefix(donor.node.status(t.Context(), "wsrep_local_state_comment"), "Donor")
 	})
-	donor.record("donor", "is copying its data")
+	donor.record("donor", "is copying data from this node")
 	bystander.record("beside-donor", healthy, "and has 0")
 	l.Must(os.Remove(gate))
 	l.awaitSynced()

@@ -66,7 +66,7 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 			l.Errorf("want the server itself to see no lag; got %v, %v", own, err)
 		}
 		second.do("STOP REPLICA")
-		w.sees("its replication is stopped", "lag=absent", "somebody has stopped")
+		w.sees("its replication is stopped", "lag=absent", "replication was stopped")
 		second.follow(primary, true, "")
 
 		l.Log("a statement has left a temporary table")
@@ -77,7 +77,7 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 
 		l.Log("the other replica, then the primary hangs")
 		thaw := third.Freeze()
-		w.sees(healthy, "last replica that is well; waiting for "+third.address())
+		w.sees(healthy, "last healthy replica; waiting for "+third.address())
 		thaw()
 		thaw = primary.Freeze()
 		w.sees("status=UNHEALTHY", "lag=absent", "the primary cannot be queried")
@@ -91,7 +91,7 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 		below.sees(healthy)
 		release = l.Lag(second.Server)
 		l.write()
-		below.sees("status=UNHEALTHY", "its source "+second.address()+" is not well")
+		below.sees("status=UNHEALTHY", "its source "+second.address()+" is unhealthy")
 		release()
 
 		l.Log("it is delayed, and its agent is new")
@@ -128,7 +128,7 @@ func TestAReplicaThatAcknowledgesCommitsIsNotStoppedUnnoticed(t *testing.T) {
 		w.sees(healthy, spare)
 
 		thaw := other.Freeze()
-		waits := "acknowledge commits; waiting for replica " + other.address()
+		waits := "acknowledge semi-synchronous commits; waiting for replica " + other.address()
 		w.sees(healthy, waits)
 		l.nodes[1].watch().sees(healthy, waits) // a new driver, which has never seen the frozen replica
 		thaw()
@@ -205,7 +205,7 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 		l.Must(w.Prepare(l.Context(), w))
 		primary.do("SET GLOBAL read_only = ON")
 		w.finish("")
-		w.sees("status=UNHEALTHY", "it is read-only")
+		w.sees("status=UNHEALTHY", "the server is read-only")
 		w.restart(nothing)
 		w.finish("")
 		writable(primary, false)
@@ -231,7 +231,7 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 		l.Log("a replica is promoted")
 		second.watch().sees(healthy)
 		w.restart(func() { second.do("STOP REPLICA; RESET REPLICA ALL") })
-		w.finish("no longer follows it")
+		w.finish("no longer replicates from this server")
 		second.do("SET GLOBAL read_only = OFF")
 		w.finish("its replica " + second.address() + " has become writable")
 		writable(primary, false)
@@ -265,7 +265,7 @@ func TestRingsAndSeveralSourcesAreRefused(t *testing.T) {
 		l.nodes[2].watch().sees("unsupported=(it replicates from 2 sources")
 		l.nodes[0].follow(l.nodes[1], true, "")
 		for _, n := range l.nodes[:2] {
-			n.watch().sees("unsupported=(it replicates in a ring")
+			n.watch().sees("unsupported=(its replication sources form a loop")
 		}
 		if f.maria {
 			fleet := l.Attach()

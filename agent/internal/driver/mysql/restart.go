@@ -18,7 +18,7 @@ const noteBefore = "before"
 func notedState(notes driver.Notes) (was *savedState, err error) {
 	if text := notes.Get(noteBefore); text != "" {
 		if err := json.Unmarshal([]byte(text), &was); err != nil {
-			return nil, fmt.Errorf("read the notes about its stop: %w", err)
+			return nil, fmt.Errorf("read the settings that were saved before the stop: %w", err)
 		}
 	}
 	return was, nil

@@ -125,7 +125,7 @@ func judgePromotion(own *server, source reply) (warning string, err error) {
 	case answered && source.Server.follows(own.id()):
 		return "", nil
 	case answered && !source.Server.isReadOnly():
-		return "", fmt.Errorf("it was a replica of %s, which is still writable, and has started without a source; make one of the two a replica of the other",
+		return "", fmt.Errorf("it was a replica of %s, which is still writable, but this server restarted with no replication source; make one of the two a replica of the other",
 			source.Address)
 	}
 	return fmt.Sprintf("it was a replica of %s, and has started without a source; unless it was promoted, make it a replica again", source.Address), nil
@@ -142,11 +142,11 @@ func (was savedState) checkStillPrimary(own *server, connected []member, formerR
 			doubt = fmt.Errorf("on its replica %s, %w", r, r.Server.checkValues())
 		case r.err() != nil && r.isAmong(connected): // the replica has reconnected
 		case r.err() != nil:
-			doubt = fmt.Errorf("its replica %s has not connected again, and cannot be asked (%w)", r, r.err())
+			doubt = fmt.Errorf("its replica %s has not reconnected, and cannot be queried (%w)", r, r.err())
 		case !r.Server.isReadOnly() && (slices.Contains(was.ReadOnly, r.ID) || !was.stillFollows(r, own)):
 			return fmt.Errorf("its replica %s has become writable; make one of the two a read-only replica of the other", r)
 		case !was.stillFollows(r, own):
-			doubt = fmt.Errorf("its replica %s no longer follows it", r)
+			doubt = fmt.Errorf("its replica %s no longer replicates from this server", r)
 		}
 	}
 	if doubt != nil && own.isReadOnly() {

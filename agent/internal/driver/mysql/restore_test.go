@@ -61,11 +61,11 @@ func TestAPrimaryStaysReadOnlyIfAReplicaMayHaveBeenPromoted(t *testing.T) {
 		{"the replica has reconnected, and does not answer", nil, changes{hangs}, ""},
 		{"the replica is unreachable", nil, changes{disconnected, hangs}, "stays read-only…timeout"},
 		{"the replica has restarted too", nil, changes{connecting, neverConnected}, ""},
-		{"the replica is connecting to another server", nil, changes{connecting, neverConnected, setSiblingLink("source_port", "9")}, "no longer follows"},
-		{"the replica has another source, and the old ID", nil, changes{connecting, setSiblingLink("source_port", "9")}, "no longer follows"},
+		{"the replica is connecting to another server", nil, changes{connecting, neverConnected, setSiblingLink("source_port", "9")}, "no longer replicates"},
+		{"the replica has another source, and the old ID", nil, changes{connecting, setSiblingLink("source_port", "9")}, "no longer replicates"},
 		{"the replica has become stricter", nil, changes{setSibling("read_only", "NO_LOCK")}, ""},
 		{"the replica has an unknown value", nil, changes{setSibling("read_only", "NEW")}, `stays read-only…"NEW"`},
-		{"the replica is detached", nil, changes{detachSibling}, "stays read-only…no longer follows"},
+		{"the replica is detached", nil, changes{detachSibling}, "stays read-only…no longer replicates"},
 		{"the replica has become writable", nil, changes{writable}, "3303 has become writable"},
 		{"the replica was always writable", changes{writable}, changes{writable}, ""},
 		{"a writable replica is detached", changes{writable}, changes{writable, detachSibling}, "has become writable"},
@@ -132,7 +132,7 @@ func TestOnlyAReceiverThatHasGivenUpIsStarted(t *testing.T) {
 		{"has another source", last, changes{setSiblingLink("source_port", "9")}, false, ""},
 		{"failed otherwise", "", changes{setSiblingLink("last_io_errno", "13114")}, false, ""},
 		{"silent after a short stop", "", changes{setSibling("server_id", "9")}, false, ""},
-		{"silent after a long stop", "", changes{setSibling("server_id", "9"), setSource("now", "4000000000")}, false, "cannot be asked"},
+		{"silent after a long stop", "", changes{setSibling("server_id", "9"), setSource("now", "4000000000")}, false, "cannot be queried"},
 	} {
 		before := load(t, "mysql", "replica")
 		after := load(t, "mysql", "replica", append(changes{setSiblingLink("replica_io_running", "No"), setSiblingLink("last_io_errno", "2003"),

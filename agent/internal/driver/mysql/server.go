@@ -63,13 +63,13 @@ func (s *server) unsupported() string {
 	case s.isMaria() && !s.atLeast(10, 5, 9), !s.isMaria() && !s.atLeast(8, 0, 22):
 		return "has version " + s.version() + ", and the driver needs MariaDB 10.5.9 or MySQL 8.0.22"
 	case s.Variables["group_replication_group_name"] != "":
-		return "is a member of Group Replication, which the driver does not know"
+		return "is a member of Group Replication, which the driver does not support"
 	case s.isGalera() && !s.isMaria():
-		return "runs Galera on MySQL, and the driver knows Galera only on MariaDB"
+		return "runs Galera on MySQL, and the driver supports Galera only on MariaDB"
 	case len(s.Links) > 1:
-		return fmt.Sprintf("replicates from %d sources, and the driver does not know multi-source replication", len(s.Links))
+		return fmt.Sprintf("replicates from %d sources, and the driver does not support multi-source replication", len(s.Links))
 	case len(s.Links) == 1 && s.isGalera():
-		return "is a Galera node and also an asynchronous replica, which the driver does not know"
+		return "is a Galera node and also an asynchronous replica, which the driver does not support"
 	}
 	return ""
 }
@@ -178,7 +178,7 @@ func (r reply) err() error {
 	case r.Server == nil:
 		return errors.New(r.Error)
 	case r.ID != "" && r.Server.id() != r.ID:
-		return fmt.Errorf("the server there has server_id %s, not %s; correct report_host and report_port", r.Server.id(), r.ID)
+		return fmt.Errorf("the server at that address has server_id %s, not %s; correct report_host and report_port", r.Server.id(), r.ID)
 	}
 	return r.Server.checkValues()
 }

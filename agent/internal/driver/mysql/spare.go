@@ -79,7 +79,7 @@ func mayBeNeeded(replica, source *server, healthy bool) bool {
 // judgeSpare checks that the source has enough other healthy replicas while this replica is down.
 func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.Facts) {
 	if a.ConnectedError != "" {
-		f.Mark(driver.Unsafe, "the other replicas of its source cannot be listed: %s", a.ConnectedError)
+		f.Mark(driver.Unsafe, "the driver cannot list the source's other replicas: %s", a.ConnectedError)
 		return
 	}
 	for _, sibling := range a.Connected {
@@ -105,7 +105,7 @@ func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.
 	}
 	if !semiSync {
 		if healthy == 0 && len(missed) > 0 {
-			f.Mark(driver.Unsafe, "it is the last replica that is well; waiting for %s", strings.Join(missed, ", "))
+			f.Mark(driver.Unsafe, "this node is the last healthy replica; waiting for %s", strings.Join(missed, ", "))
 		}
 		return
 	}
@@ -118,9 +118,9 @@ func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.
 	switch {
 	case healthy >= needed:
 	case healthy+int64(len(missed)) >= needed:
-		f.Mark(driver.Unsafe, "its primary needs it to acknowledge commits; waiting for replica %s", strings.Join(missed, ", "))
+		f.Mark(driver.Unsafe, "the primary needs this replica to acknowledge semi-synchronous commits; waiting for replica %s", strings.Join(missed, ", "))
 	default:
-		f.Mark(driver.Downtime, "its primary needs it to acknowledge commits; without it, %s", source.withoutAcknowledgement())
+		f.Mark(driver.Downtime, "the primary needs this replica to acknowledge semi-synchronous commits; without it, %s", source.withoutAcknowledgement())
 	}
 }
 

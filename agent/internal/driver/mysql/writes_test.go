@@ -41,7 +41,7 @@ func TestWritesAndOtherWorkAreJudgedByTwoStatusChecks(t *testing.T) {
 		{"cut off from the primary", "mysql/replica", nil, append(becomes("primary-down"), func(a *answers) { a.Sources[0].Refused = false }), "", ""},
 
 		{"synced", "galera/synced", nil, nil, "up:", ""},
-		{"desynced", "galera/desynced", nil, nil, "", "backup: somebody has desynced"},
+		{"desynced", "galera/desynced", nil, nil, "", "backup: the node was desynced"},
 		{"the others have a primary component", "galera/synced", changes{nonPrimary}, nil, "", ""},
 		{"no primary component", "galera/synced", changes{nonPrimary, func(a *answers) { a.Nodes = []reply{{Refused: true}} }}, nil, "down: …loses writes", ""},
 		{"paused by flow control", "galera/synced", paused, nil, "down: …flow control", ""},

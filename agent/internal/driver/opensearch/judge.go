@@ -21,7 +21,7 @@ const allNodes = "nodes"
 // judge turns the answers of one status check into facts.
 func judge(a answers) (f driver.Facts) {
 	if !a.Own.supported() {
-		return driver.NotSupported("this server has the version %.20q, and the driver knows only OpenSearch 2 and 3", a.Own.Version)
+		return driver.NotSupported("this server has the version %.20q, and the driver supports only OpenSearch 2 and 3", a.Own.Version)
 	}
 	s := a.State
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: s.name(a.ID), StoreVersion: a.Own.Version, StartID: strconv.FormatInt(a.Own.JVM.Started, 10),

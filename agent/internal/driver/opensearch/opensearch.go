@@ -108,7 +108,7 @@ type refusal struct {
 func (r *refusal) Error() string {
 	text := fmt.Sprintf("OpenSearch answers %d (%.80s)", r.code, cmp.Or(r.kind, http.StatusText(r.code)))
 	if r.kind == "security_exception" {
-		text += "; repliagent check prints the rights that the driver needs"
+		text += "; repliagent check lists the required privileges"
 	}
 	return text
 }

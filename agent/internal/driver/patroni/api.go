@@ -52,7 +52,7 @@ func (a *api) get(ctx context.Context, address string, into any) error {
 		return err
 	}
 	if err := json.Unmarshal(answer, into); err != nil {
-		return fmt.Errorf("the answer at %s is not one of Patroni: %w", request.URL.Path, err)
+		return fmt.Errorf("the answer at %s does not come from Patroni's REST API: %w", request.URL.Path, err)
 	}
 	return nil
 }
@@ -102,5 +102,5 @@ func (a *api) mayCommand(ctx context.Context) error {
 	case refused.code == http.StatusBadRequest:
 		return nil
 	}
-	return fmt.Errorf("it takes no commands with this user, password and certificate: %w", err)
+	return fmt.Errorf("the REST API rejects commands with the configured user, password and certificate: %w", err)
 }

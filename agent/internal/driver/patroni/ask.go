@@ -207,7 +207,7 @@ func (p *patroni) checkLogin(ctx context.Context) error {
 // PostgreSQL keeps running after its Patroni has died, even as the primary.
 func (p *patroni) confirmDown(ctx context.Context, why string) (*answers, error) {
 	if p.listens == "" {
-		return nil, fmt.Errorf("%s, and PostgreSQL may still serve; to let the driver find out, set datastore.options.postgresql", why)
+		return nil, fmt.Errorf("%s, and PostgreSQL may still be serving clients; to let the driver find out, set datastore.options.postgresql", why)
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, driver.Network(p.listens), p.listens)
 	switch {
@@ -215,7 +215,7 @@ func (p *patroni) confirmDown(ctx context.Context, why string) (*answers, error)
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s, but PostgreSQL still listens at %s", why, p.listens)
 	case !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.ENOENT):
-		return nil, fmt.Errorf("%s, and PostgreSQL may still serve: %w", why, err)
+		return nil, fmt.Errorf("%s, and PostgreSQL may still be serving clients: %w", why, err)
 	}
 	return &answers{Down: why, Listens: p.listens}, nil
 }
@@ -240,7 +240,7 @@ func (a *api) status(ctx context.Context, address string) (*status, error) {
 		return nil, err
 	}
 	if s.State == "" || s.Patroni.Version == "" {
-		return nil, errors.New("its answer is not one of Patroni")
+		return nil, errors.New("its answer does not come from Patroni's REST API")
 	}
 	if started, err := time.Parse(timeLayout, s.Started); err == nil { // use UTC, because a reload may change the server's time zone
 		s.Started = started.UTC().Format(time.RFC3339Nano)
@@ -263,7 +263,7 @@ func (a *api) survey(ctx context.Context, own *status, last settings) (*cluster,
 		err = a.get(ctx, a.own+"/config", &c.settings)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("its Patroni cannot read the state of the cluster from its store: %w", err)
+		return nil, fmt.Errorf("its Patroni cannot read the cluster state from its DCS: %w", err)
 	}
 	c.asked = time.Now()
 	driver.Each(c.Members, func(m *member) error {

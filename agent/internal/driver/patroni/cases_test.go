@@ -80,7 +80,7 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 		top.AwaitObjection("no member can take over", "pg-2", "pg-3")
 		failsWith(t, "forbid its promotion", handOver(top))
 		lift()
-		plain.driver().AwaitObjection("the leader needs it", "pg-3")
+		plain.driver().AwaitObjection("cover for this replica", "pg-3")
 		liftOther()
 
 		preferred.driver().Await("is healthy", statustest.Free)
@@ -130,7 +130,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 			return string(log)
 		})
 		below.AwaitStatus(wire.StatusUnavailable, "Patroni reports PostgreSQL as stopped") // Patroni first reports "unknown", which could also mean a hang
-		failsWith(t, "while it is paused", below.Driver.(driver.Restarter).Restart)
+		failsWith(t, "while the cluster is paused", below.Driver.(driver.Restarter).Restart)
 		if l.Paused(t.Context()) == nil {
 			t.Error("want the pause to stay")
 		}
@@ -151,9 +151,9 @@ func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
 		third.awaitAPI("/replica")
 		below.Await("may stop", statustest.Free)
 		l.Must(third.Stop())
-		below.AwaitObjection("commits would wait", "pg-3")
+		below.AwaitObjection("commits would block", "pg-3")
 		l.Must(l.members[1].Stop())
-		top.AwaitStatus(wire.StatusUnhealthy, "commits wait")
+		top.AwaitStatus(wire.StatusUnhealthy, "commits are blocked")
 	})
 }
 
@@ -199,7 +199,7 @@ func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
 		l.Must(seen.Driver.(driver.Restarter).Restart(t.Context()))
 		seen.Await("has restarted", func(f driver.Facts) bool { return statustest.Free(f) && f.StartID != before.StartID })
 		l.store.Kill()
-		if f := seen.AwaitStatus(wire.StatusUnhealthy, "its store"); f.UnsafeToStop() == "" {
+		if f := seen.AwaitStatus(wire.StatusUnhealthy, "its DCS"); f.UnsafeToStop() == "" {
 			t.Errorf("want an objection; got %+v", f)
 		}
 	})
@@ -253,7 +253,7 @@ func TestADelayedMemberDoesNotBlockTheOnlyOrdinaryReplica(t *testing.T) {
 	l.Must(syscall.Kill(receiver, syscall.SIGSTOP))
 	defer func() { _ = syscall.Kill(receiver, syscall.SIGCONT) }()
 	leader.sql("INSERT INTO written VALUES (2)")
-	ordinary.AwaitObjection("the leader needs it", "pg-3 is behind")
+	ordinary.AwaitObjection("cover for this replica", "pg-3 is behind")
 }
 
 func TestAMemberWithNostreamIsMeasuredAgainstTheArchive(t *testing.T) {

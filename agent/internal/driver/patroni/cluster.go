@@ -183,7 +183,7 @@ func (c *cluster) link(own *status) error {
 		}
 	}
 	if c.self == nil {
-		return errors.New("it is not among the members of its cluster; see restapi.connect_address")
+		return errors.New("its Patroni does not list this node as a cluster member; see restapi.connect_address")
 	}
 	c.self.status = own
 	return nil
@@ -277,7 +277,7 @@ func (c *cluster) ineligible(m *member) error {
 	}
 	switch to := c.leader.status.streamTo(m.Name); {
 	case to.Name == "": // a stopping primary waits only for its direct replicas to receive all WAL
-		return fmt.Errorf("%s does not stream from the leader itself", m.Name)
+		return fmt.Errorf("%s does not stream directly from the leader", m.Name)
 	case c.settings.synchronous() && (!m.synchronous() || !to.confirmsCommits()):
 		return fmt.Errorf("%s is not a synchronous standby", m.Name)
 	case m.status.Log.Paused:
@@ -296,7 +296,7 @@ func (c *cluster) busy() error {
 	case c.Pause:
 		return errors.New(paused)
 	case c.Scheduled != nil:
-		return fmt.Errorf("somebody has scheduled a switchover for %s, and another one would cancel it", c.Scheduled.At)
+		return fmt.Errorf("somebody has scheduled a switchover for %s, and a new switchover would cancel the scheduled one", c.Scheduled.At)
 	}
 	return nil
 }

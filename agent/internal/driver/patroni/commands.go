@@ -66,7 +66,7 @@ func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.O
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	if c.self.status, err = p.api.ownStatus(ctx); err != nil {
-		return fmt.Errorf("its Patroni cannot be asked: %w", err)
+		return fmt.Errorf("its Patroni cannot be queried: %w", err)
 	}
 	p.watch.demandProgress()
 	return p.askWork(ctx, c, 0).refuseNew(c, accepted)
@@ -109,7 +109,7 @@ func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, to str
 	defer cancel()
 	own, err := p.api.ownStatus(ctx)
 	if err != nil {
-		return nil, "", fmt.Errorf("its Patroni cannot be asked: %w", err)
+		return nil, "", fmt.Errorf("its Patroni cannot be queried: %w", err)
 	}
 	if c, err = p.api.survey(ctx, own, settings{}); err != nil {
 		return nil, "", err
@@ -170,7 +170,7 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 	case !own.runs():
 		return fmt.Errorf("PostgreSQL is %s after a switchover", own.State)
 	case own.isPrimary() && time.Since(asked).Abs() < beginsWithin:
-		return errors.New("a switchover has been asked for, and it is still the primary")
+		return errors.New("a switchover was requested, but this member is still the primary")
 	case own.isPrimary():
 		return nil
 	}

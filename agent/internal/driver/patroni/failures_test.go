@@ -99,7 +99,7 @@ func TestALeaderThatHasLostItsStoreHasNotHandedOver(t *testing.T) {
 		top.Await("may hand over", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver })
 		l.store.Kill()
 		top.Await("is demoted", func(f driver.Facts) bool { return f.Role == "SECONDARY" })
-		failsWith(t, "its store", handOver(top))
+		failsWith(t, "its DCS", handOver(top))
 
 		l.Must(l.store.Start())
 		l.members[1].driver().Await("has a leader again", statustest.Free)

@@ -75,7 +75,7 @@ func judgeMember(a *answers) (f driver.Facts) {
 		f.Degrade(wire.StatusUnavailable, "%s, and nothing listens at %s", a.Down, a.Listens)
 		return f
 	case !own.supported():
-		return driver.NotSupported("this is Patroni %s, and the driver knows 3 and 4", own.Patroni.Version)
+		return driver.NotSupported("this is Patroni %s, and the driver supports only versions 3 and 4", own.Patroni.Version)
 	case !own.runs():
 		return judgeNotRunning(own)
 	}
@@ -84,7 +84,7 @@ func judgeMember(a *answers) (f driver.Facts) {
 	own.reportBackups(&f, "")
 	if c == nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ClusterError)
-		f.Mark(driver.Unsafe, "nobody knows how the other members are")
+		f.Mark(driver.Unsafe, "the status of the other members is unknown")
 		return f
 	}
 	f.StoreID, f.Attributes["failover_priority"] = c.self.Name, c.self.priority()
@@ -100,9 +100,9 @@ func judgeMember(a *answers) (f driver.Facts) {
 	}
 	switch {
 	case c.settings.standby():
-		f.Mark(driver.Unsupported, "this is a standby cluster, and the driver knows only clusters that have a primary")
+		f.Mark(driver.Unsupported, "this is a standby cluster, and the driver supports only clusters that have a primary")
 	case a.Citus:
-		f.Mark(driver.Unsupported, "the server has loaded Citus, and the driver does not know its groups")
+		f.Mark(driver.Unsupported, "the server has loaded Citus, and the driver does not support Citus groups")
 	case own.isPrimary():
 		judgePrimary(a, &f)
 		c.barSuccessors(&f.Switchover)
@@ -198,7 +198,7 @@ func judgePrimary(a *answers, f *driver.Facts) {
 		return
 	}
 	if c.lacksStandby() {
-		f.Degrade(wire.StatusUnhealthy, "commits wait: synchronous_mode_strict is on, and there is no synchronous standby")
+		f.Degrade(wire.StatusUnhealthy, "commits are blocked: synchronous_mode_strict is on, and there is no synchronous standby")
 	}
 	if err := c.busy(); err != nil {
 		f.Mark(driver.Unsafe, "%s", err)
@@ -267,11 +267,11 @@ func judgeReplica(a *answers, f *driver.Facts) {
 		pg.AddDelayRisk(f, a.Work.Delay)
 	}
 	if c.self.status.Log.Paused {
-		f.Mark(driver.Unsafe, "somebody has paused its replay, and a restart would resume it")
+		f.Mark(driver.Unsafe, "WAL replay is paused on this replica, and a restart would resume it")
 	}
 	if err := c.leaderless(); err != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
-		f.Mark(driver.Unsafe, "no leader serves, so it may have writes that no other member has")
+		f.Mark(driver.Unsafe, "the cluster has no working leader, so this member may have writes that no other member has")
 		return
 	}
 	toSelf := c.leader.status.streamTo(c.self.Name)
@@ -284,16 +284,16 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	}
 
 	if standIns, needed := c.standIns(); needed && len(standIns) == 0 {
-		f.Mark(driver.Downtime, "commits wait while it is down, because synchronous_mode_strict is on and no other member can be synchronous")
+		f.Mark(driver.Downtime, "commits block while this standby is down, because synchronous_mode_strict is on and no other member can be synchronous")
 	} else if why := whyNoneReady(standIns, c.detached, a.StandInsBehind); why != "" {
-		f.Mark(driver.Unsafe, "commits would wait without it: %s", why)
+		f.Mark(driver.Unsafe, "commits would block without this standby: %s", why)
 		return
 	}
 	if f.Status != wire.StatusHealthy {
 		return
 	}
 	if why := whyNoneReady(c.fallbacks(), c.detached, a.OthersBehind); why != "" {
-		f.Mark(driver.Unsafe, "the leader needs it: %s", why)
+		f.Mark(driver.Unsafe, "no other replica is ready to cover for this replica: %s", why)
 		if slices.ContainsFunc(c.successors(c.replicas()), func(m *member) bool {
 			return slices.Contains(a.OthersBehind, m.Name) && m.status.Log.Received > m.status.Log.Replayed
 		}) {
@@ -339,9 +339,9 @@ func judgeRestart(own *status, c *cluster, inPlace bool) (map[string]string, err
 	case own.Role == "replica" && (own.runs() || own.State == stateUnknown):
 		return map[string]string{"role": "replica"}, nil // Patroni then refuses the restart if the member has just been promoted
 	case own.State == stateUnknown:
-		return nil, errors.New("it is the primary, and does not answer Patroni")
+		return nil, errors.New("PostgreSQL on this primary does not answer Patroni")
 	case !own.runs() && own.Pause:
-		return nil, errors.New("PostgreSQL is down, and Patroni does not start it while it is paused")
+		return nil, errors.New("PostgreSQL is down, and Patroni does not start it while the cluster is paused")
 	case !own.runs():
 		return nil, nil
 	case c.leader != c.self || !inPlace && len(c.successors(c.replicas())) > 0:

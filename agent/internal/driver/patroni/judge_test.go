@@ -23,15 +23,15 @@ var states = map[string]recorded.Want{
 
 	"replica":             {Role: "SECONDARY"},
 	"replica-behind":      {Status: wire.StatusUnhealthy, Reason: "has not yet applied"},
-	"last-replica":        {UnsafeToStop: "the leader needs it: pg-3 cannot be asked"},
-	"replica-leader-dead": {Status: wire.StatusUnhealthy, Reason: "its leader pg-1 cannot be asked", UnsafeToStop: "writes that no other member has"},
-	"store-dead":          {Status: wire.StatusUnhealthy, Reason: "from its store", UnsafeToStop: "how the other members are"},
+	"last-replica":        {UnsafeToStop: "no other replica is ready to cover for this replica: pg-3 cannot be queried"},
+	"replica-leader-dead": {Status: wire.StatusUnhealthy, Reason: "its leader pg-1 cannot be queried", UnsafeToStop: "writes that no other member has"},
+	"store-dead":          {Status: wire.StatusUnhealthy, Reason: "from its DCS", UnsafeToStop: "the status of the other members"},
 	"stopped-and-paused":  {Status: wire.StatusUnavailable, Reason: "as stopped", UnsafeToStop: "paused Patroni"},
 
 	"strict-leader":       {Role: "PRIMARY", Duty: driver.CanHandOver},
 	"strict-replica":      {Role: "SECONDARY"},
 	"strict-only-replica": {Downtime: "no other member can be synchronous"},
-	"strict-last-replica": {UnsafeToStop: "commits would wait without it: pg-3 cannot be asked"},
+	"strict-last-replica": {UnsafeToStop: "commits would block without this standby: pg-3 cannot be queried"},
 }
 
 // recording is the JSON form of answers. Its additional fields hold the unexported parts of answers.Cluster.
@@ -117,7 +117,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		change          func(*recording)
 		want            want
 	}{
-		{"Patroni 2", "leader", func(r *recording) { r.Own.Patroni.Version = "2.1.7" }, want{Unsupported: "knows 3 and 4"}},
+		{"Patroni 2", "leader", func(r *recording) { r.Own.Patroni.Version = "2.1.7" }, want{Unsupported: "versions 3 and 4"}},
 		{"a standby cluster", "replica", func(r *recording) { r.Settings.Standby = map[string]any{"host": "db"} }, want{Unsupported: "standby cluster"}},
 		{"Citus", "leader", func(r *recording) { r.Citus = true }, want{Unsupported: "Citus"}},
 		{"everything is down", "store-dead", func(r *recording) { r.Own, r.Down = nil, "Patroni is down" },
@@ -139,7 +139,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"an unknown sync_state", "leader", func(r *recording) { r.Own.Streams[0].Sync = "zone" }, want{Unknown: `sync_state…"zone"`}},
 		{"a leader without a position", "leader", func(r *recording) { r.Own.Log.Written = 0 }, want{Unknown: "WAL position"}},
 		{"an unknown role of the other replica", "replica", func(r *recording) { r.Statuses["pg-3"].Role = "writer" }, want{UnsafeToStop: `pg-3…"writer"`}},
-		{"a negative sync_priority", "strict-replica", tagged("sync_priority", -1.0, "pg-3"), want{Downtime: "commits wait"}},
+		{"a negative sync_priority", "strict-replica", tagged("sync_priority", -1.0, "pg-3"), want{Downtime: "commits block"}},
 		{"nostream", "replica", restoring("pg-2", "in archive recovery"), want{}},
 		{"nostream without an archive", "replica", restoring("pg-2", ""), want{Status: wire.StatusUnhealthy, Reason: "restore_command"}},
 		{"the other replica has nostream", "replica", restoring("pg-3", "in archive recovery"), want{}},
@@ -154,27 +154,27 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			want{Duty: driver.CanHandOver, UnsafeToStop: "pg-2 is behind, pg-3 is not a synchronous standby"}},
 		{"a second primary during a pause", "replica", promoteDuringPause, want{Status: wire.StatusUnhealthy, Duty: driver.Alone, Reason: "leader lock"}},
 		{"a second primary whose leader is silent", "replica-leader-dead", promoteDuringPause,
-			want{Status: wire.StatusUnhealthy, Duty: driver.Alone, Reason: "leader lock", UnsafeToStop: "pg-1 cannot be asked"}},
+			want{Status: wire.StatusUnhealthy, Duty: driver.Alone, Reason: "leader lock", UnsafeToStop: "pg-1 cannot be queried"}},
 		{"a primary without the lock", "leader", loseLeaderLock,
 			want{Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "without the leader lock", UnsafeToStop: "about to demote"}},
 		{"no synchronous standby", "strict-leader", func(r *recording) { r.Own.Streams = nil },
-			want{Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "commits wait", UnsafeToStop: "pg-2 does not stream"}},
+			want{Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "commits are blocked", UnsafeToStop: "pg-2 does not stream"}},
 
 		{"Patroni is paused", "replica", func(r *recording) { r.Cluster.Pause = true }, want{UnsafeToStop: "paused Patroni"}},
-		{"replay is paused", "replica", func(r *recording) { r.Own.Log.Paused = true }, want{UnsafeToStop: "paused its replay"}},
-		{"no leader", "replica", loseLeaderLock, want{Status: wire.StatusUnhealthy, Reason: "has no leader", UnsafeToStop: "no leader serves"}},
+		{"replay is paused", "replica", func(r *recording) { r.Own.Log.Paused = true }, want{UnsafeToStop: "replay is paused"}},
+		{"no leader", "replica", loseLeaderLock, want{Status: wire.StatusUnhealthy, Reason: "has no leader", UnsafeToStop: "no working leader"}},
 		{"the leader is stopped", "replica", func(r *recording) { r.Statuses["pg-1"].State = "stopped" },
-			want{Status: wire.StatusUnhealthy, Reason: "does not run as a primary", UnsafeToStop: "no leader serves"}},
+			want{Status: wire.StatusUnhealthy, Reason: "does not run as a primary", UnsafeToStop: "no working leader"}},
 		{"not streaming", "replica", func(r *recording) { r.Statuses["pg-1"].Streams = nil }, want{Status: wire.StatusUnhealthy, Reason: "does not stream"}},
 		{"the only replica", "replica", without("pg-3"), want{}},
-		{"the other replica is behind", "replica", func(r *recording) { r.OthersBehind = []string{"pg-3"} }, want{UnsafeToStop: "needs it: pg-3 is behind"}},
+		{"the other replica is behind", "replica", func(r *recording) { r.OthersBehind = []string{"pg-3"} }, want{UnsafeToStop: "cover for this replica: pg-3 is behind"}},
 		{"the only other healthy replica has nofailover", "replica", func(r *recording) {
 			tagged("nofailover", true, "pg-3")(r)
 			r.Cluster.Members, r.Errors["pg-4"] = append(r.Cluster.Members, &member{Name: "pg-4"}), "connection refused"
-		}, want{UnsafeToStop: "needs it: pg-4 cannot be asked"}},
-		{"the stand-in is behind", "strict-replica", func(r *recording) { r.StandInsBehind = []string{"pg-3"} }, want{UnsafeToStop: "commits would wait"}},
-		{"the other replica has nosync", "strict-replica", tagged("nosync", true, "pg-3"), want{Downtime: "commits wait"}},
-		{"the other replica streams from this replica", "strict-replica", tagged("replicatefrom", "pg-2", "pg-3"), want{Downtime: "commits wait"}},
+		}, want{UnsafeToStop: "cover for this replica: pg-4 cannot be queried"}},
+		{"the stand-in is behind", "strict-replica", func(r *recording) { r.StandInsBehind = []string{"pg-3"} }, want{UnsafeToStop: "commits would block"}},
+		{"the other replica has nosync", "strict-replica", tagged("nosync", true, "pg-3"), want{Downtime: "commits block"}},
+		{"the other replica streams from this replica", "strict-replica", tagged("replicatefrom", "pg-2", "pg-3"), want{Downtime: "commits block"}},
 	} {
 		t.Run(row.name, func(t *testing.T) { row.want.Check(t, judge(load(t, row.recording, row.change))) })
 	}
@@ -202,13 +202,13 @@ func TestOnlyAnEligibleReplicaMayTakeOver(t *testing.T) {
 			r.member("pg-2").Tags = map[string]any{"failover_priority": 0.0, "nofailover": false}
 		}, ""},
 		{func(r *recording) { r.Statuses["pg-2"].State = "starting" }, "does not run as a replica"},
-		{func(r *recording) { r.Statuses["pg-2"].Log.Paused = true }, "paused its replay"},
+		{func(r *recording) { r.Statuses["pg-2"].Log.Paused = true }, "replay is paused"},
 		{func(r *recording) { r.Statuses["pg-2"].NoWatchdog = true }, "watchdog"},
 		{func(r *recording) { r.Settings.Synchronous = "quorum" }, "not a synchronous standby"},
 		{func(r *recording) {
 			tagged("replicatefrom", "pg-3", "pg-2")(r)
 			r.Statuses["pg-3"].Streams, r.Own.Streams = r.Own.Streams, nil
-		}, "does not stream from the leader itself"},
+		}, "does not stream directly from the leader"},
 	} {
 		c := load(t, "leader", row.change).Cluster
 		recorded.Error(t, c.ineligible(c.replicas()[0]), row.want)
@@ -230,7 +230,7 @@ func TestOnlyAnUndisturbedLeaderRequestsASwitchover(t *testing.T) {
 		{"leader-paused", nil, false, "paused Patroni"},
 		{"leader-scheduled", nil, false, "scheduled a switchover"},
 		{"replica", nil, false, ""},
-		{"replica-leader-dead", nil, false, "cannot be asked"},
+		{"replica-leader-dead", nil, false, "cannot be queried"},
 		{"replica", func(r *recording) { r.Own.Role, r.Own.Log.Written = "primary", r.Own.Log.Replayed }, false, "without the leader lock"},
 	} {
 		got, err := load(t, row.recording, row.change).Cluster.needsSwitchover()
@@ -256,7 +256,7 @@ func TestARestartNeitherStopsALeaderWithASuccessorNorStartsAStoppedServer(t *tes
 		{"leader", hang, nil, "does not answer Patroni"},
 		{"leader", func(r *recording) { r.Own.State = "stopped" }, nil, ""},
 		{"replica", func(r *recording) { r.Own.State = "upgrading" }, nil, `"upgrading"`},
-		{"stopped-and-paused", nil, nil, "while it is paused"},
+		{"stopped-and-paused", nil, nil, "while the cluster is paused"},
 	} {
 		a := load(t, row.recording, row.change)
 		got, err := judgeRestart(a.Own, a.Cluster, false)

@@ -22,7 +22,7 @@ import (
 var owned = []string{"primary_conninfo", "primary_slot_name", "synchronous_standby_names", "synchronized_standby_slots", "recovery_target",
 	"recovery_target_lsn", "recovery_target_name", "recovery_target_time", "recovery_target_timeline", "recovery_target_xid"}
 
-var errNoLogin error = driver.UnableError("the agent cannot read PostgreSQL's own settings and files; give it a login in datastore.sql")
+var errNoLogin error = driver.UnableError("the agent cannot read PostgreSQL's own settings and files; set a PostgreSQL login in datastore.sql")
 
 func sqlConfig(c driver.Config) driver.Config {
 	return driver.Config{Login: driver.Login{User: c.Keys["sql.user"], Password: c.Keys["sql.password"]}, Options: map[string]string{"database": c.Keys["sql.database"]}}

@@ -66,7 +66,7 @@ func (c *cluster) checkValues(f *driver.Facts) {
 // unreadable returns an error if the member has not answered, or has answered with a value that the driver does not know.
 func (m *member) unreadable() error {
 	if m.err != nil {
-		return fmt.Errorf("%s cannot be asked: %w", m.Name, m.err)
+		return fmt.Errorf("%s cannot be queried: %w", m.Name, m.err)
 	}
 	if err := driver.UnknownIn(m.checkValues); err != nil {
 		return fmt.Errorf("%s cannot be judged: %w", m.Name, err)

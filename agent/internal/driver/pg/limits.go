@@ -78,7 +78,7 @@ func AwaitReplay(ctx context.Context, replayed func(context.Context) bool) error
 		if replayed(ctx) {
 			return nil
 		}
-		return errors.New("the standby cannot start with a lower limit before it has replayed the primary's restart; retry when it has caught up")
+		return errors.New("the standby cannot start with a lower limit until it replays the WAL in which the primary lowered that limit; retry when it has caught up")
 	})
 }
 

@@ -88,7 +88,7 @@ func (p *postgresql) chainAbove(ctx context.Context, standby *server) (chain []*
 			return chain, nil
 		}
 	}
-	return nil, fmt.Errorf("none of the %d servers above it is a primary", longestChain)
+	return nil, fmt.Errorf("none of the %d servers upstream of this replica is a primary", longestChain)
 }
 
 // measure returns the lag of this standby. The result "behind" describes the lag for operators, and is empty if the lag is within

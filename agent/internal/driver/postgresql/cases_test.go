@@ -62,14 +62,14 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 			primary.set("synchronous_standby_names", names)
 			first.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.Attributes["synchronous"] == true })
 			two.stop()
-			first.AwaitObjection("commits would wait", "3")
+			first.AwaitObjection("commits would block", "3")
 			two.startAgain()
 		}
 
 		first.Await("may stop", statustest.Free)
 		thaw := two.Freeze()
 		primary.write()
-		first.AwaitObjection("commits would wait", "pg-3")
+		first.AwaitObjection("commits would block", "pg-3")
 		top.AwaitObjection("pg-3", "a shutdown would wait")
 		thaw()
 		top.Await("may stop", statustest.Free)
@@ -77,7 +77,7 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 		primary.set("synchronous_standby_names", `2 ("pg-2", "pg-3")`)
 		first.Await("announces downtime", func(f driver.Facts) bool { return f.Cause(driver.Downtime) != "" && f.UnsafeToStop() == "" })
 		one.stop()
-		top.AwaitStatus(wire.StatusUnhealthy, "commits wait")
+		top.AwaitStatus(wire.StatusUnhealthy, "commits are blocked")
 	})
 }
 
@@ -155,7 +155,7 @@ func TestAStandbyOnADeadConnectionIsNotHealthy(t *testing.T) {
 		seen.Await("is healthy", statustest.Free)
 
 		proxy.dead.Store(1 << 30)
-		if f := seen.AwaitStatus(wire.StatusUnhealthy, "cannot be asked"); f.Shards[0].Lag != nil || f.UnsafeToStop() == "" {
+		if f := seen.AwaitStatus(wire.StatusUnhealthy, "cannot be queried"); f.Shards[0].Lag != nil || f.UnsafeToStop() == "" {
 			t.Errorf("want no lag, and an objection; got %+v", f)
 		}
 
@@ -210,7 +210,7 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 		primary.write()
 		primary.write()
 		seen.AwaitStatus(wire.StatusUnhealthy, "primary")
-		seen.AwaitObjection("paused its replay")
+		seen.AwaitObjection("replay is paused")
 		standby.sql(seen.AwaitAdvice(`run (.*) on it`)[0])
 		seen.Await("has resumed, and has no delay", func(f driver.Facts) bool {
 			return statustest.Free(f) && !strings.Contains(f.Cause(record.ObstacleRisk), "delay")

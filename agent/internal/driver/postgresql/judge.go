@@ -104,7 +104,7 @@ func judgeRejection(message, detail string) (f driver.Facts) {
 	case strings.Contains(message, "shutting down"):
 		f.Degrade(wire.StatusUnavailable, "%s", message)
 	case strings.Contains(detail, "Hot standby mode is disabled"):
-		f.Mark(driver.Unsupported, "it is a standby that takes no connections; set hot_standby = on")
+		f.Mark(driver.Unsupported, "this standby does not accept connections; set hot_standby = on")
 	default:
 		f.Degrade(wire.StatusJoining, "%s", message)
 		f.Mark(driver.Unsafe, "it is starting or recovering, and its role is not known")
@@ -124,7 +124,7 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 		f.Duty = driver.CannotHandOver
 	}
 	if confirming := len(own.confirming()); confirming < needed {
-		f.Degrade(wire.StatusUnhealthy, "commits wait: %d of the %d synchronous standbys that they need are connected", confirming, needed)
+		f.Degrade(wire.StatusUnhealthy, "commits are blocked: %d of the %d required synchronous standbys are connected", confirming, needed)
 		if a.Rival != "" { // no standby will come, and the repair needs a stop
 			f.Degrade(wire.StatusUnhealthy, "%s is a primary too", a.Rival)
 		} else {
@@ -133,7 +133,7 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 	}
 	_, behind := a.splitSenders(standbys)
 	for _, to := range behind {
-		f.Mark(driver.Unsafe, "standby %s is behind or silent, and a shutdown would wait for it", to)
+		f.Mark(driver.Unsafe, "standby %s is lagging or not responding, and a shutdown would wait for it", to)
 	}
 }
 
@@ -145,7 +145,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 		pg.AddDelayRisk(f, cmp.Or(a.Activity.Delay, own.delay().String()))
 	}
 	if own.Paused {
-		f.Mark(driver.Unsafe, "somebody has paused its replay, and a restart would resume it")
+		f.Mark(driver.Unsafe, "WAL replay is paused on this replica, and a restart would resume it")
 	}
 	if len(chain) == 0 {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ChainError)
@@ -190,7 +190,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 func explainPause(own, primary *server, f *driver.Facts) {
 	pg.ExplainPause(f, own.Limits, primary.Limits)
 	if len(f.Lasting) == 0 && len(f.OtherWork()) == 0 {
-		f.NeedsPerson(driver.Unsafe, "somebody has paused its replay",
+		f.NeedsPerson(driver.Unsafe, "WAL replay is paused on this replica",
 			"When nobody needs the standby's present data any more, run SELECT pg_wal_replay_resume() on it.")
 	}
 }
@@ -205,7 +205,7 @@ func judgeSpare(a *answers, f *driver.Facts) {
 	} else if at := primary.find(own, behind); at >= 0 {
 		self, behind = behind[at], slices.Delete(slices.Clone(behind), at, at+1)
 	} else {
-		f.Degrade(wire.StatusUnhealthy, "its primary does not list it as %s in pg_stat_replication", own.name())
+		f.Degrade(wire.StatusUnhealthy, "the primary does not list this standby as %s in pg_stat_replication", own.name())
 		return
 	}
 	f.Attributes["synchronous"] = self.Priority > 0
@@ -216,10 +216,10 @@ func judgeSpare(a *answers, f *driver.Facts) {
 		switch needed := primary.synchronous().needed; {
 		case confirming >= needed:
 		case confirming+len(awaited) >= needed:
-			f.Mark(driver.Unsafe, "commits would wait without it, because these synchronous standbys are away or behind: %s", strings.Join(awaited, ", "))
+			f.Mark(driver.Unsafe, "commits would block without this standby, because these synchronous standbys are disconnected or lagging: %s", strings.Join(awaited, ", "))
 			return
 		default:
-			f.Mark(driver.Downtime, "commits wait while it is down, because synchronous_standby_names has no standby to spare")
+			f.Mark(driver.Downtime, "commits block while this standby is down, because synchronous_standby_names has no standby to spare")
 		}
 	}
 	missing := primary.idleSlots()
@@ -229,7 +229,7 @@ func judgeSpare(a *answers, f *driver.Facts) {
 		}
 	}
 	if f.Status == wire.StatusHealthy && len(missing) > 0 && !slices.ContainsFunc(caughtUp, func(to sender) bool { return to.Replays }) {
-		f.Mark(driver.Unsafe, "it is the last standby that keeps up; away or behind: %s", strings.Join(missing, ", "))
+		f.Mark(driver.Unsafe, "this node is the last standby that is caught up; disconnected or lagging: %s", strings.Join(missing, ", "))
 	}
 }
 
@@ -250,7 +250,7 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 		case a.err != nil:
 			failure = &upstreamError{a.address, a.err}
 		case a.server.System != standby.System:
-			failure = fmt.Errorf("%s, from which it replicates, has another database", a.address)
+			failure = fmt.Errorf("%s, from which it replicates, has a different system identifier", a.address)
 		case !a.server.Standby:
 			return a.server, nil
 		case found == nil && !a.server.is(standby):
@@ -258,7 +258,7 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 		}
 	}
 	if found == nil {
-		return nil, cmp.Or(failure, errors.New("it does not stream, and primary_conninfo names no other host"))
+		return nil, cmp.Or(failure, errors.New("this standby is not streaming, and primary_conninfo names no other host"))
 	}
 	return found, nil
 }
@@ -273,7 +273,7 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 	var unknown error
 	for _, a := range members {
 		if a.err != nil {
-			unknown = fmt.Errorf("%s cannot be asked: %w", a.address, a.err)
+			unknown = fmt.Errorf("%s cannot be queried: %w", a.address, a.err)
 		} else if a.rivals(own) {
 			return "", fmt.Errorf("%s is a primary too; stop one of the two, and make it a standby of the other", a.address)
 		}

@@ -24,14 +24,14 @@ var states = map[string]recorded.Want{
 	"cascaded":             {Role: "SECONDARY"},
 	"delayed":              {Role: "SECONDARY"},
 	"last-standby":         {UnsafeToStop: "the last standby…slot pg_3"},
-	"standby-paused":       {Status: wire.StatusUnhealthy, Reason: "has not yet applied", UnsafeToStop: "paused its replay"},
-	"standby-primary-dead": {Status: wire.StatusUnhealthy, Reason: "cannot be asked…refused", UnsafeToStop: "writes that no other server has"},
+	"standby-paused":       {Status: wire.StatusUnhealthy, Reason: "has not yet applied", UnsafeToStop: "replay is paused"},
+	"standby-primary-dead": {Status: wire.StatusUnhealthy, Reason: "cannot be queried…refused", UnsafeToStop: "writes that no other server has"},
 	"no-hot-standby":       {Unsupported: "set hot_standby = on"},
 
 	"synchronous":            {Role: "SECONDARY"},
 	"synchronous-all-needed": {Downtime: "no standby to spare"},
-	"synchronous-other-hung": {UnsafeToStop: "commits would wait…pg-3 (127.0.0.1)"},
-	"synchronous-other-down": {UnsafeToStop: "commits would wait…pg-3"},
+	"synchronous-other-hung": {UnsafeToStop: "commits would block…pg-3 (127.0.0.1)"},
+	"synchronous-other-down": {UnsafeToStop: "commits would block…pg-3"},
 }
 
 func load(t *testing.T, name string) *answers { return recorded.Load[*answers](t, name) }
@@ -83,7 +83,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"not streaming", "standby", func(a *answers) { a.Own.Receiver = nil }, want{Status: wire.StatusUnhealthy, Reason: "does not stream"}},
 		{"a delayed standby has restarted", "delayed", func(a *answers) { a.Own.Receiver = nil }, want{}},
 		{"an old timeline", "standby", func(a *answers) { a.Chain[0].Timeline = 2 }, want{Status: wire.StatusUnhealthy, Reason: "on timeline 1"}},
-		{"the primary does not list the name", "standby", setting("cluster_name", "other"), want{Status: wire.StatusUnhealthy, Reason: "does not list it"}},
+		{"the primary does not list the name", "standby", setting("cluster_name", "other"), want{Status: wire.StatusUnhealthy, Reason: "does not list this standby"}},
 		{"the slot identifies the standby", "standby", func(a *answers) { a.Own.Settings["cluster_name"], a.Own.Receiver.Slot = "other", "pg_3" }, want{}},
 		{"the name is not ASCII", "standby", func(a *answers) { a.Own.Settings["cluster_name"], senderTo(a, "pg-2").Name = "köln", "k??ln" }, want{}},
 		{"both standbys have the same name", "standby", func(a *answers) { senderTo(a, "pg-3").Name = "pg-2" }, want{}},
@@ -94,7 +94,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			a.Chain[0].Settings["synchronous_standby_names"], senderTo(a, "pg-3").Priority = `"pg-2"`, 0
 		}, want{Downtime: "no standby to spare"}},
 		{"any standby may confirm, and a slot is idle", "synchronous-other-down", func(a *answers) { a.Chain[0].Settings["synchronous_standby_names"] = "*" },
-			want{UnsafeToStop: "commits would wait…slot pg_3"}},
+			want{UnsafeToStop: "commits would block…slot pg_3"}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			a := load(t, row.recording)
@@ -161,8 +161,8 @@ func TestTheUpstreamIsAnotherServerOfTheSameDatabaseAndPreferablyThePrimary(t *t
 	}{
 		{[]peerAnswer{middle, primary}, primary.server, ""},
 		{[]peerAnswer{self, unreachable, foreign, middle}, middle.server, ""},
-		{[]peerAnswer{foreign}, nil, "has another database"},
-		{[]peerAnswer{unreachable}, nil, "cannot be asked"},
+		{[]peerAnswer{foreign}, nil, "has a different system identifier"},
+		{[]peerAnswer{unreachable}, nil, "cannot be queried"},
 		{[]peerAnswer{self}, nil, "names no other host"},
 	} {
 		got, err := chooseUpstream(a.Own, row.candidates)
@@ -186,7 +186,7 @@ func TestARestartedPrimaryMustBeTheOnlyPrimary(t *testing.T) {
 	}{
 		{name: "all standbys stream again", recording: "primary", member: unreachable, had: 2},
 		{name: "the member is this server", recording: "primary", member: answerOf(load(t, "primary").Own), had: 2},
-		{name: "the member has another database", recording: "primary", member: answerOf(load(t, "cascaded").Chain[1]), had: 2},
+		{name: "the member has a different system identifier", recording: "primary", member: answerOf(load(t, "cascaded").Chain[1]), had: 2},
 		{name: "a standby was promoted", recording: "primary", member: promoted, had: 2, err: "is a primary too"},
 		{name: "a standby is not back yet", recording: "primary", member: unreachable, had: 3, uptime: 29, err: "2 of its 3 standbys"},
 		{name: "a standby stays away", recording: "primary", member: unreachable, had: 3, uptime: 31, warning: "only 2 of its 3 standbys"},

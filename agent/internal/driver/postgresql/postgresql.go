@@ -175,7 +175,7 @@ func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {
 		switch {
 		case a.err != nil:
 		case a.server.System != own.System:
-			a.err = errors.New("it has another database")
+			a.err = errors.New("it has a different system identifier")
 		case a.server.is(own) && guessed:
 			a.err = errors.New("it is this server")
 		case a.server.is(own):

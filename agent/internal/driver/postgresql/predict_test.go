@@ -173,7 +173,7 @@ func TestAStandbyLowersALimitOnlyAfterItHasReplayedThePrimarysRestart(t *testing
 	seen := standby.driver()
 	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 	defer cancel()
-	statustest.Fails(t, seen.Prepare(ctx, statustest.Notes{}), "has replayed the primary's restart")
+	statustest.Fails(t, seen.Prepare(ctx, statustest.Notes{}), "until it replays the WAL")
 	standby.set("recovery_min_apply_delay", "0")
 	l.Must(seen.Prepare(t.Context(), statustest.Notes{}))
 	standby.stop()

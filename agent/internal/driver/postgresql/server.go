@@ -127,17 +127,17 @@ func (s *server) unsupported() string {
 	case s.Patroni:
 		return "Patroni runs this server; use the driver patroni, with the address of its REST API"
 	case slices.Contains(libraries, "repmgr"):
-		return "the server has loaded repmgr, whose daemon may take a restart for a failure" + byHand
+		return "the server has loaded repmgr, whose daemon may mistake a restart for a failure" + byHand
 	case s.AutoFailover:
 		return "pg_auto_failover runs this server" + byHand
 	case s.Major < oldest:
 		return fmt.Sprintf("this is PostgreSQL %s, and the driver needs %d or newer; use postgresql-probe", s.Version, oldest)
 	case s.Standby && s.Settings["primary_conninfo"] == "":
-		return "it is in recovery without primary_conninfo, and the driver knows only streaming replication"
+		return "it is in recovery without primary_conninfo, and the driver supports only streaming replication"
 	}
 	for _, name := range []string{"citus", "bdr", "spock"} {
 		if slices.Contains(libraries, name) {
-			return "the server has loaded " + name + ", and the driver knows only one primary with its standbys"
+			return "the server has loaded " + name + ", and the driver supports only one primary with its standbys"
 		}
 	}
 	return ""

@@ -18,7 +18,7 @@ type upstreamError struct {
 }
 
 func (e *upstreamError) Error() string {
-	return e.address + ", from which it replicates, cannot be asked: " + e.err.Error()
+	return e.address + ", from which it replicates, cannot be queried: " + e.err.Error()
 }
 
 func (e *upstreamError) Unwrap() error { return e.err }

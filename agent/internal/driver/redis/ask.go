@@ -114,14 +114,14 @@ func (r *redis) primaryOf(ctx context.Context, replica *server) (*server, error)
 			err = driver.UnknownIn(upstream.checkReplication)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("its primary %s cannot be asked: %w", replica.upstream(), err)
+			return nil, fmt.Errorf("its primary %s cannot be queried: %w", replica.upstream(), err)
 		}
 		if upstream.isPrimary() {
 			return upstream, nil
 		}
 		replica = upstream
 	}
-	return nil, fmt.Errorf("none of the %d servers above it is a primary", longestChain)
+	return nil, fmt.Errorf("none of the %d servers upstream of this replica is a primary", longestChain)
 }
 
 // readInfo fails if the server has an unknown role, so that no caller takes such a server for a replica.
@@ -294,7 +294,7 @@ type sentinel struct {
 func (s *sentinel) list(ctx context.Context, args ...any) (all []fields, err error) {
 	command := goredis.NewMapStringStringSliceCmd(ctx, append([]any{"SENTINEL"}, args...)...)
 	if err := s.client.Process(ctx, command); err != nil {
-		return nil, fmt.Errorf("the Sentinel at %s cannot be asked: %w", s.address, withKeys(err, "datastore.sentinel"))
+		return nil, fmt.Errorf("the Sentinel at %s cannot be queried: %w", s.address, withKeys(err, "datastore.sentinel"))
 	}
 	for _, item := range command.Val() {
 		all = append(all, item)

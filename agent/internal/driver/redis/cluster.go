@@ -145,7 +145,7 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
 	c.identify(f)
 	if len(c.members) == 1 && c.self.firstSlot < 0 {
-		f.Degrade(wire.StatusNotInCluster, "it has met no other server, and has no slots")
+		f.Degrade(wire.StatusNotInCluster, "this server has not joined a Redis Cluster, and has no slots")
 	} else if c.state != "ok" {
 		f.Degrade(wire.StatusUnhealthy, "cluster_state is %s, so clients get CLUSTERDOWN", c.state)
 	}
@@ -214,7 +214,7 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 // obstacle returns an error if it is currently unsafe for a primary to stop or to hand over its role.
 func (c *cluster) obstacle() error {
 	if down := c.where(func(m *member) bool { return m.firstSlot >= 0 && m.down() }); len(down) > 0 {
-		return fmt.Errorf("primary %s is down, and its failover needs the votes of the others", down[0].address)
+		return fmt.Errorf("primary %s is down, and its failover needs the votes of the other primaries", down[0].address)
 	}
 	return nil
 }

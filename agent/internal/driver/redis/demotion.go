@@ -45,7 +45,7 @@ func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Not
 		return nil
 	}
 	return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
-		"add replicaof to its file", err)
+		"add replicaof to its configuration file", err)
 }
 
 // secondPrimary returns why the server would start as a primary, or "". Any replicaof will do, because a replica takes no writes, and

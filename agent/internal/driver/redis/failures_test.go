@@ -76,7 +76,7 @@ func TestEachRefusedCommandOfAHandOverBySentinelIsReported(t *testing.T) {
 		t.Fatal("want the old primary to acknowledge no write")
 	}
 	l.allow(0, "-client|unpause -config|rewrite")
-	statustest.Fails(t, d.Finish(ctx, notes), "end the pause of writes", "NOPERM", "client|unpause")
+	statustest.Fails(t, d.Finish(ctx, notes), "resume writes", "NOPERM", "client|unpause")
 	l.allow(0, "-config|rewrite")
 	l.Must(d.Finish(ctx, notes))
 	notes.Warned(t)
@@ -128,7 +128,7 @@ func TestWhatCannotBeDoneOrCheckedInPlainReplicationIsReported(t *testing.T) {
 	l.allow(0, "")
 	primary.Await("would lose nothing", func(f driver.Facts) bool { return f.Cause(driver.Loss) == "" })
 
-	t.Log("a replica cannot be asked after the start of its primary")
+	t.Log("a replica cannot be queried after the start of its primary")
 	notes := statustest.Notes{}
 	l.Must(primary.Prepare(ctx, notes))
 	l.Must(l.clients[1].Do(ctx, "REPLICAOF", "NO", "ONE").Err())

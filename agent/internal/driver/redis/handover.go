@@ -57,7 +57,7 @@ func (r *redis) awaitCandidate(ctx context.Context, own *server, address string)
 	err := driver.Await(ctx, timeout, func(ctx context.Context) error {
 		replica, err := readInfo(ctx, r.servers.Get(address))
 		if err != nil {
-			return fmt.Errorf("replica %s cannot be asked: %w", address, err)
+			return fmt.Errorf("replica %s cannot be queried: %w", address, err)
 		}
 		c = judgeCandidate(own, replica, address)
 		return c.err

@@ -120,7 +120,7 @@ func (r *redis) failoverLimit(ctx context.Context, replica string) (time.Duratio
 	defer cancel()
 	values, err := r.servers.Get(replica).ConfigGet(ctx, setting).Result()
 	if err != nil && !isRefusal(err) {
-		return 0, fmt.Errorf("replica %s cannot be asked: %w", replica, err)
+		return 0, fmt.Errorf("replica %s cannot be queried: %w", replica, err)
 	}
 	return cmp.Or(time.Duration(fields(values).number(setting))*time.Millisecond, 5*time.Second), nil
 }
@@ -137,7 +137,7 @@ func (r *redis) settleElection(ctx context.Context, e *election, notes driver.No
 		r.stall.Store(nil)
 		if e.Extended {
 			if err := r.own().Do(ctx, "CLIENT", "UNPAUSE").Err(); err != nil && !isRefusal(err) { // after a refusal, the pause expires
-				return a, fmt.Errorf("end the pause of writes: %w", err)
+				return a, fmt.Errorf("resume writes: %w", err)
 			}
 		}
 		return a, notes.Set(noteElection, "")

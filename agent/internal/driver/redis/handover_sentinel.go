@@ -51,7 +51,7 @@ func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *grou
 		return nil, nil, err
 	}
 	if r.find(ctx, []fields{g.Primary}, own) < 0 {
-		return nil, nil, fmt.Errorf("the Sentinel does not name this server as the primary, but %s", g.Primary.address())
+		return nil, nil, fmt.Errorf("this server is not the primary according to Sentinel, which names %s", g.Primary.address())
 	}
 	r.addUnannounced(ctx, g, own)
 	if err := r.sentinel.checkReady(ctx, g); err != nil {
@@ -96,13 +96,13 @@ func (r *redis) preparePause(ctx context.Context, own *server, notes driver.Note
 		return nil, err
 	}
 	if err := r.saveFile(ctx, notes); err != nil {
-		return nil, fmt.Errorf("save the server's file: %w", err)
+		return nil, fmt.Errorf("save the server's configuration file: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	// Without ACL DRYRUN, only the command itself shows whether the driver may send it.
 	if err := r.own().Do(ctx, "CLIENT", "UNPAUSE").Err(); err != nil {
-		return nil, fmt.Errorf("the driver did not pause writes, because it would be unable to resume them; repliagent check prints the rights: %w", err)
+		return nil, fmt.Errorf("the driver did not pause writes, because it would be unable to resume them; repliagent check lists the required privileges: %w", err)
 	}
 	r.stall.Store(nil)
 	r.quietSince = time.Time{}

@@ -49,7 +49,7 @@ func (a *answers) chained() bool { return a.Primary != nil && a.Primary.Address 
 func judge(c driver.Config, a *answers) driver.Facts {
 	own := a.Own
 	if own.isSentinel() {
-		return driver.NotSupported("this is a Sentinel; write its server into datastore.address, and it into datastore.sentinel")
+		return driver.NotSupported("this is a Sentinel; write the Redis server's address into datastore.address, and the Sentinel's into datastore.sentinel")
 	}
 	var f driver.Facts
 	own.checkRole(&f)
@@ -117,11 +117,11 @@ func (s *server) judgePrimary(file fields, f *driver.Facts) {
 	}
 	for _, replica := range s.replicas() {
 		if replica["state"] != "online" {
-			f.Mark(driver.Unsafe, "replica %s is copying all data from it", replica.address())
+			f.Mark(driver.Unsafe, "replica %s is doing a full sync from this server", replica.address())
 		}
 	}
 	if s.failsOver() {
-		f.Mark(driver.Unsafe, "somebody's FAILOVER is under way")
+		f.Mark(driver.Unsafe, "a FAILOVER command is in progress")
 	}
 }
 
@@ -134,7 +134,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.PrimaryError)
 		f.Mark(driver.Unsafe, "its primary cannot be queried, so it may have writes that no other server has")
 	case own.Info.is("master_sync_in_progress"):
-		f.Degrade(wire.StatusJoining, "it is copying all data from %s", own.upstream())
+		f.Degrade(wire.StatusJoining, "this replica is doing a full sync from %s", own.upstream())
 	case !own.streams():
 		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary %s", own.upstream())
 		if a.LoginRejected {
@@ -176,7 +176,7 @@ func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duratio
 	needed := int(s.Settings.number("min-replicas-to-write"))
 	switch {
 	case missing > 0 && others < max(needed, 1):
-		f.Mark(driver.Unsafe, "its primary needs it: of its other replicas %d are well, and %d are down or behind", others, missing)
+		f.Mark(driver.Unsafe, "the primary needs this replica: of the other replicas, %d are healthy, and %d are down or behind", others, missing)
 		f.Mark(driver.Unsafe, "%s", down.advice)
 		return true
 	case others < needed:

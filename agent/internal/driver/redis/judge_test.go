@@ -20,20 +20,20 @@ const noPersistence = "a primary without persistence"
 // states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about.
 var states = map[string]recorded.Want{
 	"primary":                {Role: "PRIMARY", Duty: driver.CannotHandOver},
-	"primary-syncing":        {Duty: driver.CannotHandOver, UnsafeToStop: "is copying all data from it"},
+	"primary-syncing":        {Duty: driver.CannotHandOver, UnsafeToStop: "is doing a full sync from this server"},
 	"primary-without-rights": {Duty: driver.CannotHandOver, Loss: "allow CONFIG GET…NOPERM…allow PUBSUB NUMSUB"},
 	"replica":                {Role: "SECONDARY"},
 	"replica-behind":         {Status: wire.StatusUnhealthy, Reason: "has not yet applied"},
-	"replica-syncing":        {Status: wire.StatusJoining, Reason: "copying all data from"},
-	"replica-primary-dead":   {Status: wire.StatusUnhealthy, Reason: "cannot be asked…refused", UnsafeToStop: "writes that no other server has"},
+	"replica-syncing":        {Status: wire.StatusJoining, Reason: "doing a full sync from"},
+	"replica-primary-dead":   {Status: wire.StatusUnhealthy, Reason: "cannot be queried…refused", UnsafeToStop: "writes that no other server has"},
 	"valkey-alone":           {Duty: driver.Alone, Loss: noPersistence},
 
 	"sentinel-primary":        {Role: "PRIMARY", Duty: driver.CanHandOver},
 	"sentinel-replica":        {Role: "SECONDARY"},
-	"sentinel-last-replica":   {UnsafeToStop: "its primary needs it…1 are down…replica 127.0.0.1:…SENTINEL RESET orders"},
-	"sentinel-one-down":       {Duty: driver.CanHandOver, UnsafeToStop: "the others have none to spare…SENTINEL RESET orders"},
+	"sentinel-last-replica":   {UnsafeToStop: "the primary needs this replica…1 are down…replica 127.0.0.1:…SENTINEL RESET orders"},
+	"sentinel-one-down":       {Duty: driver.CanHandOver, UnsafeToStop: "too few Sentinels would remain…SENTINEL RESET orders"},
 	"sentinel-no-quorum":      {Duty: driver.CanHandOver, UnsafeToStop: "could not fail over: NOQUORUM"},
-	"sentinel-second-primary": {Status: wire.StatusUnhealthy, Role: "RECOVERING", Reason: "but Sentinel names", UnsafeToStop: "role is not settled"},
+	"sentinel-second-primary": {Status: wire.StatusUnhealthy, Role: "RECOVERING", Reason: "but Sentinel names", UnsafeToStop: "disagree about its role"},
 	"sentinel-unreachable": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "the Sentinel at…refused",
 		UnsafeToStop: "whether Sentinel could fail over"},
 
@@ -42,8 +42,8 @@ var states = map[string]recorded.Want{
 	"cluster-priority-0":    {Duty: driver.CannotHandOver, Loss: noPersistence},
 	"cluster-no-replica-up": {Duty: driver.CanHandOver, Loss: noPersistence},
 	"cluster-moving-slot":   {Duty: driver.CanHandOver, Loss: noPersistence},
-	"cluster-last-replica":  {UnsafeToStop: "its primary needs it…1 are down…replica 127.0.0.1:…CLUSTER FORGET"},
-	"cluster-new-server":    {Status: wire.StatusNotInCluster, Reason: "has met no other server"},
+	"cluster-last-replica":  {UnsafeToStop: "the primary needs this replica…1 are down…replica 127.0.0.1:…CLUSTER FORGET"},
+	"cluster-new-server":    {Status: wire.StatusNotInCluster, Reason: "has not joined a Redis Cluster"},
 	"cluster-shard-dead": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Loss: noPersistence, Reason: "CLUSTERDOWN",
 		UnsafeToStop: "its failover needs the votes"},
 }
@@ -88,7 +88,7 @@ func withNodes(pattern, replacement string) func(*answers) {
 
 func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 	type want = recorded.Want
-	diskFailed := want{Status: wire.StatusUnhealthy, Reason: "cannot write its data", UnsafeToStop: "not on the disk"}
+	diskFailed := want{Status: wire.StatusUnhealthy, Reason: "cannot write its data", UnsafeToStop: "write to disk failed"}
 	for _, row := range []struct {
 		name, recording string
 		change          func(*answers)
@@ -106,20 +106,20 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"SIGTERM saves", "valkey-alone", withSettings(fields{"shutdown-on-sigterm": "save"}), want{Duty: driver.Alone}},
 		{"SIGTERM does not save", "primary", withSettings(fields{"shutdown-on-sigterm": "nosave"}), want{Duty: driver.CannotHandOver, Loss: noPersistence}},
 		{"redis.conf turns the AOF on", "primary", func(a *answers) { a.File["appendonly"] = "yes" },
-			want{Duty: driver.CannotHandOver, Loss: "its file has appendonly yes"}},
+			want{Duty: driver.CannotHandOver, Loss: "its configuration file has appendonly yes"}},
 		{"redis.conf makes the primary a replica", "primary", func(a *answers) { a.File["replicaof"] = "127.0.0.1" },
 			want{Duty: driver.CannotHandOver, Loss: "would drop its data"}},
 		{"redis.conf has replicaof no one", "primary", func(a *answers) { a.File["replicaof"] = "no" }, want{Duty: driver.CannotHandOver}},
 		{"the replicas have just left", "primary", withInfo(fields{"slave0": "", "slave1": ""}), want{Duty: driver.CannotHandOver}},
 		{"FAILOVER is running", "primary", withInfo(fields{"master_failover_state": "waiting-for-sync"}),
-			want{Duty: driver.CannotHandOver, UnsafeToStop: "FAILOVER is under way"}},
+			want{Duty: driver.CannotHandOver, UnsafeToStop: "FAILOVER command is in progress"}},
 
 		{"the link is down", "replica", withInfo(fields{"master_link_status": "down"}), want{Status: wire.StatusUnhealthy, Reason: "not connected"}},
 		{"the only replica", "replica", func(a *answers) { delete(a.Primary.Info, "slave1") }, want{}},
-		{"the other replica is silent", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",lag=6" }, want{UnsafeToStop: "its primary needs it"}},
+		{"the other replica is silent", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",lag=6" }, want{UnsafeToStop: "the primary needs this replica"}},
 		{"the other replica is at max_lag", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",lag=5" }, want{}},
 		{"the other replica is syncing", "replica", func(a *answers) { a.Primary.Info["slave1"] += ",state=wait_bgsave" },
-			want{UnsafeToStop: "its primary needs it"}},
+			want{UnsafeToStop: "the primary needs this replica"}},
 		{"a chained replica does not count for writes", "replica", func(a *answers) {
 			a.Own.Info["master_port"], a.Primary.Settings["min-replicas-to-write"] = "7003", "2"
 		}, want{}},
@@ -133,9 +133,9 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"Sentinel names another primary", "sentinel-replica", func(a *answers) { a.Sentinel.OtherPrimary = true },
 			want{Status: wire.StatusUnhealthy, Reason: "does not yet agree on the primary"}},
 		{"Sentinel does not list the replica", "sentinel-replica", func(a *answers) { a.Sentinel.OwnEntry = -1 },
-			want{Status: wire.StatusUnhealthy, Reason: "does not yet count it"}},
+			want{Status: wire.StatusUnhealthy, Reason: "does not yet report this server"}},
 		{"Sentinel considers the replica down", "sentinel-replica", func(a *answers) { a.Sentinel.Group.entries()[a.Sentinel.OwnEntry]["flags"] += ",s_down" },
-			want{Status: wire.StatusUnhealthy, Reason: "does not yet count it"}},
+			want{Status: wire.StatusUnhealthy, Reason: "does not yet report this server"}},
 		{"Sentinel does not demote a stray", "sentinel-second-primary", func(a *answers) { a.Stray, a.Sentinel.Group.Sentinels, a.Sentinel.Group.QuorumError = true, nil, "" },
 			want{Status: wire.StatusUnhealthy, Reason: "but Sentinel names"}},
 		{"one of five Sentinels is down", "sentinel-one-down", func(a *answers) {
@@ -143,7 +143,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		}, want{Duty: driver.CanHandOver}},
 		{"one of four Sentinels is down", "sentinel-one-down", func(a *answers) {
 			a.Sentinel.Group.Sentinels = append(a.Sentinel.Group.Sentinels, fields{"flags": "sentinel"})
-		}, want{Duty: driver.CanHandOver, UnsafeToStop: "none to spare"}},
+		}, want{Duty: driver.CanHandOver, UnsafeToStop: "too few Sentinels would remain"}},
 		{"Sentinel knows no replica", "sentinel-primary", func(a *answers) { a.Sentinel.Group.Replicas, a.Own.Info["slave0"] = nil, "" }, want{Duty: driver.Alone}},
 		{"Sentinel may promote no replica", "sentinel-primary", func(a *answers) {
 			for _, replica := range a.Sentinel.Group.Replicas {
@@ -237,7 +237,7 @@ func TestAHandOverBySentinelNeedsAPromotableReplicaThatIsUp(t *testing.T) {
 	}
 	up[0]["slave-priority"] = "0"
 	_, err = g.candidates()
-	recorded.Error(t, err, "no replica that is up")
+	recorded.Error(t, err, "no running replica")
 }
 
 func TestWritesStayPausedWhileSentinelMayFailOver(t *testing.T) {

@@ -158,7 +158,7 @@ func (r *resharding) observe(own *cluster, others []*cluster, now time.Time) str
 		}
 	}
 	if slot := own.openSlot(); slot != "" {
-		r.open, r.openSeen, r.openAt = "slots are moving to or from it: "+slot, now, ""
+		r.open, r.openSeen, r.openAt = "hash slots are migrating to or from this server: "+slot, now, ""
 	}
 	switch {
 	case recent(r.movedAt): // unlike the open slot, this text does not change with each check

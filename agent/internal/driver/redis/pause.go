@@ -84,7 +84,7 @@ func (r *redis) resumeWrites(ctx context.Context) error {
 		r.stall.Store(&stall{"the server refuses the driver's CLIENT UNPAUSE", "Give the driver's user the right +client|unpause."})
 	}
 	if err != nil {
-		return fmt.Errorf("end the pause of writes: %w", err)
+		return fmt.Errorf("resume writes: %w", err)
 	}
 	return nil
 }

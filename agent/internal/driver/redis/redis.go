@@ -242,7 +242,7 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 			return driver.Warn(notes, "it was a replica of %s, but somebody has made it a primary since its start, so the driver has left it so", primary)
 		}
 		if err := r.followAgain(ctx, primary); err != nil {
-			return fmt.Errorf("it has started as a primary; add replicaof to its file: %w", err)
+			return fmt.Errorf("it has started as a primary; add replicaof to its configuration file: %w", err)
 		}
 		return nil
 	}

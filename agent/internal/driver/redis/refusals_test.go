@@ -67,7 +67,7 @@ func TestAPrimaryWithoutAHandOverIsLeftOutUnlessTheFileNamesOne(t *testing.T) {
 		t.Fatal("want only the replica restarted")
 	}
 	l.WriteFile("password", "a-wrong-one")
-	f.AwaitNode(l.servers[0], "cannot be asked", func(n record.Node) bool { return strings.Contains(n.StatusReason, "datastore.password") })
+	f.AwaitNode(l.servers[0], "cannot be queried", func(n record.Node) bool { return strings.Contains(n.StatusReason, "datastore.password") })
 	says(f, 0, quickly+" --node redis-1 -p even_unknown=true", "node redis-1 is left out")
 	l.WriteFile("password", drivertest.Password)
 	f.AwaitHealthy()
@@ -184,7 +184,7 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 	f.Timeout.Until(t, "the agent dies between the restart and the end of its action", func() bool { return !f.Agents[s.Name].Running() })
 	f.StartAgentOf(s) // the log is checked later, to prove that the next attempt did not stop the server again
 	f.AwaitNode(s, "owes after_start", func(n record.Node) bool {
-		return strings.Contains(n.StatusReason, "after_start is owed, and is tried again") && n.Status == record.StatusUnhealthy
+		return strings.Contains(n.StatusReason, "the after_start action has failed, and will be retried") && n.Status == record.StatusUnhealthy
 	})
 	f.Agents[s.Name].Kill()
 	l.Must(os.Rename(broken, broken+".out"))
@@ -250,7 +250,7 @@ func TestAClusterKeepsPrioritiesAndKnowsOfServersWithoutAnAgent(t *testing.T) {
 	}
 
 	spare.Kill()
-	f.AwaitNode(l.servers[0], "is its primary's last replica", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, "its primary needs it") })
+	f.AwaitNode(l.servers[0], "is its primary's last replica", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, "the primary needs this replica") })
 	itsReplica.Kill()
 	third.Kill()
 	f.AwaitNode(l.servers[6], "knows that clients get CLUSTERDOWN", func(n record.Node) bool {

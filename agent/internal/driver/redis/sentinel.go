@@ -20,7 +20,7 @@ const NoSentinel = "Sentinel watches this server, and the driver has to ask it; 
 var (
 	ErrNoSentinel   = errors.New("a " + NoSentinel)
 	ErrSentinel     = errors.New("its Sentinel cannot be asked")
-	ErrSentinelName = errors.New("set datastore.sentinel.name to the one of this server")
+	ErrSentinelName = errors.New("set datastore.sentinel.name to the master name of this server")
 )
 
 // sentinelLogin returns the login in datastore.sentinel. The address is empty if the config file names no Sentinel.
@@ -101,7 +101,7 @@ func (g *group) obstacle() error {
 	case g.QuorumError != "":
 		return fmt.Errorf("the Sentinels could not fail over: %s", g.QuorumError)
 	case len(down) > 0 && othersUp < max(g.Primary.number("quorum"), majority):
-		return fmt.Errorf("the Sentinel at %s is down, and the others have none to spare; %s", down[0].address(), g.resetAdvice("that Sentinel"))
+		return fmt.Errorf("the Sentinel at %s is down, so too few Sentinels would remain for a failover; %s", down[0].address(), g.resetAdvice("that Sentinel"))
 	}
 	return nil
 }
@@ -114,7 +114,7 @@ func (g *group) candidates() ([]fields, error) {
 		return nil, errors.New("the Sentinel may promote an unannounced replica that is not connected to this primary, or cannot be queried")
 	}
 	if len(up) == 0 {
-		return nil, errors.New("the Sentinel knows no replica that is up and may be promoted")
+		return nil, errors.New("the Sentinel reports no running replica that is eligible for promotion")
 	}
 	return up, nil
 }
@@ -139,7 +139,7 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 	if g == nil {
 		f.Shards[0].ID = cmp.Or(s.LastName, f.Shards[0].ID)
 		f.Degrade(wire.StatusUnhealthy, "%s", s.Error)
-		f.Mark(driver.Unsafe, "nobody knows whether Sentinel could fail over")
+		f.Mark(driver.Unsafe, "the agent cannot tell whether Sentinel could fail over")
 		return absentees{}
 	}
 	f.Shards[0].ID, f.Attributes["sentinel_primary"] = g.Primary.text("name"), g.Primary.address()
@@ -160,16 +160,16 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag = "RECOVERING", "RECOVERING", nil
 		f.Duty = driver.None
 		f.Remove(driver.Loss)
-		f.Degrade(wire.StatusUnhealthy, "it takes itself for the primary, but Sentinel names %s", g.Primary.address())
+		f.Degrade(wire.StatusUnhealthy, "it still reports the role of primary, but Sentinel names %s", g.Primary.address())
 		if !a.Stray {
-			f.Mark(driver.Unsafe, "its role is not settled")
+			f.Mark(driver.Unsafe, "the server and Sentinel disagree about its role")
 		}
 	case f.Status != wire.StatusHealthy && !own.isPrimary(): // the facts already have a more specific reason
 	case s.OtherPrimary:
 		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet agree on the primary: it names %s", g.Primary.address())
 	case a.chained() && listed < 0: // Sentinel discovers only the primary's own replicas
 	case !own.isPrimary() && (listed <= 0 || isDown(entries[listed])):
-		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet count it as a replica that is up")
+		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet report this server as a running replica")
 	case own.isPrimary() && len(g.Replicas)+g.unlisted()+len(own.replicas()) == 0:
 		f.Duty = driver.Alone
 	case own.isPrimary() && len(g.Replicas) > 0 && len(g.promotable())+g.unlisted() == 0:

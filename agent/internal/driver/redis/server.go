@@ -127,7 +127,7 @@ func (s *server) judgePersistence(f *driver.Facts) {
 	}
 	if failure != "" {
 		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log; %s", failure)
-		f.Mark(driver.Unsafe, "its data is not on the disk")
+		f.Mark(driver.Unsafe, "the last write to disk failed, so a stop could lose data")
 	}
 	if err := s.refusesToExit(); err != nil {
 		f.Mark(driver.Unsafe, "%s", err)
@@ -149,11 +149,11 @@ func (s *server) loss(stored fields) string {
 	case kept == "none":
 		return "it is a primary without persistence, and would come back empty or with old data; turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them"
 	case kept == "unknown":
-		return "nobody knows whether this primary saves its data; allow CONFIG GET for the driver"
+		return "the agent cannot tell whether this primary has persistence; allow CONFIG GET for the driver"
 	case kept != "aof" && stored["appendonly"] == "yes":
-		return "its file has appendonly yes, so it would start from an empty or old append-only file; first run CONFIG SET appendonly yes"
+		return "its configuration file has appendonly yes, so it would start from an empty or old append-only file; first run CONFIG SET appendonly yes"
 	case stored["replicaof"] != "" && stored["replicaof"] != "no":
-		return "its file makes it a replica, so it would drop its data; remove replicaof from " + stored["replicaof_in"]
+		return "its configuration file makes it a replica, so it would drop its data; remove replicaof from " + stored["replicaof_in"]
 	}
 	return ""
 }

@@ -87,7 +87,7 @@ func TestAReshardingIsSeenBetweenTwoSlotsButAFailoverIsNone(t *testing.T) {
 		{"a failover", recordedCluster(t, "cluster-primary", withNodes(`^\w+( .* master )`, "new$1")), nil, "", false},
 		{"a slot has moved between other primaries", recordedCluster(t, "cluster-primary", move...), nil, "slot 10922", false},
 		{"a replica need not wait", recordedCluster(t, "cluster-replica", move...), nil, "", false},
-		{"an open slot", open, nil, "slots are moving…slot 1 is on its way to 127.0.0.1:7002", true},
+		{"an open slot", open, nil, "slots are migrating…slot 1 is on its way to 127.0.0.1:7002", true},
 		{"an open slot elsewhere", before, open, "on the primary…slot 1 ", true},
 	} {
 		var w workWatch

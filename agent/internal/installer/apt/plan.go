@@ -84,7 +84,7 @@ func (a *Apt) planPatch(ctx context.Context, have database, packages []string, u
 	}
 	pins, err := a.pin(pinFile, kept, have)
 	if err != nil {
-		return installer.Plan{}, fmt.Errorf("write the pins of apt: %w", err)
+		return installer.Plan{}, fmt.Errorf("write the apt pin file: %w", err)
 	}
 	plan := installer.Plan{Args: slices.Concat(a.planOptions(), options, []string{"-o", "Dir::Etc::Preferences=" + pins, "--with-new-pkgs", "upgrade"})}
 	if err := a.simulate(ctx, &plan); err != nil {

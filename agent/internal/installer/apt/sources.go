@@ -27,7 +27,7 @@ func (a *Apt) Update(ctx context.Context) (skipped []string, err error) {
 	}
 	printed, err := a.Change(ctx, "-q", "-o", "APT::Update::Error-Mode=any", "update")
 	if err == nil && strings.Contains(printed, "\nW: Failed to fetch ") { // apt before 2.1.16 has no Error-Mode
-		err = &installer.Failure{End: errors.New("some lists were not downloaded"), Errors: errorLines(printed)}
+		err = &installer.Failure{End: errors.New("some package lists were not downloaded"), Errors: errorLines(printed)}
 	}
 	if !installer.Failed(err) {
 		return nil, err

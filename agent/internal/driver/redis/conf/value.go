@@ -13,7 +13,7 @@ import (
 
 var (
 	errInvalid    = errors.New("no release accepts the value")
-	errNotAllowed = errors.New("the value is outside the choices or bounds of this release")
+	errNotAllowed = errors.New("this server version does not allow the value")
 	errUnclear    = errors.New("the server may or may not accept the value")
 )
 
