@@ -44,7 +44,7 @@ func (r *accessRoutes) registerAccess(s *server) {
 		Summary: "Register a token by its SHA-256. The caller generates and keeps the token itself, which is rpl_ followed by at least 43 random characters"}),
 		onKnown(access.Grant, all[createTokenInput]), r.createToken)
 	register(s, write(huma.Operation{OperationID: "revoke-token", Method: http.MethodDelete, Path: "/tokens/{id}",
-		Summary: "Revoke a token: every replica refuses it within 5 seconds"}), onKnown(access.Grant, all[idInput]), r.revokeToken)
+		Summary: "Revoke a token: every replicore process refuses it within 5 seconds"}), onKnown(access.Grant, all[idInput]), r.revokeToken)
 	register(s, huma.Operation{OperationID: "list-bindings", Method: http.MethodGet, Path: "/bindings",
 		Summary: "List the role bindings that the caller is allowed to manage"}, somewhere[struct{}](access.Grant), r.listBindings)
 	register(s, write(huma.Operation{OperationID: "bind", Method: http.MethodPost, Path: "/bindings", DefaultStatus: http.StatusCreated,
@@ -57,7 +57,7 @@ func (r *accessRoutes) registerAccess(s *server) {
 	register(s, onLeader(huma.Operation{OperationID: "revoke-own-token", Method: http.MethodDelete, Path: "/own-token",
 		Summary: "Revoke the token or session that authenticates this request"}), somewhere[struct{}](access.Known), r.revokeOwnToken)
 	register(s, huma.Operation{OperationID: "create-login-code", Method: http.MethodPost, Path: "/login-codes", DefaultStatus: http.StatusCreated,
-		Summary: "Create a one-time code that logs a browser in with the caller's token. The code is valid for 10 minutes, at this replica only"},
+		Summary: "Create a one-time code that logs a browser in with the caller's token. The code is valid for 10 minutes, at this replicore process only"},
 		somewhere[loginCodeInput](access.Known), r.createLoginCode)
 	register(s, huma.Operation{OperationID: "list-audit", Method: http.MethodGet, Path: "/audit",
 		Summary: "List the audit log, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.audit)
@@ -295,7 +295,7 @@ type loginCodeInput struct {
 }
 
 type loginCodeAnswer struct {
-	Code     string    `json:"code" doc:"A one-time code. To log in, open /#code=… at this replica."`
+	Code     string    `json:"code" doc:"A one-time code. To log in, open /#code=… at this replicore process."`
 	ExpireTS time.Time `json:"expire_ts"`
 }
 

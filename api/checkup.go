@@ -56,7 +56,7 @@ func (s *server) registerCheckup(shared backend) {
 			return out, err
 		})
 	register(s, huma.Operation{OperationID: "checkup-replica", Method: http.MethodGet, Path: replicaStatePath, Metadata: map[string]any{ownTimeout: limit.ReadTimeout},
-		Summary: "Get this replica's part of a checkup"}, somewhere[struct{}](access.Read),
+		Summary: "Get this replicore process's part of a checkup"}, somewhere[struct{}](access.Read),
 		func(ctx context.Context, _ *struct{}) (*oneOutput[record.ReplicaState], error) {
 			return &oneOutput[record.ReplicaState]{Body: r.state(ctx)}, nil
 		})
@@ -123,7 +123,7 @@ func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state r
 		return state, fmt.Errorf("%s answers %s", other.Advertise, answer.Status)
 	}
 	if err = json.Unmarshal(content, &state); err == nil && state.Name != other.Name {
-		err = fmt.Errorf("replica %s answers at its address, %s", state.Name, other.Advertise)
+		err = fmt.Errorf("replicore process %s answers at its address, %s", state.Name, other.Advertise)
 	}
 	return state, err
 }

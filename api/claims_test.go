@@ -153,7 +153,7 @@ func TestTheLogSaysWhyASignedTokenIsRefused(t *testing.T) {
 		claims := jwt.MapClaims{"iss": b.provider.Issuer(), "sub": "job:7", "aud": "replicante", "exp": time.Now().Add(time.Minute).Unix(), "project": "infra/db"}
 		maps.Copy(claims, change)
 		a := call(t, b.handler, "GET", "/api/v1/whoami", "", "Authorization", "Bearer "+must(b.provider.Keypair.SignJWT(claims)))
-		rejected(t, a, 401, "unauthenticated", "the log of this replica says why")
+		rejected(t, a, 401, "unauthenticated", "the log of this replicore process says why")
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the log has no %s: %s", want, log)
 		}

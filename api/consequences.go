@@ -226,7 +226,7 @@ func (r *fleetRoutes) ifDisabled(ctx context.Context, in *nodeInput) (string, er
 		return "", in.notFound(err)
 	}
 	acting, others, err := r.runsOn(ctx, in.key())
-	message := "every replica refuses its certificate within 5 seconds, and runs leave it out"
+	message := "every replicore process refuses its certificate within 5 seconds, and runs leave it out"
 	if len(acting) > 0 {
 		message += "; the action of " + runsText(acting) + " on it is not stopped, and nobody learns how it ends"
 	}

@@ -69,7 +69,7 @@ func (r *accessRoutes) ifTokenRevoked(ctx context.Context, in *idInput) (string,
 	case known.Tokens[i].ForNodes():
 		return "no node can enrol with it any more; one that has enrolled keeps its certificate", nil
 	}
-	return "every replica refuses it within 5 seconds; give its users another token", nil
+	return "every replicore process refuses it within 5 seconds; give its users another token", nil
 }
 
 // roleDescriptions describes what each role allows.
@@ -112,7 +112,7 @@ func (r *accessRoutes) ifUnbound(ctx context.Context, in *idInput) (string, erro
 	}
 	binding := bindings[i]
 	left := rolesOf(slices.Concat(bindings[:i], bindings[i+1:]), &binding)
-	message := "every replica applies the change within 5 seconds, and runs that were started with the role continue; "
+	message := "every replicore process applies the change within 5 seconds, and runs that were started with the role continue; "
 	if len(left) == 0 {
 		return message + subjectOf(&binding) + " has no role left", nil
 	}

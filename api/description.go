@@ -15,7 +15,7 @@ const bearer = "bearer"
 // complete adds the details that client generators need to the OpenAPI document. Call it only after all operations are registered:
 // huma uses the same schemas to validate requests, and decides at registration how to parse each body.
 func complete(description *huma.OpenAPI) {
-	description.Servers = []*huma.Server{{URL: "/", Description: "The replica that served this document"}}
+	description.Servers = []*huma.Server{{URL: "/", Description: "The replicore process that served this document"}}
 	description.Components.SecuritySchemes = map[string]*huma.SecurityScheme{
 		bearer: {Type: "http", Scheme: "bearer", Description: "A token created by replictl auth token create, or signed by an issuer listed in auth.jwt."},
 	}

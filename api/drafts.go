@@ -175,7 +175,7 @@ func (r *documentRoutes) checkDraftChildren(ctx context.Context, up *upload.Uplo
 		}
 		if up.Parsed[child] != nil && !before[playbook.DocumentName{Kind: upload.KindPlaybook, Name: child}].Same {
 			return problem.BadRequest(
-				fmt.Sprintf("campaign %s is planned with the stored revision of playbook %s, which the text changes; apply that playbook first", p.Name, child))
+				fmt.Sprintf("campaign %s is planned with the stored revision of playbook %s, which the text changes", p.Name, child)).Advise("Apply that playbook first.")
 		}
 	}
 	return nil

@@ -22,7 +22,7 @@ import (
 
 var (
 	errNoAuthority = problem.New(http.StatusNotFound, problem.CodeNoAuthority,
-		"this replica has no certificate authority: set ca.cert_file and ca.key_file, or issue certificates with your own")
+		"this replicore process has no certificate authority: set ca.cert_file and ca.key_file, or issue certificates with your own")
 	errNotEnrolled = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
 		"the token does not enrol this node: it is for another one, was used, has expired or was revoked; make another one with replictl node enroll-token")
 )
@@ -45,7 +45,7 @@ func (r *accessRoutes) authority() (*ca.Authority, error) {
 	authority, err := r.Authority()
 	if err != nil {
 		r.Log.Error("the certificate authority cannot be used", "error", err)
-		return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNoAuthority, "this replica cannot read its certificate authority: see its log")
+		return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNoAuthority, "this replicore process cannot read its certificate authority: see its log")
 	}
 	return authority, nil
 }

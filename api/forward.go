@@ -126,14 +126,14 @@ func (l *leadership) whileLeads(ctx context.Context, leader election.Leader) (_ 
 }
 
 var errNotLeader = problem.New(http.StatusServiceUnavailable, problem.CodeNotLeader,
-	"this replica is not the leader, and the request has been forwarded once already: try again in a moment")
+	"this replicore process is not the leader, and the request has been forwarded once already: try again in a moment")
 
 // noLeader returns the failure to report when there is no leader. It includes the reasons why this replica is not ready, such as an
 // etcd outage, because they probably also explain the missing leader.
 func (l *leadership) noLeader(ctx context.Context) *Failure {
 	more := ": try again in a moment"
 	if reasons := slices.DeleteFunc(l.notReady(ctx), func(reason string) bool { return reason == NoLeaderKnown }); len(reasons) > 0 {
-		more = ", and replica " + l.Name + " is not ready: " + strings.Join(reasons, "; ")
+		more = ", and replicore process " + l.Name + " is not ready: " + strings.Join(reasons, "; ")
 	}
 	return problem.New(http.StatusServiceUnavailable, record.CodeNotLeading, "there is no leader at the moment"+more)
 }

@@ -20,13 +20,13 @@ func (s *server) registerHealth() {
 	register(s, huma.Operation{OperationID: "leader", Method: http.MethodGet, Path: "/leader",
 		Summary: "Get the current leader"}, somewhere[struct{}](access.Known), s.getLeader)
 	register(s, huma.Operation{OperationID: "list-replicas", Method: http.MethodGet, Path: "/replicas",
-		Summary: "List the running replicas, the leader first"}, somewhere[struct{}](access.Known), s.replicas)
+		Summary: "List the running replicore processes, the leader first"}, somewhere[struct{}](access.Known), s.replicas)
 	register(s, huma.Operation{OperationID: "status", Method: http.MethodGet, Path: "/status",
-		Summary: "Get the current leader, and whether this replica can reach the primary store"}, somewhere[struct{}](access.Known), s.status)
+		Summary: "Get the current leader, and whether this replicore process can reach the primary store"}, somewhere[struct{}](access.Known), s.status)
 	huma.Register(s.api, huma.Operation{OperationID: "healthz", Method: http.MethodGet, Path: "/healthz",
-		Summary: "Check that this replica is alive"}, s.healthz)
+		Summary: "Check that this replicore process is alive"}, s.healthz)
 	huma.Register(s.api, huma.Operation{OperationID: "readyz", Method: http.MethodGet, Path: "/readyz",
-		Summary: "Check that this replica is ready. A failure lists the reasons"}, s.readyz)
+		Summary: "Check that this replicore process is ready. A failure lists the reasons"}, s.readyz)
 }
 
 func (s *server) getLeader(ctx context.Context, _ *struct{}) (*oneOutput[election.Leader], error) {
@@ -75,14 +75,14 @@ func (s *server) healthz(context.Context, *struct{}) (*oneOutput[Health], error)
 
 func (s *server) readyz(ctx context.Context, _ *struct{}) (*oneOutput[Health], error) {
 	if reasons := s.notReady(ctx); len(reasons) > 0 {
-		return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNotReady, "this replica is not ready: "+strings.Join(reasons, "; "))
+		return nil, problem.New(http.StatusServiceUnavailable, problem.CodeNotReady, "this replicore process is not ready: "+strings.Join(reasons, "; "))
 	}
 	health := s.health()
 	health.Ready = true
 	return &oneOutput[Health]{Body: health}, nil
 }
 
-// NoLeaderKnown is the reason that Config.NotReady returns if no leader is known. The "no replica leads" error omits this reason as
+// NoLeaderKnown is the reason that Config.NotReady returns if no leader is known. The error no_leader omits this reason as
 // redundant.
 const NoLeaderKnown = "the leader: none is known"
 
@@ -91,7 +91,7 @@ type status struct {
 	Version string           `json:"version"`
 	Leader  *election.Leader `json:"leader,omitempty" doc:"Absent while there is no leader."`
 	// StoreUnavailable is nil while the primary store is available.
-	StoreUnavailable *storeUnavailable `json:"store_unavailable,omitempty" doc:"Present only while this replica cannot reach the primary store."`
+	StoreUnavailable *storeUnavailable `json:"store_unavailable,omitempty" doc:"Present only while this replicore process cannot reach the primary store."`
 	TS               time.Time         `json:"ts"`
 }
 

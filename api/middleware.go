@@ -71,7 +71,7 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 			if out.started {
 				panic(http.ErrAbortHandler)
 			}
-			problem.New(http.StatusInternalServerError, problem.CodeInternal, "internal error: see the log of this replica").Write(w)
+			problem.New(http.StatusInternalServerError, problem.CodeInternal, "internal error: see the log of this replicore process").Write(w)
 		}()
 		s.Log.Trace("request", "method", r.Method, "path", r.URL.Path)
 		// By default, browsers must not cache a response, show it in a frame, or run scripts in it. Handlers may override these

@@ -235,7 +235,8 @@ func (r *fleetRoutes) replace(ctx context.Context, in *replaceInput) (*struct{},
 	case err != nil:
 		return nil, problem.BadValue(err.Error())
 	case peer.Cluster != in.Cluster || peer.Node != in.Node:
-		return nil, problem.BadValue(fmt.Sprintf("the certificate is for %s; give the new certificate of node %s of cluster %s", peer, in.Node, in.Cluster))
+		return nil, problem.BadValue(fmt.Sprintf("the certificate is for %s", peer)).
+			Advise(fmt.Sprintf("Give the new certificate of node %s of cluster %s.", in.Node, in.Cluster))
 	case time.Now().Before(chain[0].NotBefore) || time.Now().After(chain[0].NotAfter):
 		return nil, problem.BadValue(fmt.Sprintf("the certificate is valid only from %s to %s; give one that is valid now",
 			chain[0].NotBefore.Format(time.RFC3339), chain[0].NotAfter.Format(time.RFC3339)))

@@ -70,7 +70,7 @@ func (o *Others) Know(ctx context.Context, documents record.Documents) error {
 		asking.Go(func() {
 			found, err := o.ask(ctx, other, text.Bytes())
 			if err != nil {
-				o.log.Warn("a replica of another version does not say whether it knows what is accepted now; if it leads before it is upgraded, runs of it may wait",
+				o.log.Warn("a replicore process of another version does not say whether it knows what is accepted now; if it leads before it is upgraded, runs of it may wait",
 					"replica", other.Name, "version", other.Version, "error", err)
 			}
 			problems[i] = found

@@ -58,7 +58,7 @@ func (s *server) acceptUpgrade(r *http.Request, protocol string) (transport.Serv
 	case protocol == membership.RelayProtocol:
 		serve, err = s.Hub.AcceptRegistration(mayRegister(caller))
 	case protocol == transport.ProtocolLink && !unproven && !peer.IsController():
-		return nil, problem.Forbidden("only replicas open links")
+		return nil, problem.Forbidden("only replicore processes open links")
 	case protocol == transport.ProtocolLink:
 		serve, err = s.Hub.AcceptLink(r.Header)
 	case (protocol == transport.ProtocolAgent || protocol == transport.ProtocolSecond) && !unproven && !proven:

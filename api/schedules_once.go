@@ -110,7 +110,7 @@ func (r *documentRoutes) checkLater(ctx context.Context, later *LaterRun) error 
 	case kind != record.KindCampaign:
 		return r.checkFrozenLater(ctx, later)
 	case len(later.Nodes) > 0:
-		return problem.BadRequest("body.at cannot be given together with a list of clusters in body.nodes; give a pattern as cluster")
+		return problem.BadRequest("body.at cannot be given together with a list of clusters in body.nodes").Advise("Give a pattern as the cluster.")
 	}
 	return nil // a campaign skips frozen clusters
 }

@@ -109,7 +109,7 @@ func TestOpenStreamsAreLimited(t *testing.T) {
 	}
 	path := "/api/v1/runs/" + id + "/events"
 	refused := call(t, h, "GET", path, "", "Accept", "text/event-stream")
-	rejected(t, refused, 503, "busy", "512", "another replica")
+	rejected(t, refused, 503, "busy", "512", "at another one")
 	if refused.header.Get("Retry-After") == "" {
 		t.Error("no Retry-After")
 	}

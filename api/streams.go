@@ -37,8 +37,8 @@ func (s *server) registerStreams() {
 		Summary: "List the events of a run in order. With Accept: text/event-stream, stream them until the run ends",
 		Description: "Each message of the stream has an event as its data, and the event's seq as its id. An `end` message means that the run " +
 			"has ended and all its events were sent. A `waiting` message reports an outage of the primary store in its `waiting` " +
-			"field, which is null once the store is back. If the stream stops without `end`, reconnect to any replica with " +
-			"Last-Event-ID. A replica that has reached its limit of streams responds with 503 busy.",
+			"field, which is null once the store is back. If the stream stops without `end`, reconnect to any replicore process with " +
+			"Last-Event-ID. A replicore process that has reached its limit of streams responds with 503 busy.",
 		Responses: map[string]*huma.Response{"200": {Description: "OK", Content: map[string]*huma.MediaType{
 			"application/json": {Schema: page}, "text/event-stream": {Schema: &huma.Schema{Type: huma.TypeString}}}}},
 	}, onRun(s, access.Read, func(in *eventsInput) string { return in.ID }), s.events)
@@ -46,13 +46,13 @@ func (s *server) registerStreams() {
 		Summary: "Stream the states of all nodes of a run, as they change, until the run ends",
 		Description: "Server-sent events of four types. A `snapshot` has the fields `run` (as in GET /runs/{id}, without the playbook's spec), " +
 			"`grid` (the revision of the grid), `states` (one byte per node in the order of the grid, in base64) and `legend`. Each " +
-			"byte is an index into `legend`, or 255 for a state that this replica does not know. A `delta` has `changes`, which pairs " +
+			"byte is an index into `legend`, or 255 for a state that this replicore process does not know. A `delta` has `changes`, which pairs " +
 			"a node's index in the grid with its new byte. It also has `run` if the run has changed. The server sends at most four " +
 			"snapshots and deltas per second in total. It sends a new snapshot if many nodes have changed, the grid has changed, or " +
 			"the client is slow. A `beat` is sent every 5 seconds, and whenever one of its fields changes. The fields are `term` and " +
-			"`leader` (absent while there is no leader), `ts` (the replica's clock), `complete_ts` (all changes up to this time were " +
+			"`leader` (absent while there is no leader), `ts` (the replicore process's clock), `complete_ts` (all changes up to this time were " +
 			"sent) and `waiting` (present while the primary store is unavailable). An `end` means that the run has ended and " +
-			"everything was sent. If the stream stops without `end`, reconnect to any replica.",
+			"everything was sent. If the stream stops without `end`, reconnect to any replicore process.",
 		Responses: textResponse("text/event-stream"),
 	}, onRun(s, access.Read, func(in *idInput) string { return in.ID }), func(ctx context.Context, in *idInput) (*huma.StreamResponse, error) {
 		return streamed(s.streams.Live(ctx, in.ID))
@@ -60,9 +60,9 @@ func (s *server) registerStreams() {
 	s.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[record.Output](), true, "")
 	register(s, huma.Operation{OperationID: streamOutput, Method: http.MethodGet, Path: "/runs/{id}/output",
 		Summary: "Stream the output of a run's actions on selected nodes",
-		Description: "Server-sent events. The data of each message is an Output, and the messages of each node are in order. The replica that " +
+		Description: "Server-sent events. The data of each message is an Output, and the messages of each node are in order. The replicore process that " +
 			"serves the stream reads the output from the agents. An `end` message means that everything was sent. If the stream stops " +
-			"without `end`, reconnect to any replica with the last cursor of each node.",
+			"without `end`, reconnect to any replicore process with the last cursor of each node.",
 		Responses: textResponse("text/event-stream"),
 	}, onRun(s, access.Read, func(in *stream.OutputRequest) string { return in.ID }), func(ctx context.Context, in *stream.OutputRequest) (*huma.StreamResponse, error) {
 		return streamed(s.streams.Output(ctx, in))

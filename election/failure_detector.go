@@ -151,7 +151,7 @@ func (d *failureDetector) declareDead(ctx context.Context, p peer, why evidence)
 	d.declared = append(d.declared, p.Instance)
 	d.declared = d.declared[max(0, len(d.declared)-maxDeclared):]
 	d.mu.Unlock()
-	d.log.Warn("a replica ahead in the election queue has died; revoking its lease", "name", p.Name, "instance", p.Instance,
+	d.log.Warn("a replicore process ahead in the election queue has died; revoking its lease", "name", p.Name, "instance", p.Instance,
 		"advertise", p.Advertise, "reason", string(why))
 	etcd.Revoke(ctx, d.client, p.lease)
 }

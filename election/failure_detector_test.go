@@ -33,7 +33,7 @@ func (l *logText) Write(line []byte) (int, error) {
 func (l *logText) declarations() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), "a replica ahead in the election queue has died")
+	return strings.Count(l.text.String(), "a replicore process ahead in the election queue has died")
 }
 
 // port is a candidate's presence server, which a test can close and reopen.

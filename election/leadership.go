@@ -12,7 +12,7 @@ import (
 )
 
 // ErrNotLeader means that this replica is no longer the leader.
-var ErrNotLeader = errors.New("this replica is no longer the leader")
+var ErrNotLeader = errors.New("this replicore process is no longer the leader")
 
 // Leadership represents one period as the leader. It is valid until the context that was passed with it ends.
 type Leadership struct {

@@ -28,7 +28,7 @@ type RemoteConfig struct {
 }
 
 // ErrMoved ends a connection because Connect already has a new connection ready. It is not a failure.
-var ErrMoved = errors.New("the agent moves to another replica")
+var ErrMoved = errors.New("the agent moves to another replicore process")
 
 // Remote registers a node through a relay. It replaces a Registrar for agents that do not use etcd directly.
 type Remote struct {
@@ -54,7 +54,7 @@ func (r *Remote) UpdateAtOnce(n Node) { r.update(n, true) }
 // Run keeps the node registered until ctx ends. It then asks the relay to remove the key, and returns nil.
 func (r *Remote) Run(ctx context.Context) error {
 	backoff := etcd.NewBackoff()
-	outage := etcd.OutageLog{Log: r.log, Down: "cannot register the node through a replica; trying again", Up: "the node is registered again"}
+	outage := etcd.OutageLog{Log: r.log, Down: "cannot register the node through a replicore process; trying again", Up: "the node is registered again"}
 	for ctx.Err() == nil {
 		err := r.attempt(ctx, func() {
 			outage.Succeeded()
@@ -199,7 +199,7 @@ func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) er
 	for lines.Scan() {
 		var answer relayAnswer
 		if err := json.Unmarshal(lines.Bytes(), &answer); err != nil {
-			return fmt.Errorf("the response does not come from a replica: %w", err)
+			return fmt.Errorf("the response does not come from a replicore process: %w", err)
 		}
 		if next := time.Duration(answer.NextMS) * time.Millisecond; !s.untimed {
 			s.answered(next)
@@ -218,7 +218,7 @@ func (s *remoteSession) read(ctx context.Context, answers chan<- relayAnswer) er
 	if s.untimed && lines.Err() != nil {
 		return lines.Err()
 	}
-	return errors.Join(lines.Err(), errors.New("the replica no longer answers"))
+	return errors.Join(lines.Err(), errors.New("the replicore process no longer answers"))
 }
 
 // answered records a response. next is the heartbeat interval that the relay asks for, or 0 to keep the current interval.

@@ -255,7 +255,7 @@ var membershipKeys = &keys.Mapping{
 				"- `pause`: the run pauses. After a resume, it continues without the node.\n" +
 				"- `fail`: the run ends `FAILED`.",
 			Example: "membership: {removed: fail}"},
-		{Name: "grace", Type: timeValue, Unset: "`membership.grace` of the replicas, which is `30s` by default",
+		{Name: "grace", Type: timeValue, Unset: "`membership.grace` of the replicore processes, which is `30s` by default",
 			About: "How long a node's agent may be gone (not registered in etcd) before the node counts as removed. The run also waits this long " +
 				"for a node that does not answer when its turn comes.",
 			Example: "membership: {grace: 5m}"},

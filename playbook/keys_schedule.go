@@ -79,7 +79,7 @@ var scheduleSpecKeys = &keys.Mapping{
 			Example: "reason: last night's data"},
 		{Name: "time_zone", Type: lineValue, Default: "UTC",
 			About: "The IANA time zone for `cron`. It also applies to `at`, unless that time has a UTC offset. " +
-				"The time zone database is built into `replicore`, so all replicas of the same version compute the same times.",
+				"The time zone database is built into `replicore`, so all replicore processes of the same version compute the same times.",
 			Example: "time_zone: Europe/Rome",
 			See:     "[Daylight saving time](schedule.md#daylight-saving-time)"},
 		{Name: "cron", Type: lineValue,

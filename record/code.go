@@ -143,9 +143,9 @@ const (
 	// A stage restarts nodes that report no `start_id`, so the run cannot confirm that they restarted.
 	// Data: stage, count, nodes, settle.
 	CodeUnseenStart = "unseen_start"
-	// A shard needs all of its copies. The run stops these copies one at a time, and the shard is unavailable each time.
+	// A shard needs all of its copies. The run stops these copies one at a time, and the shard is wholly or partly unavailable each time.
 	// Data: stage, shard (empty if the whole cluster counts as one shard), copies, needs (the number of copies required), count (the
-	// number of such shards).
+	// number of such shards), described (true if a `downtime` warning says which requests fail or wait).
 	CodeNoSpareCopy = "no_spare_copy"
 	// Stopping a node will interrupt clients, and waiting would not avoid the interruption.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
@@ -177,7 +177,7 @@ const (
 	// An agent is outdated: its built-in actions report success even if apt fails.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeHidesAptFailures = "hides_apt_failures"
-	// The run uses an earlier revision of a built-in playbook, because some replicas are too old for the latest revision.
+	// The run uses an earlier revision of a built-in playbook, because some replicore processes are too old for the latest revision.
 	// Data: playbook, revision (the latest revision), used (the revision that the run uses), replicas.
 	CodeEarlierRevision = "earlier_revision"
 	// An action succeeded, but skipped part of its work or could not verify it. This warning is added during the run.
@@ -291,7 +291,7 @@ const (
 	// node, status.
 	CodeNoBootID     = "no_boot_id"
 	CodeNotSupported = "not_supported" // This version does not support the request. Data: verb (the refused command).
-	CodeNotLeading   = "no_leader"     // No replica is the leader at the moment. Try again. The message says why the answering replica is not ready.
+	CodeNotLeading   = "no_leader"     // No replicore process is the leader at the moment. Try again. The message says why the answering process is not ready.
 
 	// The params are not valid for the playbook: see `problems`. Possible causes include an empty required param, a key without a value,
 	// and an unescaped invisible character.
@@ -334,7 +334,7 @@ const (
 	// The primary's role [cannot move](../datastores/switchover.md) as requested. No run was created.
 	// Data: from, to, why.
 	CodeNoSwitchover = "no_switchover"
-	// The document or run needs a feature that some replicas or agents lack. The message says which of them to upgrade.
+	// The document or run needs a feature that some replicore processes or agents lack. The message says which of them to upgrade.
 	// Data: run, playbook, revision, replicas, feature and unknown (if agents lack the feature).
 	CodeUnknownFeature = "unknown_feature"
 	// A node named in the request cannot be retried. The node is done, was removed, may still be running an action, or did not fail

@@ -31,6 +31,8 @@ type OmissionReason struct {
 	Need Effect `json:"need,omitempty"`
 	// Unwatched names the nodes' driver if their agents watch no files, and so may have missed the need for a restart.
 	Unwatched string `json:"unwatched,omitempty"`
+	// Forgotten is true if the nodes were forgotten during the run. It is set with the code disabled.
+	Forgotten bool `json:"forgotten,omitempty"`
 }
 
 // Add adds a node that was left out.

@@ -33,6 +33,34 @@ func (e *Explanation) String() string {
 	return strings.Join(append([]string{e.Headline}, e.Details()...), "\n  ")
 }
 
+// Line returns the whole explanation in one line. It is the message of an error or a wait.
+func (e *Explanation) Line() string {
+	parts := append(append([]string{}, e.Cause...), e.Advice)
+	if e.Command != "" {
+		parts = append(parts, "To do that, run: "+e.Command) // the released Ansible role looks for "run: replictl"
+	}
+	line, separator := e.Headline, ". "
+	for _, part := range parts {
+		if part == "" {
+			continue
+		}
+		if strings.TrimRight(line, ".?!…") != line {
+			separator = " "
+		}
+		line += separator + strings.ReplaceAll(part, "\n", " ")
+		separator = "; " // a part without a full stop may end with a command or a path
+	}
+	return line
+}
+
+// Summary returns the headline and the cause in one line, without a final full stop. It fits a table cell, or another sentence.
+func (e *Explanation) Summary() string {
+	if len(e.Cause) == 0 {
+		return e.Headline
+	}
+	return strings.TrimSuffix((&Explanation{Headline: e.Headline, Cause: e.Cause}).Line(), ".")
+}
+
 // Explained returns the error's explanation. Older replicas send none; the message then serves as the headline.
 func (e *Error) Explained() *Explanation {
 	switch {

@@ -122,7 +122,7 @@ const (
 	// any wait of a hold before its grant or after its release, the `rollback` that waits for the hold's `run`).
 	WaitHold WaitReason = "hold"
 	// This leader cannot continue the run.
-	// Cure: For `unknown_feature`, upgrade all replicas. For `not_storable`, remove the cause shown in the log, and restart the leader.
+	// Cure: For `unknown_feature`, upgrade all replicore processes. For `not_storable`, remove the cause shown in the log, and restart the leader.
 	// Data: code.
 	WaitLeader WaitReason = "leader"
 )

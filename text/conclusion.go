@@ -63,6 +63,9 @@ var omissionReasons = map[string]string{
 
 // OmissionReason says in a few words why nodes were left out.
 func OmissionReason(o record.Omission) string {
+	if o.Forgotten {
+		return "forgotten"
+	}
 	if reason, known := (values{"need": string(o.Need)}).fill(omissionReasons[o.Code]); known {
 		return reason
 	}

@@ -88,7 +88,7 @@ func findingValues(f *record.ClusterFinding, now time.Time) values {
 	}
 	switch {
 	case v.object("hold") != nil:
-		v["Hold"] = holdText(v.object("hold"))
+		v["Hold"] = explainHold(v.object("hold")).oneLine()
 	case v["missing"] != nil:
 		v["Members"] = missingMembers(v)
 	case v.text("driver") != v.text("other_driver"):
@@ -121,7 +121,7 @@ func FindingDetail(f *record.ClusterFinding) string {
 	v := findingValues(f, f.Since)
 	switch {
 	case f.Code == record.FindingShardSplit && f.Data != nil:
-		return splitText(v)
+		return explainSplit(v).summary()
 	case f.Code == record.FindingNodeUnreachable:
 		return "since " + Time(f.Since) + optional(": ", v.text("cause"))
 	}

@@ -33,14 +33,14 @@ func differingAction(v values) (action, difference string) {
 	return action, differentParts(v)
 }
 
-func nodesDifferText(v values) string {
-	action, what := differingAction(v)
-	return "nodes have " + what + " for action " + action + ": " + v.first("groups", v.number("count"), "; ", func(group values) string {
-		return group.text("digest") + " on " + group.names("nodes", group.number("count"))
-	})
-}
-
-func ranDifferentlyText(v values) string {
-	return "step " + v.text("step") + " of stage " + v.text("stage") + " ran " + differentParts(v) + ": " +
-		v.text("digest") + " on " + v.text("node") + ", " + v.text("other_digest") + " on " + v.text("other_node")
+// whatDiffers says where to look for a difference. Agents send only hashes, because a command line may hold a secret.
+func whatDiffers(v values) string {
+	const keys = "the command line (apart from its paths), user, timeout, effect, daemon, read_only or args"
+	switch {
+	case v.text("part") == "program":
+		return "Scripts and programs are compared by their content, not by their folder."
+	case record.AllowedBy[v.text("action")] != "":
+		return "In the agents' files, compare the actions that the datastore section names. One is missing, or differs in " + keys + "."
+	}
+	return "In the agents' files, the action differs in " + keys + "."
 }

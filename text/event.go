@@ -76,11 +76,11 @@ func (e event) message() string {
 	case failure.Code == "":
 		return ""
 	case e.Type == record.EventScheduleNotStarted:
-		return scheduleReasonText(failure)
+		return explainNotStarted(failure).oneLine()
 	case e.Step != "": // the event already contains the step's name, so the message omits it
-		return Error(failure)
+		return attemptLine(failure)
 	default:
-		return nodeErrorText(failure)
+		return Error(failure)
 	}
 }
 

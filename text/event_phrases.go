@@ -19,6 +19,7 @@ var eventPhrases = map[string]func(event) string{
 	"child_needs":   func(e event) string { return needsText(e.values) },
 	"approved":      func(e event) string { return approvedText(e.values) },
 	"in_shard":      func(e event) string { return inShard(e.text("shard")) },
+	"node_count":    func(e event) string { return Plural(e.number("nodes"), "node") },
 	"alarm_ended":   event.alarmEnded,
 	"still_down":    event.stillDown,
 	"step_failed":   event.stepFailed,
@@ -128,7 +129,7 @@ func (e event) waitMessage() string {
 	if e.text("for") == "" {
 		return ""
 	}
-	return waitText(e.wait())
+	return explainSteadily(e.wait(), e.TS).oneLine()
 }
 
 // wait returns the wait that an event of type EventRunWaiting reports.
@@ -161,7 +162,7 @@ func rollbackText(v values) string {
 	var reasons []string
 	for _, item := range named {
 		one, _ := item.(map[string]any)
-		reasons = append(reasons, values(one).text("node")+" ("+values(one).nested("error")+")")
+		reasons = append(reasons, values(one).text("node")+" ("+values(one).inner("error").summary()+")")
 	}
 	if more := v.number("failed") - int64(len(named)); more > 0 {
 		reasons = append(reasons, Plural(more, "more node"))
@@ -276,4 +277,26 @@ func (e event) alreadyOnMessage() string {
 		return ""
 	}
 	return "the run did not begin this maintenance, and will not end it"
+}
+
+// whyNoMaintenance says why a run exits or skips maintenance.
+func whyNoMaintenance(v values) string {
+	switch v.text("why") {
+	case "done":
+		return "the run has done its work"
+	case "node_down":
+		return "node " + v.text("node") + " went down"
+	case "held":
+		return "node " + v.text("node") + " is held"
+	case "failed":
+		return "the run could not enter maintenance"
+	case "waiting":
+		return "the run has to wait (" + v.text("for") + ")"
+	case "stopping":
+		if v.text("then") == string(record.RunPaused) {
+			return "the run pauses"
+		}
+		return "the run ends " + v.text("then")
+	}
+	return "it may still be on"
 }

@@ -22,15 +22,22 @@ func TestEventsOfMaintenanceAndLostHealthSayWhy(t *testing.T) {
 		{record.EventMaintenanceExiting, record.Document{"why": "stopping", "then": "PAUSED"}, "the run pauses"},
 		{record.EventMaintenanceSkipped, record.Document{"why": "held", "node": "b"}, "node b is held"},
 		{record.EventMaintenanceSkipped, record.Document{"why": "failed"}, "could not enter"},
-		{record.EventMaintenanceStuck, failed, "after 2 rounds: on node a, step resume failed: exit code 1"},
-		{record.EventMaintenanceStuck, record.Document{"rounds": int64(2)}, "too few nodes"},
-		{record.EventMaintenanceLeftOn, record.Document{"code": record.CodeMaintenanceLeftOn, "about": failed}, "exit code 1; " + endByHand},
-		{record.EventMaintenanceLeftOn, record.Document{"code": record.CodeMaintenanceLeftOn}, "ended after the run"},
-		{record.EventBatchUnhealthy, record.Document{"about": map[string]any{"unhealthy": int64(1), "named": []any{down}}}, "a (its status is UNAVAILABLE)"},
+		{record.EventMaintenanceStuck, failed, "after 2 rounds. Node a: step resume failed with exit code 1"},
+		{record.EventMaintenanceStuck, record.Document{"rounds": int64(2)}, "Too few nodes"},
+		{record.EventMaintenanceLeftOn, record.Document{"code": record.CodeMaintenanceLeftOn, "about": failed}, "exit code 1. Fix the cause and retry the run, or " + endByHand},
+		{record.EventMaintenanceLeftOn, record.Document{"code": record.CodeMaintenanceLeftOn}, "finished after the run had ended"},
+		{record.EventBatchUnhealthy, record.Document{"about": map[string]any{"unhealthy": int64(1), "named": []any{down}}}, "node a is not healthy yet. The node is UNAVAILABLE"},
 	} {
 		if got := values(ForEvent(record.Event{Type: c.event, Data: c.data}).Data).text("message"); !strings.Contains(got, c.want) {
 			t.Errorf("%s says %q, without %q", c.event, got, c.want)
 		}
+	}
+}
+
+func TestARollbackOfOneNodeIsInTheSingular(t *testing.T) {
+	got := ForListedEvent(record.Event{Type: record.EventRunRollingBack, Stage: "s", Data: record.Document{"nodes": int64(1)}}, false).Text
+	if want := "rolls back 1 node because"; !strings.Contains(got, want) {
+		t.Errorf("want %q; got %q", want, got)
 	}
 }
 
@@ -54,7 +61,7 @@ func TestAListedEventHasItsLineAsText(t *testing.T) {
 		campaign bool
 		want     string
 	}{
-		{record.Event{Type: record.EventNodeState, Node: "a", Data: exit}, false, "node a: FAILED: step stop failed: exit code 1"},
+		{record.Event{Type: record.EventNodeState, Node: "a", Data: exit}, false, "node a: FAILED: step stop failed with exit code 1. " + readOutput},
 		{record.Event{Type: record.EventNodeState, Node: "node-db", Data: record.Document{"state": "DONE"}}, true, "cluster node-db: DONE"},
 		{record.Event{Type: record.EventStageStarted, Stage: "s", Data: record.Document{"nodes": int64(2)}}, true, "stage s started on 2 clusters"},
 		{record.Event{Type: record.EventMaintenanceExited}, false, "maintenance is off"},

@@ -5,7 +5,7 @@ import "github.com/replicante-io/playbooks/record"
 // wording holds the texts of one event type. A new type needs only a summary.
 //
 // The fields summary and line are templates. A name in braces refers to a field of the event, a key of its data, or an entry of
-// eventPhrases. Never change a released template, because users' alerts and scripts match its text.
+// eventPhrases.
 type wording struct {
 	summary string             // the sentence for hooks; a placeholder for a list expands to the list's length
 	line    string             // the line in a run's event list; defaults to the summary
@@ -26,7 +26,7 @@ var eventWordings = map[record.EventType]wording{
 	record.EventRunRestored:      {summary: "the store was restored from a backup"},
 	record.EventRunRetried:       {summary: "the run was retried (nodes: {nodes})", line: "run retried, {retried_nodes}{because}"},
 	record.EventRunCancelling:    {summary: "the run is being cancelled", line: "run cancelling{because}"},
-	record.EventRunRollingBack:   {summary: "stage {stage} failed, and the run is rolled back (nodes: {nodes})", line: "run rolls back {nodes} nodes because stage {stage} failed"},
+	record.EventRunRollingBack:   {summary: "stage {stage} failed, and the run is rolled back (nodes: {nodes})", line: "run rolls back {node_count} because stage {stage} failed"},
 	record.EventRunRolledBack:    {summary: "the run was rolled back (nodes: {rolled_back})", line: "rollback finished: {rolled_back} ROLLED_BACK"},
 	record.EventRunRollbackFailed: {summary: "the rollback ended {state} (nodes rolled back: {rolled_back}, not rolled back: {failed})",
 		line: "rollback failed: {rolled_back} ROLLED_BACK, {failed} ROLLBACK_FAILED{because}", message: func(e event) string { return rollbackText(e.values) }},
@@ -43,7 +43,7 @@ var eventWordings = map[record.EventType]wording{
 	record.EventBatchStarted:  {summary: "batch {batch} of stage {stage} started (nodes: {size})", line: "{place}: batch {batch} started{batch_nodes}"},
 	record.EventBatchChecking: {summary: "batch {batch} of stage {stage} waits until its nodes are healthy", line: "{place}: batch {batch} waits until its nodes are healthy{deadline}"},
 	record.EventBatchUnhealthy: {summary: "batch {batch} of stage {stage} is no longer healthy", line: "{place}: batch {batch} is no longer healthy{because}",
-		message: func(e event) string { return gateText(&record.Wait{Stage: e.Stage}, e.about()) }},
+		message: func(e event) string { return e.explain().oneLine() }},
 	record.EventBatchFinished: {summary: "batch {batch} of stage {stage} ended {state}", line: "{place}: batch {batch} finished{unless_done}"},
 
 	record.EventNodeState:    {summary: "node {node} is {state}", line: "{noun} {node}: {state}{because}"},
@@ -84,6 +84,6 @@ var eventWordings = map[record.EventType]wording{
 		message: func(e event) string { return whyNoMaintenance(e.values) }},
 	record.EventMaintenanceReleased: {summary: "node {node} was disabled or forgotten, so maintenance is not ended there",
 		line: "{node}: disabled or forgotten, so maintenance is not ended there"},
-	record.EventMaintenanceStuck:  {summary: "the run cannot exit maintenance", line: "warning{because}", message: func(e event) string { return stuckText(e.values) }},
+	record.EventMaintenanceStuck:  {summary: "the run cannot exit maintenance", line: "warning{because}", message: func(e event) string { return e.explain().oneLine() }},
 	record.EventMaintenanceLeftOn: {summary: "maintenance was left on", line: "warning{because}"},
 }

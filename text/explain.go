@@ -2,6 +2,7 @@ package text
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -115,13 +116,21 @@ func (d draft) done() *record.Explanation {
 	return &d.Explanation
 }
 
-// oneLine joins the headline, the cause and the advice into one line. The result is the message for codes that define no one-line
-// text of their own.
-func (d draft) oneLine() string {
-	if details := d.Details(); len(details) > 0 {
-		return d.Headline + ". " + strings.Join(details, " ")
-	}
-	return d.Headline
+func (d draft) oneLine() string { return d.Line() }
+
+func (d draft) summary() string { return d.Summary() }
+
+// describe returns a copy of the error with the draft as its explanation and its message.
+func (d draft) describe(e *record.Error) *record.Error {
+	return &record.Error{Code: e.Code, Data: e.Data, Message: d.Line(), Explanation: d.done()}
+}
+
+// describeWait returns a copy of the wait with the draft as its explanation and its message.
+func (d draft) describeWait(w *record.Wait) *record.Wait {
+	shown := *w
+	shown.Message, shown.Explanation = d.Line(), d.done()
+	shown.Brief = when(d.Command != "", d.command("").oneLine())
+	return &shown
 }
 
 // when returns the template if the condition is true. An empty template adds nothing to a draft.
@@ -258,13 +267,18 @@ func explainError(e *record.Error) draft {
 	explain := explainers[e.Code]
 	switch {
 	case e.Message != "": // the first release stored the message itself
-		return draft{Explanation: *ExplainLine(e.Message)}
+		return draft{Explanation: record.Explanation{Headline: e.Message}}
 	case explain == nil && v.text("message") != "": // the error code was defined by the agent
 		explain = explainers[record.CodeFailed]
 	case explain == nil:
-		return draft{Explanation: record.Explanation{Headline: Error(e)}}
+		return explainUnknownCode(e.Code, e.Data)
 	}
 	return explain(v).causeLines(actionDetails(v)...)
+}
+
+// explainUnknownCode shows the raw data of a code that this version does not know.
+func explainUnknownCode(code string, data map[string]any) draft {
+	return draft{Explanation: record.Explanation{Headline: code + when(len(data) > 0, fmt.Sprintf(": %v", data))}}
 }
 
 // inner explains the nested error in v[key]. The draft is empty if there is none.

@@ -1,6 +1,8 @@
 package text
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
@@ -91,7 +93,7 @@ func explainExit(v values) draft {
 		return explainFailed(v)
 	}
 	_, hint, _ := strings.Cut(v.text("message"), "; ") // the agent may have added a reason after the exit code
-	v = v.with("Exit", exitText(values{"exit_code": v["exit_code"]})).with("Hint", hint)
+	v = v.with("Exit", exitText(v)).with("Hint", hint)
 	return v.headline("step {step} failed with {Exit}", "the command failed with {Exit}").reported("Hint").defaultAdvice(readOutput)
 }
 
@@ -139,3 +141,40 @@ func actionDetails(v values) []string {
 	left := values{"Steps": v.list("always_left", "and")}
 	return append(lines, left.sentences("Steps marked \"always\" still have to run on the node: {Steps}.")...)
 }
+
+// stderrText quotes the first and the last line that a failed command has printed to its standard error.
+func stderrText(v values) string {
+	if first := v.text("first_stderr_line"); first != "" {
+		return `: "` + first + `" … "` + v.text("last_stderr_line") + `"`
+	}
+	if line := v.text("last_stderr_line"); line != "" {
+		return `: "` + line + `"`
+	}
+	return ""
+}
+
+// exitText says how a command ended. After a signal, shells and agents report 128 plus the signal's number.
+func exitText(v values) string {
+	text := "exit code " + v.text("exit_code")
+	if signal := v.number("exit_code") - 128; signal > 0 && signal <= 64 {
+		text += fmt.Sprintf(" (signal %d)", signal)
+	}
+	return text
+}
+
+// attemptLine says how an attempt has ended, for places that already show the step and its state. It has no advice, because the run
+// may try again by itself.
+func attemptLine(e *record.Error) string {
+	d, v := explainError(e), values(e.Data)
+	switch {
+	case e.Message != "":
+	case e.Code == record.CodeExit && v.text("exit_code") != "":
+		d.Headline = exitText(v)
+	case v.text("message") != "" && (explainers[e.Code] == nil || slices.Contains(agentOutcomes, e.Code)):
+		d.Headline, d.Cause = v.text("message"), actionDetails(v)
+	}
+	return d.Summary()
+}
+
+// agentOutcomes lists the codes whose headline says no more than the state of the attempt does.
+var agentOutcomes = []string{record.CodeExit, record.CodeFailed, record.CodeLost, record.CodePostponed}

@@ -2,6 +2,7 @@ package text
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -23,6 +24,9 @@ func healthExplainers() map[string]explainer {
 				reported("status_reason").defaultAdvice(repairAndRetry)
 		},
 		record.CodeNoEffect: func(v values) draft {
+			if d, found := v.builtinCheck("why"); found {
+				return d.cause("The run waited {timeout}.")
+			}
 			return v.headline("step {step} did not take effect within {timeout}").cause(sentence(missingEffectClause(v))).
 				causeLines(v.inner("why").lines("")...).advice("Check the node. If it only needs more time, raise the step's timeout.")
 		},
@@ -31,6 +35,9 @@ func healthExplainers() map[string]explainer {
 			return d.advice(when(v.text("fact") == "boot_id", "Upgrade the agent.")).defaultAdvice("Add {fact} to the probe.")
 		},
 		record.CodeGuardTimeout: func(v values) draft {
+			if d, found := v.builtinCheck("why"); found {
+				return d.cause("The run waited {timeout}.").advice(afterTimeout(v))
+			}
 			return v.with("Guard", guardOf(v.text("stage"), v)).headline("{Guard} was not true within {timeout}").
 				causeLines(v.inner("why").lines("")...).advice("Repair the cluster, or correct the guard.", afterTimeout(v))
 		},
@@ -71,6 +78,9 @@ func explainHealthTimeout(v values) draft {
 // explainFalse says which check is false, and which values it read.
 func explainFalse(v values) draft {
 	nodes := v.first("false_for", v.number("false_for_total"), ", ", func(node values) string { return node.text("node") })
+	if explain := builtinChecks[v.text("check")]; explain != nil {
+		return explain(v.with("For", nodes))
+	}
 	d := v.with("Readings", readingsText(v)).with("Others", v.list("also_false", "and")).with("For", nodes).
 		headline("check {part} is false for {For}", "check {part} is false", "the check is false for {For}", "the check is false")
 	if len(v.objects("false_for")) == 0 {
@@ -83,7 +93,8 @@ func explainFalse(v values) draft {
 
 // explainUndecided says why an expression is neither true nor false.
 func explainUndecided(v values) draft {
-	d := v.with("Decision", decisionText(v)).headline("cannot evaluate {Decision}")
+	d := v.headline(when(v["campaign"] == true, "cannot evaluate {what} for cluster {node}"), "cannot evaluate {what} of step {step} on node {node}",
+		"cannot evaluate {what} of step {step}", "cannot evaluate {what} on node {node}", "cannot evaluate {what}")
 	switch v.text("what") {
 	case "check":
 		d = v.headline("cannot evaluate check {part}", "cannot evaluate the check")
@@ -108,6 +119,9 @@ func missingEffectClause(v values) string {
 }
 
 func explainEffectWait(v values) draft {
+	if d, found := v.builtinCheck("error"); found {
+		return d.advice(atDeadline(v))
+	}
 	return v.headline("step {step} has not taken effect on {Nodes} yet").
 		cause(when(v["in_doubt"] == true, "The step was cut off. It counts as done if the machine reboots."), sentence(missingEffectClause(v))).
 		causeLines(v.inner("error").lines("")...).advice("The step times out at {Until}.")
@@ -123,7 +137,8 @@ func explainGate(v values) draft {
 			advice("The step counts as done if the node becomes healthy.", deadline)
 	case len(named) == 0:
 		return v.headline("the batch has to stay healthy for {settle}", "the batch has to stay healthy").
-			cause("The health check of stage {Stage} is true.").advice(deadline)
+			cause("That is longer than the settle time of {asked_settle}, because an earlier node went down again {delay} after its step had ended.",
+				"Early batches are watched for longer. The settle time of the next batch is {next_settle}.").advice(deadline)
 	}
 	total, explained := v.number("unhealthy"), false
 	for _, item := range named { // an item may stand for several nodes
@@ -133,7 +148,7 @@ func explainGate(v values) draft {
 	if explained { // a healthy restart has no such cause
 		v = v.with("Routine", false)
 	}
-	d := v.headline("the health check of stage {Stage} is not true yet")
+	d := v.headline("the batch has not passed its health check yet")
 	if node := named[0].text("node"); total == 1 && node != "" {
 		d = v.with("Node", node).headline("node {Node} is not healthy yet")
 		why := named[0].inner("error")
@@ -181,6 +196,40 @@ func explainRelapse(v values) draft {
 }
 
 func explainGuardWait(v values) draft {
+	if d, found := v.builtinCheck("error"); found {
+		return d.advice(atDeadline(v))
+	}
 	return v.with("Guard", guardOf(v.text("Stage"), v)).headline("{Guard} is not true").causeLines(v.inner("error").lines("")...).
 		cause(blockedStep).advice("The run continues by itself once the guard is true.", atDeadline(v))
+}
+
+func restartedHealthy(v values) bool {
+	return v["restarted"] == true && v.text("status") == string(record.StatusHealthy)
+}
+
+// readingsText lists the values that an expression read.
+func readingsText(v values) string {
+	readings, _ := v["values"].([]any)
+	texts := make([]string, len(readings))
+	for i, item := range readings {
+		one, _ := item.(map[string]any)
+		texts[i] = values(one).text("name") + " is absent"
+		if one["value"] != nil {
+			texts[i] = values(one).text("name") + " is " + strings.TrimRight(values(one).text("value"), "\r\n")
+		}
+	}
+	return strings.Join(texts, ", ")
+}
+
+// blamesOthers reports whether a check is false, or cannot be decided, because of other nodes.
+func blamesOthers(why *record.Error) bool {
+	return why.Data["check"] != nil && why.Data["node"] == nil
+}
+
+// guardOf names the guard that blocks a stage.
+func guardOf(stage string, v values) string {
+	if v[clusterRule] == true {
+		return "the guard of the cluster"
+	}
+	return "the guard of stage " + stage
 }

@@ -85,7 +85,9 @@ func explainHold(h values) draft {
 		return h.headline("node {node} has not become healthy after a hold").cause("The holder was {holder}.", releasedBy, reason).
 			advice("Repair the node, or give up the hold.").command(giveUpCommand)
 	}
-	d := h.headline("node {node} is held by {holder}").cause("The hold began at {Since}.", reason, "The holder's command is process {pid} on the node.")
+	// The released Ansible role recognizes its own hold by this headline, up to the parenthesis.
+	d := h.headline("node {node} is held by {holder} (since {Since})", "node {node} is held by {holder}").
+		cause(reason, "The holder's command is process {pid} on the node.")
 	switch h.text("overdue") {
 	case "":
 		return d.cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).
@@ -178,3 +180,55 @@ func explainHeld(v values) draft {
 	}
 	return v.headline("only the holder may release a hold").causedBy(explainHold(h))
 }
+
+// ForHold converts a hold's run to the status that the holder may see, with its messages filled in. If the node has failed, the
+// status carries the node's error.
+func ForHold(run record.Run) record.HoldStatus {
+	shown := ForRun(record.Run{Waiting: run.Waiting, Warnings: run.Warnings})
+	failure, wait := holdFailure(run.Error), shown.Waiting
+	switch unsettled := run.UnsettledHold(); {
+	case unsettled != nil && failure != nil:
+		explained := draft{Explanation: *failure.Explained()}
+		failure = explained.withoutAdvice().causedBy(explainHold(unsettled.Data())).describe(failure)
+	case unsettled != nil && wait != nil:
+		wait = explainHold(unsettled.Data()).describeWait(wait)
+	case wait != nil && unsettledInTheWay(wait) != nil:
+		wait = adviseResolve(explainWait(wait), unsettledInTheWay(wait)).describeWait(wait)
+	}
+	return record.HoldStatus{RunID: run.ID, State: run.State, Hold: run.Hold, Waiting: wait, Error: failure, Warnings: shown.Warnings,
+		Activity: run.Doing(), Writes: forWrites(run.Writes, run.State.Final())}
+}
+
+// holdFailure returns the error of a hold's run, with its messages filled in. A hold has only one node, so a max_failures error gets
+// the text of that node's error.
+func holdFailure(e *record.Error) *record.Error {
+	if e == nil || e.Code != record.CodeMaxFailures {
+		return ForError(e)
+	}
+	failure := &record.Error{Code: e.Code}
+	if named := values(e.Data).objects("named"); len(named) > 0 {
+		return named[0].inner("error").describe(failure)
+	}
+	return failure
+}
+
+// unsettledInTheWay checks whether a wait is caused by an unsettled action of another run. It returns that action's run and node, or
+// nil.
+func unsettledInTheWay(w *record.Wait) values {
+	v := values(w.Data)
+	if w.For == record.WaitUnsettled && v.text("run") != "" {
+		return values{"run": v["run"], "node": w.Node}
+	}
+	for _, node := range v.objects("named") {
+		if node["unsettled"] == true {
+			return node
+		}
+	}
+	return nil
+}
+
+// Hold says who holds a node, how the hold ends, and what to do if it does not.
+func Hold(h *record.Hold) string { return explainHold(h.Data()).oneLine() }
+
+// hold returns the hold that the data describes, or nil.
+func (v values) hold() values { return v.object("hold") }

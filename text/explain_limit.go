@@ -56,7 +56,7 @@ func explainUnavailable(v values) draft {
 	}
 	return v.headline("no other node may stop while {Only} is out of service", "too many nodes are out of service").
 		causeLines(v.eachLine("named", v.number("out"), outLines)...).cause(limit, byClusterRule(v)).
-		advice(repairDown(v), when(unlimitedText(v) != "" && repairDown(v) != "", `If the steps take nothing out of service, give the stage "health: none".`))
+		advice(repairDown(v), when(v["default"] == true && v["restarts"] != true && repairDown(v) != "", `If the steps take nothing out of service, give the stage "health: none".`))
 }
 
 // outLines says why a node counts as out of service.
@@ -182,3 +182,21 @@ func afterTimeout(v values) string {
 	}
 	return "Retry the run when the cluster has recovered."
 }
+
+// shardText names a shard. A shard without an ID stands for the whole cluster.
+func shardText(v values) string {
+	if v.text("shard") == "" {
+		return "the cluster"
+	}
+	return "shard " + v.text("shard")
+}
+
+func onTimeoutText(v values) string {
+	if v.text("on_timeout") == string(playbook.TimeoutPause) {
+		return "pauses"
+	}
+	return "fails"
+}
+
+// clusterRule is the key that marks a wait or an error caused by the cluster's document.
+const clusterRule = "cluster_rule"

@@ -44,7 +44,7 @@ func nodeExplainers() map[string]explainer {
 			return v.headline("the node's role has changed to {role}", "the node's role has changed").cause("Stage {stage} no longer targets the node.")
 		},
 		record.CauseDisabled: func(v values) draft {
-			return v.headline("the node is disabled by {by}", "the node is disabled").cause("Reason: {reason}.")
+			return v.headline("the node is disabled by {by}", when(len(v) == 0, "the node is disabled or forgotten"), "the node is disabled").cause("Reason: {reason}.")
 		},
 		record.CauseReturned: parts("the node is back", "", ""),
 		record.CauseRetried:  parts("the node is being retried", "", ""),

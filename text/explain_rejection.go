@@ -1,11 +1,34 @@
 package text
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
 
 const nothingStarted = "Nothing was started."
 
 // ExplainRejection says why a request was rejected, and what to do. It returns nil if the rejection is only a list of problems.
-func ExplainRejection(e *record.RejectedError) *record.Explanation { return explainRejection(e).done() }
+func ExplainRejection(e *record.RejectedError) *record.Explanation {
+	if (e.Code == record.CodeBadParams || e.Code == record.CodeBadWhere) && e.Data["nodes"] == nil {
+		return nil
+	}
+	return explainRejection(e).done()
+}
+
+// Rejection returns the message of a rejected request.
+func Rejection(e *record.RejectedError) string {
+	line := explainRejection(e).oneLine()
+	if e.Code == record.CodePlaybookNotFound || e.Code == record.CodeUnknownNodes {
+		return matchedHints.Replace(line)
+	}
+	return line
+}
+
+// matchedHints spells two hints as released versions of replictl match them, before they add a hint of their own.
+var matchedHints = strings.NewReplacer(". Apply it first.", "; apply it first", ". Did you mean ", "; did you mean ")
 
 func explainRejection(e *record.RejectedError) draft {
 	if len(e.Reasons()) > 1 {
@@ -19,7 +42,17 @@ func explainRejection(e *record.RejectedError) draft {
 	if explain := explainers[e.Code]; explain != nil {
 		return explain(v)
 	}
-	return draft{}
+	return explainUnknownCode(e.Code, e.Data)
+}
+
+// explainProblems lists the problems of a start. For a retry with another revision, it also says how to start that revision anew.
+func explainProblems(v values) draft {
+	d := v.with("Flags", strings.ReplaceAll(v.text("nodes"), " ", " --node ")).headline("{Problems}")
+	if v.text("nodes") == "" {
+		return d
+	}
+	return d.advice("To start it on these nodes, give all its params again.").
+		command("replictl run start {playbook} --revision {revision} --cluster {cluster} --node {Flags} -p NAME=VALUE")
 }
 
 // rejectionExplainers holds the explainers for rejected requests. It covers codes that occur only in rejections, and codes that need
@@ -29,9 +62,11 @@ var rejectionExplainers = map[string]explainer{
 	record.CodeNothingToRetry: explainNothingToRetry,
 	record.CodeUnknownFeature: explainUnknownFeature,
 	record.CodeUnknownAction:  explainUnknownAction,
+	record.CodeBadParams:      explainProblems,
+	record.CodeBadWhere:       explainProblems,
 	record.CodeHeld:           explainHeld,
 
-	record.CodeNotSupported: parts("this version does not support {verb}", "", "Upgrade all replicas."),
+	record.CodeNotSupported: parts("this version does not support {verb}", "", "Upgrade all replicore processes."),
 	record.CodeNoSuchNode:   parts("run {run} has no {Noun} {node}", "", ""),
 	record.CodeNotLeading:   parts("the leader is changing", "", "Try again in a moment."),
 	record.CodeNotStorable:  parts("run {run} can neither be advanced nor ended", "The store reports: {error}.", seeNotStorable),
@@ -70,7 +105,7 @@ var rejectionExplainers = map[string]explainer{
 	},
 	record.CodeNodesDisabled: func(v values) draft {
 		return v.headline("disabled nodes cannot take part in a run").causeLines(v.eachLine("disabled", v.number("count"), func(node values) []string {
-			return []string{sentence("node " + node.text("node") + " of cluster " + v.text("cluster") + " is " + disabledText(node))}
+			return []string{sentence("node " + node.text("node") + " of cluster " + v.text("cluster") + " is disabled" + optional(" by ", node.text("by")) + optional(": ", node.text("reason")))}
 		})...).advice(nothingStarted, "Enable these nodes first, or leave them out.")
 	},
 	record.CodeNoneSelected: func(v values) draft {
@@ -227,8 +262,8 @@ func explainUnknownFeature(v values) draft {
 	}
 	v = v.with("Older", v.list("replicas", "and"))
 	return v.headline("run {run} needs a newer replicore", "playbook {playbook} revision {revision} needs a newer replicore", "the document needs a newer replicore").
-		cause("{Problems}", when(v.text("Older") != "", "Some replicas lack a feature that it uses, and any replica may lead next.")).
-		advice("Upgrade {Older} first.").defaultAdvice("Upgrade all replicas.")
+		cause("{Problems}", when(v.text("Older") != "", "Some replicore processes lack a feature that it uses, and any of them may lead next.")).
+		advice("Upgrade {Older} first.").defaultAdvice("Upgrade all replicore processes.")
 }
 
 func explainUnknownAction(v values) draft {
@@ -268,4 +303,59 @@ func explainNotStarted(reason *record.Error) draft {
 		return v.headline("the request is not valid for the playbook").cause("{problems}").advice("Correct these problems.")
 	}
 	return explainRejection(&record.RejectedError{Code: reason.Code, Data: reason.Data})
+}
+
+// ending names the final state that a RUNNING run is heading for, if that is already decided.
+func ending(v values) string {
+	if v.text("state") != string(record.RunRunning) {
+		return ""
+	}
+	return optional(" and ends ", v.text("outcome"))
+}
+
+// shortest returns the shortest name that a playbook can use for each action. It drops record.CommandPrefix, unless the result is
+// the name of another action.
+func shortest(known any) []any {
+	actions, _ := known.([]any)
+	names := slices.Clone(actions)
+	for i := range names {
+		name, _ := names[i].(string)
+		if short, command := strings.CutPrefix(name, record.CommandPrefix); command && !slices.Contains(actions, any(short)) {
+			names[i] = short
+		}
+	}
+	return names
+}
+
+// lackingText says which nodes do not know an action.
+func lackingText(unknown values) string {
+	count, of := unknown.number("count"), unknown.number("of")
+	if count == of {
+		return "no node knows"
+	}
+	verb := "do"
+	if count == 1 {
+		verb = "does"
+	}
+	return fmt.Sprintf("%d of %s (%s) %s not know", count, Plural(of, "node"), unknown.names("nodes", count), verb)
+}
+
+// notAllowed returns the first unknown action. It also returns the entries of datastore.allow that would enable all unknown actions.
+// It returns nil if any of the actions is not built in.
+func notAllowed(v values) (first values, words []string) {
+	unknown := v.objects("unknown")
+	for _, item := range unknown {
+		action := item.text("action")
+		word := record.AllowedBy[action]
+		switch {
+		case word == "":
+			return nil, nil
+		case action == record.ActionHandOver && len(unknown) > 1: // allowing any other action also allows the hand-over
+		case first == nil:
+			first, words = item, []string{word}
+		case !slices.Contains(words, word):
+			words = append(words, word)
+		}
+	}
+	return first, words
 }

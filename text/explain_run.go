@@ -108,7 +108,7 @@ func explainMaintenanceWait(v values) draft {
 	var d draft
 	switch state := record.MaintenanceState(v.text("maintenance")); {
 	case state == record.MaintenanceOn:
-		d = v.headline(agentsMustReturn).advice("If an agent does not return soon, the run exits maintenance.")
+		d = v.headline("the agents have to reconnect before the next step").advice("If an agent does not return soon, the run exits maintenance.")
 	case state == record.MaintenanceEntering:
 		d = v.headline("maintenance has to begin before the next step")
 	case state == record.MaintenanceExiting && v.number("rounds") > 0:
@@ -134,3 +134,22 @@ func explainRoleMovedAgain(e *record.Error) draft {
 		cause("The role has moved again since the hand-over, for example in a failover.", "A retry would only check the roles once more.").
 		advice("Find out why the role has moved. Then start a new run.")
 }
+
+// approvalOf names what needs the approval: a stage or the whole run.
+func approvalOf(v values) string {
+	if v.text("stage") != "" {
+		return "stage " + v.text("stage")
+	}
+	return "the run"
+}
+
+// budgetText says how many failures a stage allows.
+func budgetText(v values) string {
+	if v.number("max_failures") == 0 {
+		return "the stage allows no failure"
+	}
+	return "the stage allows " + Plural(v.number("max_failures"), "failure")
+}
+
+// endByHand is the advice for maintenance that a run cannot end.
+const endByHand = "run the commands of maintenance.exit by hand"

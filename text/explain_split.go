@@ -26,14 +26,6 @@ func sidesText(v values) string {
 	return strings.Join(sides, ", and separately ")
 }
 
-func splitText(v values) string {
-	if v["unsettled"] == true {
-		return "the nodes disagree on who takes the writes of " + shardText(v)
-	}
-	return shardText(v) + " is split: it takes writes " + sidesText(v) + when(v["tie"] != true, optional("; the stray node is ", v.text("stray"))) +
-		optional("; "+v.text("silent")+" has been silent since ", v.text("silent_ts"))
-}
-
 func explainSplit(v values) draft {
 	v = v.with("Shard", shardText(v)).with("Sides", sidesText(v))
 	if v["unsettled"] == true {

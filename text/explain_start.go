@@ -31,8 +31,8 @@ func startExplainers() map[string]explainer {
 		record.CodeUnpredicted: explainUnpredicted,
 		record.CodeEarlierRevision: func(v values) draft {
 			return v.with("Replicas", v.list("replicas", "and")).headline("the run uses revision {used} of {playbook}").
-				cause("These replicas are too old for revision {revision}: {Replicas}.", "The run lacks the checks that revision {revision} adds.").
-				advice("Upgrade those replicas.")
+				cause("These replicore processes are too old for revision {revision}: {Replicas}.", "The run lacks the checks that revision {revision} adds.").
+				advice("Upgrade those replicore processes.")
 		},
 		record.CodeStartedBadly: func(v values) draft {
 			return v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].observed).

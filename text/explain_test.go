@@ -7,7 +7,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/golden"
 )
@@ -22,6 +24,9 @@ func TestEveryCodeAndWaitHasAHeadlineOfOneClause(t *testing.T) {
 		headlines[name] = explainRejection(&record.RejectedError{Code: code}).Headline
 	}
 	for name, reason := range constants(t, "../record/wait.go", "Wait") {
+		if waitExplainers[record.WaitReason(reason)] == nil {
+			t.Errorf("record.%s has no explanation", name)
+		}
 		headlines[name] = explainWait(&record.Wait{For: record.WaitReason(reason)}).Headline
 	}
 	for name, headline := range headlines {
@@ -48,8 +53,10 @@ func TestExplanations(t *testing.T) {
 		}
 		if sample.Wait != nil {
 			fmt.Fprintf(&all, "wait %s: %s\n", sample.Wait.For, ForWait(sample.Wait).Explanation)
+			wantOneWording(t, ForWait(sample.Wait).Message, ForWait(sample.Wait).Explanation)
 		} else {
 			fmt.Fprintf(&all, "%s: %s\n", sample.Error.Code, ForError(sample.Error).Explanation)
+			wantOneWording(t, ForError(sample.Error).Message, ForError(sample.Error).Explanation)
 		}
 	}
 	golden.Compare(t, "explanations.txt", all.String())
@@ -89,12 +96,12 @@ func TestAdviceIsSplitOffAOneLineError(t *testing.T) {
 	}
 }
 
-func TestOnlyExplanationsRoundAMeasuredSettleTime(t *testing.T) {
+func TestAMeasuredSettleTimeIsRounded(t *testing.T) {
 	for settle, want := range map[string]string{"12.345678s": " 12s", "1.5s": " 1.5s", "2m": " 2m"} {
 		data := record.Document{"stage": "s", "settle": settle, "timeout": "5m"}
 		check := func(message string, e *record.Explanation) {
-			if !strings.Contains(message, settle) || !strings.Contains(e.String(), want) {
-				t.Errorf("want %q in the message and %q in the explanation; got %q and %q", settle, want, message, e)
+			if !strings.Contains(message, want) || !strings.Contains(e.String(), want) {
+				t.Errorf("want %q in the message and in the explanation; got %q and %q", want, message, e)
 			}
 		}
 		wait := ForWait(&record.Wait{For: record.WaitGate, Stage: "s", Data: data})
@@ -114,5 +121,89 @@ func TestAWaitIsNotCalledUsualIfTheServersLogReportsACause(t *testing.T) {
 		if strings.Contains(got, "This is usual") != usual || strings.Contains(got, "The server's log reports a full disk.") == usual {
 			t.Errorf("%q: want either the cause, or a usual wait; got %s", reason, got)
 		}
+	}
+}
+
+func wantOneWording(t *testing.T, message string, e *record.Explanation) {
+	t.Helper()
+	for _, part := range append([]string{e.Headline, e.Advice, e.Command}, e.Cause...) {
+		if !strings.Contains(message, part) || strings.Contains(message, "\n") {
+			t.Errorf("want one line with %q; got %q", part, message)
+		}
+	}
+}
+
+func TestTheMessageOfAWaitHasNoAge(t *testing.T) {
+	w := ForWait(&record.Wait{For: record.WaitNode, Data: record.Document{"code": record.CauseOtherWork, "next": "a",
+		"work_since": Time(time.Now().Add(-5 * time.Hour))}})
+	if strings.Contains(w.Message, "5h") || !strings.Contains(w.Explanation.String(), "5h") {
+		t.Errorf("want the age only in the explanation; got %q and %q", w.Message, w.Explanation)
+	}
+}
+
+func TestASoundHandOverDoesNotReadLikeAFailure(t *testing.T) {
+	w := &record.Wait{For: record.WaitNode, Since: record.Now(), Data: record.WaitData(record.Document{"code": record.CauseMaxUnavailable, "next": "n2",
+		"step": "restart", "out": int64(1), "named": []any{map[string]any{"node": "n1", "status": "UNHEALTHY"}}}, record.KeyHandedOver.Is(true))}
+	if got := waitText(w); !strings.Contains(got, "settle after the hand-over") || strings.Contains(got, "blocked") {
+		t.Errorf("want a usual wait; got %q", got)
+	}
+	w.Since = w.Since.Add(-record.RoutineFor)
+	if got := waitText(w); !strings.Contains(got, "n1 is out of service") {
+		t.Errorf("want the node that has not recovered; got %q", got)
+	}
+}
+
+func TestTextOfUsersIsNeitherRewordedNorSplit(t *testing.T) {
+	const own = "db cannot be asked: EOF; run it again"
+	for _, e := range []*record.Error{
+		{Code: record.CodeExit, Data: record.Document{"exit_code": int64(1), "last_stderr_line": own}},
+		{Code: record.CodeCancelled, Data: record.Document{"reason": own}},
+		{Code: record.CodeFailed, Message: own},
+	} {
+		if got := explainError(e).done().String(); !strings.Contains(got, own) {
+			t.Errorf("want %q; got %q", own, got)
+		}
+	}
+}
+
+func TestRejectionsKeepTheHintsThatReleasedClientsMatch(t *testing.T) {
+	for code, want := range map[string]string{record.CodePlaybookNotFound: "; apply it first", record.CodeUnknownNodes: "did you mean a?"} {
+		if got := Rejection(&record.RejectedError{Code: code, Data: record.Document{"playbook": "p", "meant": "a"}}); !strings.HasSuffix(got, want) {
+			t.Errorf("want %q at the end; got %q", want, got)
+		}
+	}
+}
+
+func TestAHoldKeepsTheWordsThatTheReleasedAnsibleRoleMatches(t *testing.T) {
+	hold := map[string]any{"node": "a", "cluster": "c", "holder": "play", "state": string(record.HoldGranted), "granted_ts": Time(record.Now())}
+	for _, w := range []*record.Wait{
+		{For: record.WaitQueue, Data: record.Document{"hold": hold}},
+		{For: record.WaitNode, Data: record.Document{"hold": hold, "code": record.CauseCopies}},
+	} {
+		for _, want := range []string{"node a is held by play (", "run: replictl node release a"} {
+			if got := ForHold(record.Run{Waiting: w}).Waiting.Message; !strings.Contains(got, want) {
+				t.Errorf("want %q; got %q", want, got)
+			}
+		}
+	}
+}
+
+func TestTheGuardsOfBuiltInPlaybooksAreExplainedWithoutTheirNames(t *testing.T) {
+	seen := 0
+	for _, p := range builtin.All() {
+		for _, stage := range values(p.Spec).objects("stages") {
+			for part, check := range stage.object("guard").object("check") {
+				seen++
+				why := map[string]any{"code": record.CauseCheckFalse, "data": map[string]any{"part": part, "check": check}}
+				got := waitText(&record.Wait{For: record.WaitGuard, Data: record.Document{"error": why}}) +
+					Error(&record.Error{Code: record.CodeGuardTimeout, Data: record.Document{"why": why}})
+				if strings.Contains(got, part) || strings.Contains(got, "guard") {
+					t.Errorf("%s: want a row in builtinChecks; got %q", p.Name, got)
+				}
+			}
+		}
+	}
+	if seen == 0 {
+		t.Error("want guards; got none")
 	}
 }

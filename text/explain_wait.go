@@ -60,7 +60,7 @@ var waitExplainers = map[record.WaitReason]explainer{
 			return v.headline("the leader can neither advance nor end the run").cause("The store reports: {error}.").advice(seeNotStorable)
 		}
 		return v.headline("the leader is too old for this run").cause("It cannot read the playbook: {error}.").
-			advice("Upgrade all replicas, or let a newer replica lead.")
+			advice("Upgrade all replicore processes, or let a newer one lead.")
 	},
 	record.WaitStore: func(v values) draft {
 		return v.with("Error", Shorten(v.text("error"))).headline("the primary store does not answer").
@@ -82,16 +82,25 @@ func waitValues(w *record.Wait) values {
 	return v
 }
 
-// explainWait builds the explanation of a wait. The draft is empty for a reason that this version does not know.
+// explainWait builds the explanation of a wait.
 func explainWait(w *record.Wait) draft { return explainWaitAt(w, record.Now()) }
 
 // explainWaitAt explains a wait as of the given time, which explainers find under the key "Now".
 func explainWaitAt(w *record.Wait, now time.Time) draft {
-	explain, v := waitExplainers[w.For], waitValues(w)
-	v["Now"], v["Routine"] = Time(now), w.Routine(now)
+	return explainWaitWith(w, waitValues(w).with("Now", Time(now)), now)
+}
+
+// explainSteadily explains a wait without ages. Messages use it, because a holder prints a message again whenever it changes.
+func explainSteadily(w *record.Wait, now time.Time) draft {
+	return explainWaitWith(w, waitValues(w), now)
+}
+
+func explainWaitWith(w *record.Wait, v values, now time.Time) draft {
+	explain := waitExplainers[w.For]
+	v["Routine"] = w.Routine(now)
 	switch {
-	case explain == nil:
-		return draft{}
+	case explain == nil: // the reason comes from a later version
+		return v.with("For", string(w.For)+optional(" of stage ", w.Stage)+optional(" on node ", w.Node)).headline("{For}").advice("The run waits until {Until}.")
 	case w.FollowsHandOver() && w.Routine(now):
 		return explainNewPrimary(v)
 	case v.object("blocks") != nil:
@@ -101,7 +110,9 @@ func explainWaitAt(w *record.Wait, now time.Time) draft {
 	case onlyHoldBlocks(w):
 		return explainHoldInTheWay(v)
 	}
-	return explain(v).causedBy(explainAwaitedHold(v))
+	held := explainAwaitedHold(v)
+	held.Headline = "at present, " + held.Headline // keeps "node" in lower case, as the released Ansible role matches it
+	return explain(v).causedBy(held)
 }
 
 func explainQueue(v values) draft {
@@ -174,4 +185,26 @@ func explainTogether(v values) draft {
 		headline(when(cancelled, "the run will be cancelled once stage {Stage} has ended"), "the run will be paused once stage {Stage} has ended").
 		cause("Stages {Stages} run together, so the run does not stop between them.").
 		advice(when(cancelled, "Their work will not be undone. To end the run now, cancel it with kill."))
+}
+
+func approvedText(v values) string {
+	if v["confirmation"] == true {
+		return "confirmed"
+	}
+	return "approved"
+}
+
+// nextText names the step or batch that a window or freeze is blocking.
+func nextText(v values) string {
+	if v.text("step") != "" {
+		return "step " + v.text("step") + " on node " + v.text("next")
+	}
+	return "the next batch"
+}
+
+func others(v values) string {
+	if n := v.number("nodes"); n > 1 {
+		return " and " + Plural(n-1, "more node")
+	}
+	return ""
 }

@@ -1,8 +1,10 @@
 package text
 
 import (
+	"fmt"
 	"strings"
 
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -33,8 +35,9 @@ func warningExplainers() map[string]explainer {
 		},
 		record.CodeNoSpareCopy: func(v values) draft {
 			v = v.with("Shard", shardText(v)).with("More", Plural(v.number("count")-1, "more shard"))
-			return v.headline("{Shard} will be unavailable during stage {stage}").
-				cause("It has no copy to spare (it has {copies} and needs {needs}).", when(v.number("count") > 1, "The same applies to {More}.")).advice(quietHour)
+			return v.headline(when(v["described"] == true, "{Shard} will be short of a copy during stage {stage}"), "{Shard} will be unavailable during stage {stage}").
+				cause("It has no copy to spare (it has {copies} and needs {needs}).", when(v.number("count") > 1, "The same applies to {More}."),
+					when(v["described"] == true, "The warning about downtime says what clients will notice.")).advice(quietHour)
 		},
 		record.CodePrimaryDown: explainPrimaryDown,
 		record.CodePrimaryFirst: parts("stage {stage} takes the primary {node} before the other nodes", "",
@@ -43,7 +46,7 @@ func warningExplainers() map[string]explainer {
 		record.CodeRanDifferently: func(v values) draft {
 			return v.with("Different", differentParts(v)).headline("step {step} of stage {stage} ran {Different}").cause(
 				when(v.text("node") != v.text("other_node"), "Node {node} differs from node {other_node}."),
-				when(v.text("node") == v.text("other_node"), "The action changed between two attempts on node {node}.")).
+				when(v.text("node") == v.text("other_node"), "The action changed between two attempts on node {node}."), whatDiffers(v)).
 				advice("Check that the difference is intended.")
 		},
 		record.CodeOldDefaults: explainOldDefaults,
@@ -88,7 +91,7 @@ func explainNodesDiffer(v values) draft {
 		return []string{line}
 	})
 	return v.with("Different", different).with("Action", action).headline("nodes have {Different} for action {Action}").causeLines(groups...).
-		cause(when(v.text("part") == "program", "Scripts and programs are compared by their content, not by their folder.")).
+		cause(whatDiffers(v)).
 		advice("Make the action the same on all nodes, unless the difference is intended.", "This warning does not block the run.")
 }
 
@@ -99,4 +102,15 @@ func explainOldDefaults(v values) draft {
 		causeLines(first.eachLine("lacks", int64(len(lacks)), func(lack values) []string { return lack.sentences("In {message}.") })...).
 		advice("To get the current defaults, "+strings.Replace(GetDefaults, "its spec", "the playbook's spec", 1)+".",
 			when(v["pinned"] == true, "Then name the new revision in the schedule."))
+}
+
+// maxLacksNamed is how many missing defaults a warning names. The most dangerous come first.
+const maxLacksNamed = 2
+
+// GetDefaults says how a playbook gets the current defaults.
+var GetDefaults = fmt.Sprintf(`write "defaults: %d" into its spec and apply it`, playbook.DefaultsNow)
+
+// KeptDefaults returns the warning that a newly applied playbook still has the older defaults of its previous revision.
+func KeptDefaults(name string) string {
+	return "playbook " + name + " keeps the earlier defaults of its last revision, which protect a cluster less; to get the current defaults, " + GetDefaults
 }

@@ -21,7 +21,7 @@ type finding struct {
 
 const (
 	replaceCertificate = "run replictl node invite --node NODE -c CLUSTER, and then the repliagent join that it prints on the node"
-	renewOwn           = "A replica that has ca renews its own certificate; its log says why that fails. Otherwise write a new certificate over the file, " +
+	renewOwn           = "A replicore process that has ca renews its own certificate; its log says why that fails. Otherwise write a new certificate over the file, " +
 		"for example with replicore ca issue."
 	renewAuthority = "For an issuing certificate, run replicore ca init --new-issuing-key where the root's key is. For a root, add a new one to " +
 		"ca_file everywhere, replace the certificates, and remove the old one."
@@ -30,23 +30,23 @@ const (
 // findings has the findings about the control plane and schedules. See clusterFindings for the others.
 var findings = map[record.FindingCode]finding{
 	record.FindingServerUnreachable: {record.SeverityError, "a server does not answer", "%d servers do not answer",
-		"Check the address, and run systemctl status replicore on that machine. If the replica is gone for good, remove it from --server or the context."},
+		"Check the address, and run systemctl status replicore on that machine. If the replicore process is gone for good, remove it from --server or the context."},
 	record.FindingLoginRefused: {record.SeverityError, "the login is refused, so most checks could not be made", "",
-		"The token may have expired: run replictl login, or get a new token. If nobody can log in, run replicore auth bootstrap on a replica."},
+		"The token may have expired: run replictl login, or get a new token. If nobody can log in, run replicore auth bootstrap on a replicore process."},
 	record.FindingIncomplete: {record.SeverityError, "not everything could be checked", "", "Remove the cause, and run replictl doctor again."},
-	record.FindingNoLeader: {record.SeverityError, "no replica leads: runs do not continue, and what is known of nodes may be old", "",
-		"Repair etcd or the store if they have findings. Otherwise, try again in a moment, and read the logs of the replicas."},
-	record.FindingReplicaUnreachable: {record.SeverityError, "a replica does not answer the others", "%d replicas do not answer the others",
-		"Check that it runs, and that the other replicas reach its api.advertise."},
-	record.FindingReplicaNotReady: {record.SeverityError, "a replica is not ready", "%d replicas are not ready",
-		"Remove the cause; the replica's log has more. It needs no restart."},
-	record.FindingReplicaVersions: {record.SeverityWarning, "the replicas have different versions", "",
-		"Finish the upgrade: install the same version on each replica, and restart it."},
-	record.FindingSingleReplica: {record.SeverityNote, "only one replica runs, so none can take over", "", "If there should be more, start them."},
+	record.FindingNoLeader: {record.SeverityError, "no replicore process leads: runs do not continue, and what is known of nodes may be old", "",
+		"Repair etcd or the store if they have findings. Otherwise, try again in a moment, and read the logs of the replicore processes."},
+	record.FindingReplicaUnreachable: {record.SeverityError, "a replicore process does not answer the others", "%d replicore processes do not answer the others",
+		"Check that it runs, and that the other replicore processes reach its api.advertise."},
+	record.FindingReplicaNotReady: {record.SeverityError, "a replicore process is not ready", "%d replicore processes are not ready",
+		"Remove the cause; the replicore process's log has more. It needs no restart."},
+	record.FindingReplicaVersions: {record.SeverityWarning, "the replicore processes have different versions", "",
+		"Finish the upgrade: install the same version on each replicore process, and restart it."},
+	record.FindingSingleReplica: {record.SeverityNote, "only one replicore process runs, so none can take over", "", "If there should be more, start them."},
 	record.FindingClock: {record.SeverityWarning, "clocks differ, which shifts schedules, and at five minutes makes new certificates invalid", "",
 		"Run NTP on each machine; timedatectl shows whether it works."},
 	record.FindingEtcdUnreachable: {record.SeverityError, "a member of etcd does not serve", "%d members of etcd do not serve",
-		"Start it, or correct etcd.endpoints. No replica leads without a majority of the members."},
+		"Start it, or correct etcd.endpoints. No replicore process leads without a majority of the members."},
 	record.FindingEtcdAlarm: {record.SeverityError, "etcd has an alarm, and refuses writes", "",
 		"For NOSPACE, run etcdctl compact, etcdctl defrag --cluster and etcdctl alarm disarm. For CORRUPT, replace the member."},
 	record.FindingEtcdSize: {record.SeverityWarning, "etcd is close to its quota, at which it refuses writes", "",
@@ -54,11 +54,11 @@ var findings = map[record.FindingCode]finding{
 	record.FindingEtcdNotCompacted: {record.SeverityWarning, "etcd has never been compacted, so it grows until it is full", "",
 		"Set auto-compaction-mode: periodic and auto-compaction-retention: 5m on each member, and restart them one after the other."},
 	record.FindingStoreUnreachable: {record.SeverityError, "the primary store does not answer: runs wait, and nodes and schedules could not be checked", "",
-		"Repair the store; runs then continue by themselves. replicore store check on a replica tries it."},
+		"Repair the store; runs then continue by themselves. replicore store check on a replicore process tries it."},
 	record.FindingStoreProblem: {record.SeverityError, "the primary store has a problem", "the primary store has %d problems",
-		"Remove the cause, and confirm that with replicore store check on a replica."},
+		"Remove the cause, and confirm that with replicore store check on a replicore process."},
 	record.FindingAuthorityUnusable: {record.SeverityError, "the certificate authority cannot be read, so no certificate is issued or renewed", "",
-		"Restore the files that ca.cert_file and ca.key_file name, and let the replica's user read them."},
+		"Restore the files that ca.cert_file and ca.key_file name, and let the replicore process's user read them."},
 	record.FindingAuthorityEnds: {record.SeverityWarning, "the certificate of an authority expires soon", "%d certificates of authorities expire soon",
 		renewAuthority},
 	record.FindingAuthorityEnded: {record.SeverityError, "the certificate of an authority has expired", "%d certificates of authorities have expired",

@@ -41,7 +41,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"the certificate of a datastore expires soon", "%d certificates of datastores expire soon", renewDatastore},
 	record.FindingNodeCertEnds: {"agent certificate expires", "the agent's certificate on {Nodes} expires {Soon}", "it expires at {not_after}",
 		"the certificate of a node expires soon", "the certificates of %d nodes expire soon",
-		"The agent should have renewed it. Check that it runs, reaches a replica and may write tls.cert_file; its log says why it fails."},
+		"The agent should have renewed it. Check that it runs, reaches a replicore process and may write tls.cert_file; its log says why it fails."},
 	record.FindingRestartRefused: {"restart would be refused", "a restart of {Nodes} would be refused", "{cause}",
 		"the restart of a node would be refused", "the restarts of %d nodes would be refused", removeObstacle},
 	record.FindingRestartWaits: {"restart would wait", "a restart of {Nodes} would wait", "{cause}",
@@ -69,7 +69,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"Add datastore or probe to the agent's file, and restart the agent."},
 	record.FindingAgentVersion: {"other agent version", "{Nodes} {Has} an agent of another version", "the agent has {version}, and the leader has {replica_version}",
 		"an agent has another version than the leader", "%d agents have another version than the leader",
-		"Upgrade the replicas first. Then upgrade the package replicante-agent, and run systemctl restart repliagent."},
+		"Upgrade the replicore processes first. Then upgrade the package replicante-agent, and run systemctl restart repliagent."},
 	record.FindingNodeDisabled: {"disabled", "{Nodes} {Is} disabled, and left out of runs", "{cause}",
 		"a node is disabled, so runs leave it out", "%d nodes are disabled, so runs leave them out",
 		"If its key may have been copied, join it again with replictl node invite -c CLUSTER --node NODE. Otherwise run replictl node enable NODE -c CLUSTER. " +

@@ -10,7 +10,7 @@ import (
 func ForOutput(m record.Output) record.Output {
 	if m.Attempt != nil && m.Attempt.Error != nil {
 		attempt := *m.Attempt
-		attempt.Error = &record.Error{Code: attempt.Error.Code, Message: Error(attempt.Error), Data: attempt.Error.Data}
+		attempt.Error = &record.Error{Code: attempt.Error.Code, Message: attemptLine(attempt.Error), Data: attempt.Error.Data}
 		m.Attempt = &attempt
 	}
 	if m.Type == record.OutputGap {

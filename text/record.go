@@ -7,15 +7,20 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
+// Error returns the message of an error, a cause or a reason, which may be nil.
+func Error(e *record.Error) string {
+	if e == nil {
+		return ""
+	}
+	return explainError(e).oneLine()
+}
+
 // ForError returns a copy of the error with its message and explanation filled in. For a failed action, the message names the step.
 func ForError(e *record.Error) *record.Error {
 	if e == nil || e.Message != "" {
 		return e
 	}
-	text := *e
-	text.Message = nodeErrorText(e)
-	text.Explanation = explainError(e).done()
-	return &text
+	return explainError(e).describe(e)
 }
 
 // ofNode returns a copy of the error with its texts filled in, and prefixed with the node's name.
@@ -26,7 +31,7 @@ func ofNode(e *record.Error) *record.Error {
 	}
 	explained := explainError(e)
 	explained.Headline = "node " + node + ": " + explained.Headline
-	return &record.Error{Code: e.Code, Message: "node " + node + ": " + Error(e), Data: e.Data, Explanation: explained.done()}
+	return explained.describe(e)
 }
 
 // ForWait returns a copy of the wait with its message and explanation filled in.
@@ -34,14 +39,13 @@ func ForWait(w *record.Wait) *record.Wait {
 	if w == nil || w.Message != "" {
 		return w
 	}
-	text := *w
-	text.Message = waitText(w)
-	text.Explanation = explainWait(w).done()
-	text.Brief = briefText(&text)
+	now := record.Now()
+	text := explainSteadily(w, now).describeWait(w)
+	text.Explanation = explainWaitAt(w, now).done()
 	if w.For == record.WaitGate {
 		text.Data = namedWithTexts(w.Data)
 	}
-	return &text
+	return text
 }
 
 // namedWithTexts returns a copy of the data of a health check wait. Each listed node gets a message that says why it is not healthy.
@@ -54,7 +58,7 @@ func namedWithTexts(data record.Document) record.Document {
 	for i, item := range named {
 		one, _ := item.(map[string]any)
 		text := maps.Clone(one)
-		if why := values(one).nested("error"); why != "" {
+		if why := values(one).inner("error").summary(); why != "" {
 			text["message"] = why
 		}
 		texts[i] = text
@@ -69,7 +73,7 @@ func ForRun(run record.Run) record.Run {
 	run.Activity, run.Progress, run.NeedsPerson = run.Doing(), run.Counted(), run.AwaitsPerson()
 	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
 	if run.RoleMovedAgain() {
-		run.Error = &record.Error{Code: run.Error.Code, Data: run.Error.Data, Message: run.Error.Message, Explanation: explainRoleMovedAgain(run.Error).done()}
+		run.Error = explainRoleMovedAgain(run.Error).describe(run.Error)
 	}
 	run.Writes = forWrites(run.Writes, run.State.Final())
 	run.FinalCheck, run.Conclusion = ForWait(run.FinalCheck), ForConclusion(run.Conclusion)
@@ -132,7 +136,7 @@ func ForPlan(plan record.Plan) record.Plan {
 		explained := explainOtherWork(values(work.Data).with("Now", Time(plan.ObservedTS)))
 		explained.Command = ""
 		explained.Advice = "If the work is still under way at the node's turn, the run waits for it, unless the rule other_work is overridden."
-		work.Message, work.Explanation = Error(work), explained.done()
+		work.Message, work.Explanation = explainError(work).summary(), explained.done()
 	}
 	plan.Stages = slices.Clone(plan.Stages)
 	for i := range plan.Stages {
@@ -161,7 +165,7 @@ func ForNode(n record.RunNode) record.RunNode {
 	n.Error = ForError(n.Error)
 	n.Stages = slices.Clone(n.Stages)
 	for i := range n.Stages {
-		n.Stages[i].Reason, n.Stages[i].Waiting = nodeErrorText(n.Stages[i].Cause), ForWait(n.Stages[i].Waiting)
+		n.Stages[i].Reason, n.Stages[i].Waiting = Error(n.Stages[i].Cause), ForWait(n.Stages[i].Waiting)
 		if n.Stages[i].Interrupted != nil {
 			interrupted := *n.Stages[i].Interrupted
 			interrupted.Error = ForError(interrupted.Error)
@@ -171,17 +175,17 @@ func ForNode(n record.RunNode) record.RunNode {
 	n.Actions = slices.Clone(n.Actions)
 	for i := range n.Actions {
 		if e := n.Actions[i].Error; e != nil {
-			n.Actions[i].Error = &record.Error{Code: e.Code, Message: Error(e), Data: e.Data, Explanation: explainError(e).done()}
+			n.Actions[i].Error = &record.Error{Code: e.Code, Message: attemptLine(e), Data: e.Data, Explanation: explainError(e).done()}
 		}
 	}
 	if n.Before != nil {
 		before := *n.Before
-		before.Reason = nodeErrorText(before.Cause)
+		before.Reason = Error(before.Cause)
 		n.Before = &before
 	}
 	n.History = slices.Clone(n.History)
 	for i := range n.History {
-		n.History[i].Reason = nodeErrorText(n.History[i].Cause)
+		n.History[i].Reason = Error(n.History[i].Cause)
 	}
 	return n
 }

@@ -8,7 +8,7 @@ import (
 func Turn(turn record.Turn, campaign record.RunState) string {
 	switch w := turn.Wait; {
 	case w != nil && w.For == record.WaitQueue:
-		return queueText(values(w.Data))
+		return explainQueue(values(w.Data)).summary()
 	case w != nil:
 		return obstacleText(string(w.For), values(w.Data)) + until(w)
 	case !turn.Open:

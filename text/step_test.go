@@ -10,14 +10,14 @@ import (
 func TestOutstandingStepsWithAlwaysAreNamed(t *testing.T) {
 	sync := map[string]any{"node": "a", "always_left": []any{"sync"}}
 	for want, got := range map[string]string{
-		"resolved by an operator; step sync has always: true, and is outstanding": Error(&record.Error{Code: record.CauseResolved, Data: sync}),
-		"steps a and b have always: true, and are outstanding": Error(&record.Error{Code: record.CodeAgentLost,
+		`resolved by an operator. Steps marked "always" still have to run on the node: sync.`: Error(&record.Error{Code: record.CauseResolved, Data: sync}),
+		"still have to run on the node: a and b.": Error(&record.Error{Code: record.CodeAgentLost,
 			Data: record.Document{"always_left": []any{"a", "b"}}}),
-		"the run; steps with always are outstanding on a (sync), and 2 more nodes: a resume, or a cancel without kill, runs them": waitText(
+		`on node a: sync. … and 2 more. The steps marked "always" run after a resume, or after a cancel without kill.`: waitText(
 			&record.Wait{For: record.WaitPause, Data: record.Document{"named": []any{sync}, "nodes": int64(3)}}),
 	} {
-		if !strings.HasSuffix(got, want) {
-			t.Errorf("%q does not end with %q", got, want)
+		if !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
 		}
 	}
 }

@@ -1,8 +1,7 @@
 // Package text turns the codes and data in records into human-readable messages. The messages themselves are never stored.
 //
-// Every error, warning and wait has two forms. The explanation has a headline, a cause and advice. The terminal and the web page
-// show it, and the files explain*.go define it. The message is a single line for logs, table cells and hooks. Released messages
-// never change, because users' alerts match them. A new code needs only an explanation, whose parts are joined to form the message.
+// The files explain*.go word each error, warning and wait once, as an explanation with a headline, a cause and advice. The terminal
+// and the web page show it. The message is the same text in one line, for logs and hooks. Wording may change in any version.
 //
 // The functions whose names begin with For return a copy of a record with its texts filled in. They never change their argument, which may be shared.
 package text

@@ -34,15 +34,6 @@ func (v values) objects(key string) []values {
 	return objects
 }
 
-// nested returns the text of the error in v[key].
-func (v values) nested(key string) string {
-	data, ok := v[key].(map[string]any)
-	if !ok {
-		return ""
-	}
-	return nodeErrorText(errorOf(data))
-}
-
 // agentAddress returns the URL of an agent, or "" if it has no port.
 func (v values) agentAddress() string { return record.AgentAddress(v.text("agent_url")) }
 

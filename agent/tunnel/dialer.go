@@ -112,7 +112,7 @@ func (d *Dialer) Connect(ctx context.Context) (io.ReadWriteCloser, error) {
 	d.mu.Lock()
 	d.last = s
 	d.mu.Unlock()
-	d.config.Log.Info("connected to a replica", "replica", s.url)
+	d.config.Log.Info("connected to a replicore process", "replica", s.url)
 	d.start(func() { d.supervise(s) })
 	return s, nil
 }
@@ -153,7 +153,7 @@ func (d *Dialer) openAny(ctx context.Context, urls []string) (*session, error) {
 		}
 		reasons = append(reasons, err.Error())
 	}
-	return nil, errors.New(cmp.Or(strings.Join(reasons, "; "), "no other replica is known"))
+	return nil, errors.New(cmp.Or(strings.Join(reasons, "; "), "no other replicore process is known"))
 }
 
 // open opens a tunnel, and waits until the replica has asked the agent to register.
@@ -192,7 +192,7 @@ func explainRefusal(url string, err error) error {
 		return err
 	}
 	if refusal.Status == http.StatusUpgradeRequired || refusal.Status == http.StatusNotFound {
-		return fmt.Errorf("%s cannot reach an agent without a port: upgrade all replicas, configure any proxy to forward HTTP Upgrade requests, "+
+		return fmt.Errorf("%s cannot reach an agent without a port: upgrade all replicore processes, configure any proxy to forward HTTP Upgrade requests, "+
 			"or set api.listen to an address", url)
 	}
 	var problem struct {
@@ -262,10 +262,10 @@ func (d *Dialer) move(s *session, why announcement) bool {
 		if why.Leave {
 			level = hclog.Warn
 		}
-		d.config.Log.Log(level, "cannot move to another replica; keeping the current connection", "replica", s.url, "error", err)
+		d.config.Log.Log(level, "cannot move to another replicore process; keeping the current connection", "replica", s.url, "error", err)
 		return false
 	}
-	d.config.Log.Info("moving to another replica", "from", s.url, "to", next.url, "asked", why.Leave)
+	d.config.Log.Info("moving to another replicore process", "from", s.url, "to", next.url, "asked", why.Leave)
 	d.handOver(s, next)
 	return true
 }

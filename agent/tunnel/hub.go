@@ -100,16 +100,16 @@ func (h *Hub) AcceptAgent(header http.Header, allowed func(cluster, node string)
 	}
 	replicas := h.config.Replicas()
 	if i := slices.IndexFunc(replicas, func(r election.Leader) bool { return !r.Tunnels }); i >= 0 {
-		return nil, fmt.Errorf("replica %s (%s) cannot reach an agent without a port: upgrade all replicas, or set api.listen to an address",
+		return nil, fmt.Errorf("replicore process %s (%s) cannot reach an agent without a port: upgrade all replicore processes, or set api.listen to an address",
 			replicas[i].Name, cmp.Or(replicas[i].Version, "an older version"))
 	}
 	switch {
 	case len(replicas) == 0:
-		return nil, errors.New("this replica does not know the other replicas yet")
+		return nil, errors.New("this replicore process does not know the others yet")
 	case h.cutOff.Load():
-		return nil, errors.New("the leader cannot reach this replica")
+		return nil, errors.New("the leader cannot reach this replicore process")
 	case h.arriving.Load() >= maxArriving:
-		return nil, errors.New("this replica is busy with other agents that register")
+		return nil, errors.New("this replicore process is busy with other agents that register")
 	}
 	if err := h.checkRoom(); err != nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (h *Hub) AcceptAgent(header http.Header, allowed func(cluster, node string)
 
 func (h *Hub) checkRoom() error {
 	if open, most := h.Agents(); open >= most {
-		return fmt.Errorf("this replica holds %d agents, and has reached its limit of open files", open)
+		return fmt.Errorf("this replicore process holds %d agents, and has reached its limit of open files", open)
 	}
 	return nil
 }
@@ -190,10 +190,10 @@ func (h *Hub) judgeLeader(replicas []election.Leader) {
 	switch was := h.cutOff.Swap(cutOff); {
 	case was == cutOff:
 	case cutOff && (leader.Tunnels || held > 0):
-		h.config.Log.Warn("the leader does not reach this replica: agents without a port are sent to other replicas; check api.advertise",
+		h.config.Log.Warn("the leader does not reach this replicore process: agents without a port are sent to the others; check api.advertise",
 			"leader", leader.Name, "url", h.config.URL, "agents", held)
 	case !cutOff:
-		h.config.Log.Info("the leader reaches this replica")
+		h.config.Log.Info("the leader reaches this replicore process")
 	}
 }
 

@@ -103,7 +103,7 @@ func (l *link) keep(ctx context.Context) {
 func (l *link) dial(ctx context.Context) (*transport.Upgraded, error) {
 	replica, known := l.hub.replica(l.instance)
 	if !known {
-		return nil, errors.New("that replica is stopped, hung, or disconnected from etcd")
+		return nil, errors.New("that replicore process is stopped, hung, or disconnected from etcd")
 	}
 	return transport.DialUpgrade(transport.ExpectController(ctx), l.hub.client, upgradeURL(replica.Advertise), transport.ProtocolLink,
 		http.Header{headerInstance: {l.instance}, headerFrom: {l.hub.config.Instance}})
@@ -169,7 +169,7 @@ func (l *link) fail(reason error) {
 	}
 	l.channel, l.reason = nil, reason
 	for _, waiting := range l.waiting {
-		waiting <- &message{Error: "the link to its replica has failed: " + reason.Error(), Away: true}
+		waiting <- &message{Error: "the link to its replicore process has failed: " + reason.Error(), Away: true}
 	}
 	clear(l.waiting)
 }
@@ -179,13 +179,13 @@ func (l *link) exchange(ctx context.Context, call *message) *message {
 	select {
 	case <-l.tried:
 	case <-ctx.Done():
-		return &message{Error: "its replica has not answered yet", NotSent: true, Away: true}
+		return &message{Error: "its replicore process has not answered yet", NotSent: true, Away: true}
 	}
 	l.mu.Lock()
 	c := l.channel
 	if c == nil {
 		defer l.mu.Unlock()
-		return &message{Error: "its replica cannot be reached: " + l.reason.Error(), NotSent: true, Away: time.Since(l.down) < awayFor}
+		return &message{Error: "its replicore process cannot be reached: " + l.reason.Error(), NotSent: true, Away: time.Since(l.down) < awayFor}
 	}
 	l.lastID++
 	call.ID = l.lastID
@@ -195,7 +195,7 @@ func (l *link) exchange(ctx context.Context, call *message) *message {
 	sent := c.send(call)
 	if !sent {
 		l.take(call.ID)
-		return &message{Error: "the link to its replica has failed", NotSent: true, Away: true}
+		return &message{Error: "the link to its replicore process has failed", NotSent: true, Away: true}
 	}
 	select {
 	case answer := <-waiting:
@@ -216,10 +216,10 @@ func (l *link) exchange(ctx context.Context, call *message) *message {
 // AcceptLink returns the handler for the link of another replica. The caller must have checked that the peer is a replica.
 func (h *Hub) AcceptLink(header http.Header) (transport.ServeUpgraded, error) {
 	if header.Get(headerInstance) != h.config.Instance {
-		return nil, fmt.Errorf("another process answers at this address: replica %s", h.config.Name)
+		return nil, fmt.Errorf("another process answers at this address: replicore process %s", h.config.Name)
 	}
 	if h.linked.Load() >= maxLinks {
-		return nil, errors.New("this replica has too many links")
+		return nil, errors.New("this replicore process has too many links")
 	}
 	from := header.Get(headerFrom)
 	return func(ctx context.Context, conn *transport.Upgraded) error {

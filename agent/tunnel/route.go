@@ -128,7 +128,7 @@ func (h *Hub) call(ctx context.Context, call *message) (*message, error) {
 	} else if l := h.link(route.instance); l != nil {
 		answer = l.exchange(ctx, call)
 	} else {
-		answer = &message{Error: "this replica stops", NotSent: true, Away: true}
+		answer = &message{Error: "this replicore process stops", NotSent: true, Away: true}
 	}
 	if answer.Status != 0 {
 		return answer, nil

@@ -107,7 +107,7 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 	} else {
 		replica, known := h.replica(instance)
 		if !known || header.Get(headerFrom) != "" {
-			return nil, errors.New("the replica that waits for this connection is gone")
+			return nil, errors.New("the replicore process that waits for this connection is gone")
 		}
 		onward := http.Header{headerTicket: {ticket}, headerInstance: {instance}, headerFrom: {h.config.Instance}}
 		serve = func(ctx context.Context, conn *transport.Upgraded) error {
@@ -127,7 +127,7 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 func (h *Hub) passOn(ctx context.Context, conn *transport.Upgraded, url string, header http.Header) error {
 	onward, err := transport.DialUpgrade(transport.ExpectController(ctx), h.client, upgradeURL(url), transport.ProtocolSecond, header)
 	if err != nil {
-		return fmt.Errorf("forward an agent's output connection to another replica: %w", err)
+		return fmt.Errorf("forward an agent's output connection to another replicore process: %w", err)
 	}
 	var copying sync.WaitGroup
 	for _, pair := range [][2]*transport.Upgraded{{conn, onward}, {onward, conn}} {

@@ -65,7 +65,7 @@ func (s *session) serve() {
 }
 
 func (s *session) ended() error {
-	return fmt.Errorf("the connection to the replica has ended (%s)", s.url)
+	return fmt.Errorf("the connection to the replicore process has ended (%s)", s.url)
 }
 
 // finish ends the registration. If it is called more than once, the first reason is kept.
@@ -163,7 +163,7 @@ func (s *session) Close() error {
 	if s.registered.Err() == nil {
 		s.dismissed.Store(true)
 	}
-	s.finish(fmt.Errorf("the replica %s no longer answers", s.url))
+	s.finish(fmt.Errorf("the replicore process %s no longer answers", s.url))
 	return nil
 }
 

@@ -156,7 +156,7 @@ func (h *Hub) exchange(ctx context.Context, call *message) *message {
 	t := h.tunnels[call.address]
 	h.mu.Unlock()
 	if t == nil {
-		return &message{Error: "it has no connection to replica " + h.config.Name, NotSent: true}
+		return &message{Error: "it has no connection to replicore process " + h.config.Name, NotSent: true}
 	}
 	return t.exchange(ctx, call)
 }

@@ -228,7 +228,7 @@ func TestAnAgentWithoutAPortWaitsForAllReplicasToBeUpgradedAndSaysSo(t *testing.
 	})
 	a := p.agent("n", false, upgraded.url)
 	wait.Until(p.t, "the agent names the old replica", func() bool {
-		return strings.Contains(a.log.String(), "replica old (0.1) cannot reach an agent without a port")
+		return strings.Contains(a.log.String(), "replicore process old (0.1) cannot reach an agent without a port")
 	})
 	if holder := p.holder(a); holder != "" {
 		t.Errorf("it is registered at %s", holder)
@@ -240,7 +240,7 @@ func TestAnAgentWithoutAPortWaitsForAllReplicasToBeUpgradedAndSaysSo(t *testing.
 	defer old.Close()
 	dialer := tunnel.NewDialer(tunnel.DialerConfig{Replicas: []string{old.URL}, Log: hclog.NewNullLogger()})
 	defer dialer.Close()
-	if _, err := dialer.Connect(t.Context()); err == nil || !strings.Contains(err.Error(), "upgrade all replicas") {
+	if _, err := dialer.Connect(t.Context()); err == nil || !strings.Contains(err.Error(), "upgrade all replicore processes") {
 		t.Errorf("at an old replica: %v", err)
 	}
 }

@@ -291,7 +291,7 @@ func errorOf(answer *http.Response, body []byte) error {
 	}
 	e.TooOld = lacksCall(answer.Request.URL.Path, e)
 	if e.TooOld {
-		e.Message = fmt.Sprintf("replicore at %s is too old for this command; upgrade all replicas (it answered: %s)", answer.Request.URL.Host, e.Message)
+		e.Message = fmt.Sprintf("replicore at %s is too old for this command; upgrade all replicore processes (it answered: %s)", answer.Request.URL.Host, e.Message)
 	}
 	if answer.StatusCode < 400 {
 		e.Message = fmt.Sprintf("%s answered %d %s, which is not a response from a control plane; nothing was changed",

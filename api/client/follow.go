@@ -25,7 +25,7 @@ var (
 	errFinished = errors.New("the run has finished")
 	// errInterrupted means that an open stream broke off.
 	errInterrupted = errors.New("the stream was interrupted")
-	errSilent      = errors.New("the replica stopped sending data")
+	errSilent      = errors.New("the replicore process stopped sending data")
 )
 
 // deliverError wraps an error from the caller's deliver function.

@@ -27,7 +27,7 @@ func enrollCommand() *cobra.Command {
 		Long: `Get the certificate of this node, with a token from replictl node enroll-token. The key is created here and never leaves
 the node. Afterwards the agent renews the certificate by itself.
 
-The configuration names the node (node), the replicas to ask (replicas), and the files for the certificate, its key and
+The configuration names the node (node), the replicore processes to ask (replicas), and the files for the certificate, its key and
 the root (tls).`,
 		Example: "  repliagent enroll --config /etc/replicante/repliagent.yaml --token - < token"}
 	file := cmd.Flags().String("config", "", "configuration `file` (repliagent.yaml)")

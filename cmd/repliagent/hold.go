@@ -85,7 +85,7 @@ func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Hol
 		return nil, err
 	}
 	if len(c.Replicas) == 0 {
-		return nil, fmt.Errorf("%s names no replicas; set REPLIAGENT_REPLICAS to the URLs of the control plane", f.file)
+		return nil, fmt.Errorf("%s lacks the setting \"replicas\"; set REPLIAGENT_REPLICAS to the URLs of the control plane", f.file)
 	}
 	own, err := credentialsOf(c, hclog.NewNullLogger())
 	if errors.Is(err, os.ErrPermission) {

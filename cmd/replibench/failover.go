@@ -17,7 +17,7 @@ import (
 func failoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "failover --store URL", Short: "Measure how soon a run continues after its leader was killed", Args: cobra.NoArgs,
-		Long: `Start a simulated fleet with its own etcd, and replicas of the control plane, each in its own process. The replicas use the
+		Long: `Start a simulated fleet with its own etcd, and several replicore processes. These use the
 MongoDB replica set at --store, in a new database replibench_…, which is kept. Start runs whose actions take 200 ms, and
 repeatedly kill the leader with SIGKILL. Measure the time from each kill until an agent starts an action from the next
 leader. The command fails if an action was started twice.`,
@@ -27,9 +27,9 @@ leader. The command fails if an action was started twice.`,
 	c := bench.FailoverConfig{Version: version.Text()}
 	flags := cmd.Flags()
 	flags.IntVar(&nodes, "nodes", 100, "number of nodes; at least 20")
-	flags.IntVar(&c.Replicas, "replicas", 3, "number of replicas; at least 2")
+	flags.IntVar(&c.Replicas, "replicas", 3, "number of replicore processes; at least 2")
 	flags.IntVar(&c.Kills, "kills", 5, "number of times that the leader is killed")
-	flags.DurationVar(&c.LeaseTTL, "lease-ttl", 10*time.Second, "etcd.lease_ttl of the replicas")
+	flags.DurationVar(&c.LeaseTTL, "lease-ttl", 10*time.Second, "etcd.lease_ttl of the replicore processes")
 	flags.StringVar(&c.Store, "store", "", "`URL` of a MongoDB replica set")
 	flags.StringVar(&c.Programs, "programs", "", "`directory` of replicore; default: the directory of this program")
 	flags.StringVarP(&output, "output", "o", "text", "text or json")

@@ -17,20 +17,20 @@ import (
 func idleCommand(log *config.Log) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "idle", Short: "Measure what a control plane uses while nothing happens", Args: cobra.NoArgs,
-		Long: `Start etcd, replicas of the control plane in processes of their own, and the agents of simulated nodes. The replicas
+		Long: `Start etcd, replicore processes, and the agents of simulated nodes. The replicore processes
 register the nodes as in a real installation. Wait until etcd has had no write for some seconds. Then measure the
-processor use of each replica for a minute, and count the writes to etcd.`,
+processor use of each replicore process for a minute, and count the writes to etcd.`,
 	}
 	var output string
 	c := bench.IdleConfig{Version: version.Text()}
 	flags := cmd.Flags()
 	flags.IntVar(&c.Nodes, "nodes", 10000, "number of nodes")
-	flags.IntVar(&c.Replicas, "replicas", 1, "number of replicas")
-	flags.BoolVar(&c.Direct, "direct", false, "agents register their nodes directly in etcd, not through the replicas")
+	flags.IntVar(&c.Replicas, "replicas", 1, "number of replicore processes")
+	flags.BoolVar(&c.Direct, "direct", false, "agents register their nodes directly in etcd, not through the replicore processes")
 	flags.BoolVar(&c.NoPort, "no-port", false, "agents have no port, as with api.listen: none")
 	flags.DurationVar(&c.Time, "time", time.Minute, "how long to measure")
 	flags.StringVar(&c.Store, "store", "", "`URL` of a MongoDB replica set, in which a new database replibench_… is kept; "+
-		"default: SQLite in a temporary directory, for one replica")
+		"default: SQLite in a temporary directory, for one replicore process")
 	flags.StringVar(&c.Programs, "programs", "", "`directory` of replicore; default: the directory of this program")
 	flags.StringVarP(&output, "output", "o", "text", "text or json")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -40,9 +40,9 @@ processor use of each replica for a minute, and count the writes to etcd.`,
 		case c.Replicas < 1:
 			return errors.New("--replicas must be at least 1")
 		case c.Replicas > 1 && c.Store == "":
-			return errors.New("--store is missing: several replicas need a MongoDB replica set")
+			return errors.New("--store is missing: several replicore processes need a MongoDB replica set")
 		case c.Direct && c.NoPort:
-			return errors.New("--direct and --no-port exclude each other: agents without a port register through the replicas")
+			return errors.New("--direct and --no-port exclude each other: agents without a port register through the replicore processes")
 		case c.Time < time.Second:
 			return errors.New("--time must be at least 1s")
 		case output != "text" && output != "json":

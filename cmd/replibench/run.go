@@ -42,8 +42,8 @@ With --limits, run the same step again in about 100 batches with groups, order_b
 control plane's processor time per node with that of the first run. All agents are asked for facts before each batch;
 the cost of that without a control plane is measured too.
 
-With --replicas, start that many replicas in processes of their own. The agents dial the replicas. The bare
-fan-out then goes through the replicas too, and the memory is that of all replicas together.
+With --replicas, start that many separate replicore processes. The agents dial them. The bare
+fan-out then goes through them too, and the memory is that of all replicore processes together.
 
 The memory figures are the control plane's peak memory, and its growth per node since startup.`,
 	}
@@ -62,9 +62,9 @@ The memory figures are the control plane's peak memory, and its growth per node 
 	flags.StringVar(&fleet.Command, "command", "", "`program` that each agent runs; default: an action that does nothing")
 	flags.BoolVar(&c.Ansible, "ansible", false, "also measure Ansible (must be installed) with one host per node; it runs --command, or else \"true\"")
 	flags.BoolVar(&c.Limits, "limits", false, "also measure a run in about 100 batches with groups, order_by, guard and max_unavailable")
-	flags.IntVar(&replicas.Replicas, "replicas", 0, "number of replica processes, to which the agents connect; default: one in-process replica that connects to the agents")
+	flags.IntVar(&replicas.Replicas, "replicas", 0, "number of replicore processes, to which the agents connect; default: a control plane inside this process, which connects to the agents")
 	flags.StringVar(&replicas.Programs, "programs", "", "with --replicas, the `directory` of replicore; default: the directory of this program")
-	flags.BoolVar(&replicas.Kill, "kill", false, "with several replicas, kill a follower at the end, and measure how long its agents take to reconnect")
+	flags.BoolVar(&replicas.Kill, "kill", false, "with several replicore processes, kill a follower at the end, and measure how long its agents take to reconnect")
 	flags.StringVarP(&output, "output", "o", "text", "text or json")
 	flags.StringVar(&profile, "cpuprofile", "", "write a CPU profile of the control plane during the run to `FILE`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
@@ -80,7 +80,7 @@ The memory figures are the control plane's peak memory, and its growth per node 
 		case replicas.Replicas < 0:
 			return errors.New("--replicas must not be negative")
 		case replicas.Replicas > 1 && c.Store == "":
-			return errors.New("--store is missing: several replicas need a MongoDB replica set")
+			return errors.New("--store is missing: several replicore processes need a MongoDB replica set")
 		case replicas.Kill && replicas.Replicas < 2:
 			return errors.New("--kill requires --replicas to be at least 2")
 		case replicas.Replicas > 0 && (profile != "" || c.Limits):

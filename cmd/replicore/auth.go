@@ -35,7 +35,7 @@ func authBootstrapCommand() *cobra.Command {
 		Long: `Create a token with all permissions, and print it. Use it for the initial setup, or when all tokens are lost:
 create tokens and bindings for people and programs (replictl auth), then revoke this token.
 
-The token is written straight into the primary store. Anybody who can read the configuration of a replica can do this.`}
+The token is written straight into the primary store. Anybody who can read the configuration of a replicore process can do this.`}
 	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "the `duration` after which the token expires")
 	return onStore(cmd, existing(config.LoadStore), &store.Config{Shared: true}, func(ctx context.Context, _ config.Core, s store.Store) error {
 		if ttl <= 0 {

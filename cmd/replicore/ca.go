@@ -25,7 +25,7 @@ func caCommand() *cobra.Command {
 		Use: "ca", Short: "Manage the built-in certificate authority", Args: cobra.NoArgs,
 		Long: `Manage the built-in certificate authority, for installations that have none of their own.
 
-Every replica that may lead needs issuing.crt and issuing.key, to issue certificates to agents and to renew its own.
+Every replicore process that may lead needs issuing.crt and issuing.key, to issue certificates to agents and to renew its own.
 root.key is needed only to create a new issuing key. Keep root.key offline.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
@@ -80,8 +80,8 @@ func caInitCommand() *cobra.Command {
 			fmt.Fprintf(cmd.OutOrStdout(), `The certificate authority of installation %s is in %s:
   %s     for everyone: tls.ca_file
   %s     for nobody: move it to a safe place
-  %s  for every replica, as %s
-Next, a certificate for each replica:
+  %s  for every replicore process, as %s
+Next, a certificate for each replicore process:
   replicore ca issue core-1 --host HOSTNAME --dir %s --out /var/lib/replicante/tls
 `, installation, dir, ca.RootCertificate, ca.RootKey, ca.IssuingCertificate, "ca.cert_file, with "+ca.IssuingKey+" as ca.key_file", dir)
 			return nil
@@ -104,7 +104,7 @@ func replaceIssuingKey(out io.Writer, dir string) error {
 	if err := issuing.Save(dir, ca.IssuingCertificate, ca.IssuingKey, true); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "%s has a new issuing key; the certificates that the old one issued stay valid.\nCopy %s and %s to every replica.\n",
+	fmt.Fprintf(out, "%s has a new issuing key; the certificates that the old one issued stay valid.\nCopy %s and %s to every replicore process.\n",
 		dir, ca.IssuingCertificate, ca.IssuingKey)
 	return nil
 }
@@ -118,8 +118,8 @@ func caIssueCommand() *cobra.Command {
 	var node bool
 	var hosts []string
 	var ttl time.Duration
-	cmd := &cobra.Command{Use: "issue NAME --host HOST…", Short: "Create a key and a certificate for a replica or a node",
-		Long: `Create a key and a certificate for a replica: NAME.key and NAME.crt, with the root's certificate as ca.crt.
+	cmd := &cobra.Command{Use: "issue NAME --host HOST…", Short: "Create a key and a certificate for a replicore process or a node",
+		Long: `Create a key and a certificate for a replicore process: NAME.key and NAME.crt, with the root's certificate as ca.crt.
 
 With --node, they are for the agent of a node, and NAME is CLUSTER/NODE. Prefer repliagent join for agents: it creates
 the key on the node, and the key stays there.`,
@@ -136,7 +136,7 @@ the key on the node, and the key stays there.`,
 			}
 			// An agent's certificate needs no host name, because replicas verify the node name instead.
 			if len(hosts) == 0 && !node {
-				return errors.New("--host is missing\n  Give each name or address that clients use to reach the replica")
+				return errors.New("--host is missing\n  Give each name or address that clients use to reach the replicore process")
 			}
 			subject := ca.Subject{Path: peer.URI().Path, Hosts: hosts}
 			if node {
@@ -162,7 +162,7 @@ the key on the node, and the key stays there.`,
 		}}
 	caDir(cmd, &dir)
 	cmd.Flags().StringVar(&out, "out", ".", "the `directory` to write to")
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "a `name` or address that clients use to reach the replica or node; may be repeated")
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "a `name` or address that clients use to reach the replicore process or node; may be repeated")
 	cmd.Flags().BoolVar(&node, "node", false, "the certificate is for the agent of a node")
 	cmd.Flags().DurationVar(&ttl, "ttl", ca.Life, "how long the certificate is valid; programs renew it when a third of its lifetime is left")
 	return cmd

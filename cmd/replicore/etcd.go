@@ -43,8 +43,8 @@ type etcdUsers struct {
 
 func etcdInitAuthCommand() *cobra.Command {
 	var users etcdUsers
-	cmd := &cobra.Command{Use: "init-auth [--cluster ID]… [--enable]", Short: "Create users and roles in etcd, for replicas and for the agents of each cluster",
-		Long: `Create users and roles in etcd. All replicas share one user, which may read and write the keys of the installation. The
+	cmd := &cobra.Command{Use: "init-auth [--cluster ID]… [--enable]", Short: "Create users and roles in etcd, for replicore processes and for the agents of each cluster",
+		Long: `Create users and roles in etcd. All replicore processes share one user, which may read and write the keys of the installation. The
 agents of each cluster share one user, which may read and write only the keys of that cluster's nodes. You can repeat
 the command, for example to add clusters.
 
@@ -137,7 +137,7 @@ func (u *etcdUsers) all(prefix string) ([]etcd.User, error) {
 			name = agent
 		}
 		if name == "" || name == etcd.RootRole {
-			return nil, fmt.Errorf("--certificate: %q is not a name for a replica or an agent", name)
+			return nil, fmt.Errorf("--certificate: %q is not a name for a replicore process or an agent", name)
 		}
 		user.Name = name
 		all = append(all, user)

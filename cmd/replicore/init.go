@@ -241,7 +241,7 @@ ca:
   cert_file: %s
   key_file: %s
 store:
-  url: %s    # without etcd.endpoints, the replica has an etcd of its own
+  url: %s    # without etcd.endpoints, the replicore process has an etcd of its own
 runs:
   finished_ttl: 90d    # after a change, run replicore store init --set-finished-ttl
 `, quote(name), quote(listen), quote("https://"+net.JoinHostPort(i.hosts[0], strconv.Itoa(i.port))), more,

@@ -16,9 +16,9 @@ import (
 
 func serverCommand(hangups <-chan os.Signal) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "server --config FILE", Short: "Run one replica of the control plane", Args: cobra.NoArgs,
-		Long: `Run one replica of the control plane. Any number of replicas can share the same etcd and primary store. One replica
-leads, and another takes over if the leader fails. A single replica with SQLite embeds etcd, unless etcd.endpoints is set.`,
+		Use: "server --config FILE", Short: "Run one replicore process", Args: cobra.NoArgs,
+		Long: `Run one replicore process. Any number of replicore processes can share the same etcd and primary store. One replicore process
+leads, and another takes over if the leader fails. A single replicore process with SQLite embeds etcd, unless etcd.endpoints is set.`,
 	}
 	file := cmd.Flags().String("config", "", "configuration `file` (replicore.yaml)")
 	config.CoreFlags(cmd.Flags())

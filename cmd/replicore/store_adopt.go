@@ -15,9 +15,9 @@ import (
 func storeAdoptCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "adopt-etcd", Short: "Bind etcd to this primary store",
 		Long: `Bind etcd to this primary store, and replace any earlier binding. Use this after etcd was set up
-again, or after the store was replaced on purpose. Do not use it while replicas run with this etcd and another store.
+again, or after the store was replaced on purpose. Do not use it while replicore processes run with this etcd and another store.
 
-Replicas refuse to lead while etcd is unbound or bound to another store, because terms of different stores cannot be
+Replicore processes refuse to lead while etcd is unbound or bound to another store, because terms of different stores cannot be
 compared.`}
 	return onStore(cmd, existing(config.LoadCore), &store.Config{Shared: true}, func(ctx context.Context, core config.Core, s store.Store) error {
 		term, err := s.Term(ctx)

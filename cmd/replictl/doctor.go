@@ -24,7 +24,7 @@ import (
 func doctor(t *tool) *cobra.Command {
 	var cluster string // unlike other commands, doctor ignores the context's cluster
 	cmd := &cobra.Command{Use: "doctor [--cluster C]", Short: "Check the installation and its clusters, and say what to do about each problem", Args: usage.Needs(),
-		Long: `Check replicas, etcd, the store, clocks, certificates, and the clusters and schedules that you may read. For each cluster,
+		Long: `Check replicore processes, etcd, the store, clocks, certificates, and the clusters and schedules that you may read. For each cluster,
 doctor says whether writes are down, and whether its servers would survive a restart. Nothing is changed.
 
 
@@ -104,7 +104,7 @@ func examine(ctx context.Context, c *client.Client, cluster string) record.Check
 	case answer.Status == http.StatusUnauthorized, answer.Status == http.StatusTooManyRequests:
 		checkup.Findings.Add(record.FindingLoginRefused, record.Case{Detail: answer.Message})
 	case answer.Status == http.StatusNotFound && cluster == "":
-		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: "the replica is too old to check its installation; upgrade it"})
+		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: "the replicore process is too old to check its installation; upgrade it"})
 	default:
 		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: err.Error()})
 	}

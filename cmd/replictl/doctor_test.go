@@ -151,8 +151,8 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 			p.t.Cleanup(old.Close)
 			p.servers = []string{old.URL}
 		}},
-		{"nobody leads", "no_leader", 1, "no replica leads", func(p *installation) { p.Elect("", "") }},
-		{"another replica answers at the address", "replica_unreachable", 1, "replica core-3 answers at", func(p *installation) { p.replica("test", p.Replica("core-3")) }},
+		{"nobody leads", "no_leader", 1, "no replicore process leads", func(p *installation) { p.Elect("", "") }},
+		{"another replica answers at the address", "replica_unreachable", 1, "replicore process core-3 answers at", func(p *installation) { p.replica("test", p.Replica("core-3")) }},
 		{"a replica is not ready", "replica_not_ready", 1, "core-2: file descriptors", func(p *installation) {
 			p.replica("test", p.Replica("core-2", func(c *api.Config) {
 				c.NotReady = func(context.Context) []string { return []string{"file descriptors: none left", api.NoLeaderKnown} }

@@ -49,7 +49,7 @@ func TestRunsAreFoundAndTheirHistoryIsShown(t *testing.T) {
 	}
 	shows(d.ok("run", "list", "--reason", "disk"), `BY +REASON`, `disk-person +disk patch`)
 	shows(d.ok("__complete", "run", "list", "--requested-by", ""), "kernel-person")
-	d.fails(2, `--since: "7" is not a valid time`+"\n  Write for example 7d", "run", "list", "--since", "7")
+	d.fails(2, `--since: "7" is not a valid time; write for example 7d`, "run", "list", "--since", "7")
 	d.fails(2, "--since must be before --until", "run", "list", "--since", "1d", "--until", "2d")
 
 	shows(d.ok("playbook", "stats", "restart"), `1 DONE, 1 FAILED, 0 CANCELLED`, `Failed: +1 \(50%\)`, `Usual: +\S+s \(median of 1 run,`,

@@ -146,7 +146,7 @@ func (t *tool) nodeHistory() *cobra.Command {
 func (t *tool) nodeDisable() *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{Use: "disable NODE [--cluster C]", Short: "Refuse the certificate of a node, and run nothing on it", Args: usage.Needs("NODE"),
-		Long: `Refuse the certificate of a node, and run nothing on it. Every replica refuses the certificate within 5 seconds, and it
+		Long: `Refuse the certificate of a node, and run nothing on it. Every replicore process refuses the certificate within 5 seconds, and it
 is not renewed. Runs leave the node out: no guard, health check or limit counts it.
 
 A running action on the node is not stopped, and the control plane does not learn how it ends.

@@ -13,14 +13,14 @@ import (
 )
 
 func (t *tool) replica() *cobra.Command {
-	return group("replica", "Show the replicas of the control plane", t.replicaList())
+	return group("replica", "Show the replicore processes", t.replicaList())
 }
 
 func (t *tool) replicaList() *cobra.Command {
-	return &cobra.Command{Use: "list", Short: "List the running replicas, the leader first", Args: usage.Needs(),
-		Long: `List the running replicas, the leader first. During an upgrade, the list shows which replicas still have the old version.
+	return &cobra.Command{Use: "list", Short: "List the running replicore processes, the leader first", Args: usage.Needs(),
+		Long: `List the running replicore processes, the leader first. During an upgrade, the list shows which ones still have the old version.
 
-TERM is the leader's term. SCHEMA is the latest schema of the primary store that the replica supports.`,
+TERM is the leader's term. SCHEMA is the latest schema of the primary store that the replicore process supports.`,
 		RunE: listing(t, (*client.Client).Replicas, replicaTable)}
 }
 
@@ -38,7 +38,7 @@ func replicaTable(replicas []client.Leader) layout.Listing {
 }
 
 func (t *tool) leader() *cobra.Command {
-	return &cobra.Command{Use: "leader", Short: "Show which replica leads", Args: usage.Needs(),
+	return &cobra.Command{Use: "leader", Short: "Show which replicore process leads", Args: usage.Needs(),
 		RunE: t.calling(func(ctx context.Context, c *client.Client, _ []string) error {
 			leader, err := c.Leader(ctx)
 			if err != nil {

@@ -105,7 +105,7 @@ Exit codes:
 	root.SetVersionTemplate("replictl {{.Version}}\n")
 	root.SetFlagErrorFunc(usage.WrongFlag)
 	f := root.PersistentFlags()
-	f.StringSliceP("server", "s", []string{"http://127.0.0.1:16016"}, "`URL`s of the control plane's replicas, separated by commas")
+	f.StringSliceP("server", "s", []string{"http://127.0.0.1:16016"}, "`URL`s of the replicore processes, separated by commas")
 	f.String("ca-file", "", "the `file` with the root certificates that verify the servers (default: those of the system)")
 	f.String("context", "", "the `name` of the context to use")
 	f.String("config", "", "the `file` that contains the contexts (default: replictl/config.yaml in the user's configuration directory)")

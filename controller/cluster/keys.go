@@ -207,7 +207,7 @@ func (v *Inventory) vanish(key record.NodeKey, now time.Time) {
 	known.Disabled = false
 	reason := "the node has no key in etcd: its agent has stopped or cannot reach etcd"
 	if known.AgentURL == wire.NoPort {
-		reason = "its agent has no connection to a replica: it has stopped, or cannot reach any"
+		reason = "its agent has no connection to a replicore process: it has stopped, or cannot reach any"
 	}
 	v.unreachable(known, reason, now)
 }

@@ -97,7 +97,7 @@ func (c *StatusCheck) Within(ctx context.Context, names []string, limit time.Dur
 		case ctx.Err() == nil:
 			nodes[i] = c.inventory.unanswered(nodes[i], "has not answered yet")
 		case nodes[i].AgentURL == wire.NoPort:
-			nodes[i] = c.inventory.unanswered(nodes[i], "did not answer within "+limit.String()+"; the replica that it is connected to may be down")
+			nodes[i] = c.inventory.unanswered(nodes[i], "did not answer within "+limit.String()+"; the replicore process that it is connected to may be down")
 		default:
 			nodes[i] = c.inventory.unanswered(nodes[i], "did not answer within "+limit.String())
 		}

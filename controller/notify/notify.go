@@ -113,7 +113,7 @@ func (n *Notifier) Run(ctx context.Context) error {
 }
 
 // noSuchHook is the reason recorded on a delivery whose hook is not configured on the leader.
-const noSuchHook = "the leader has no hook of this name: give all replicas the same notify, or ignore this if the hook was removed"
+const noSuchHook = "the leader has no hook of this name: give all replicore processes the same notify, or ignore this if the hook was removed"
 
 // reportUnknown logs the hooks that have deliveries but are not configured on this replica. It also records the reason on those
 // deliveries, where operators can list it.

@@ -390,3 +390,49 @@ func TestASwitchoverIsDoneOnlyIfTheRoleIsWhereItShouldBe(t *testing.T) {
 		}
 	}
 }
+
+func TestARunTellsAForgottenNodeFromADisabledOne(t *testing.T) {
+	w := copyOn(t, 5, "restart", nil)
+	(&wideWorld{world: w.world}).skip("node-4", policy.Disabled("repair", "op"))
+	w.load(false)
+	w.after("node-2/restart")
+	delete(w.known, "node-5")
+	w.apply(policy.Forgotten{Node: "node-5", Actor: "op"})
+	w.endsAs(record.RunDone, "left out node-4 (disabled), node-5 (forgotten); the primary is node-2")
+}
+
+func TestALongerSettleTimeSaysWhy(t *testing.T) {
+	for delayMS, want := range map[int64]string{
+		0:      "for 30s. Early batches are watched for longer. The settle time of the next batch is 5s.",
+		96_000: "for 2m24s. That is longer than the settle time of 30s, because an earlier node went down again 1m36s after",
+	} {
+		w := copyOf(t, "restart")
+		w.after("node-2/restart")
+		w.run.Stages[0].DelayMS = delayMS
+		w.crash()
+		w.moveUntil(func() bool {
+			return w.run.State.Final() || w.run.Waiting != nil && strings.Contains(text.ForWait(w.run.Waiting).Message, want)
+		})
+		if w.run.State.Final() {
+			t.Errorf("want a wait with %q; got\n%s", want, w.story())
+		}
+	}
+}
+
+func TestAShardIsNotCalledUnavailableIfItsDriverSaysWhatClientsNotice(t *testing.T) {
+	for want, caveats := range map[string][]record.Caveat{
+		"will be unavailable":     nil,
+		"will be short of a copy": {{Code: record.CodeDowntime, Message: "majority writes wait", Actions: record.StopActions}},
+	} {
+		w := copyOn(t, 2, "restart", nil)
+		create, known := &record.Commit{Run: w.run}, []record.Node{}
+		for _, name := range sorted(w.known) {
+			n := w.known[name]
+			n.Shards, n.Upkeep.Caveats = []record.Shard{{ID: "rs", Role: n.Role, MinHealthyCopies: 2}}, caveats
+			create.Nodes, known = append(create.Nodes, w.nodes[name]), append(known, n)
+		}
+		if got, _ := policy.Warnings(create, w.spec, known, true); len(got) != 1 || !strings.Contains(text.Error(&got[0]), want) {
+			t.Errorf("want one warning with %q; got %+v", want, got)
+		}
+	}
+}

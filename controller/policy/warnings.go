@@ -52,9 +52,14 @@ func noSpareCopies(stage string, tight []choose.Tight) (warnings []record.Error)
 	slices.SortStableFunc(tight, func(a, b choose.Tight) int { return cmp.Compare(a.Copies, b.Copies) })
 	for len(tight) > 0 && len(warnings) < choose.MaxNamed {
 		first, all := tight[0], len(tight)
-		tight = slices.DeleteFunc(tight, func(t choose.Tight) bool { return t.Copies == first.Copies && t.Needs == first.Needs })
-		warnings = append(warnings, record.Error{Code: record.CodeNoSpareCopy, Data: record.Document{
-			"stage": stage, "shard": first.ID, "copies": int64(first.Copies), "needs": int64(first.Needs), "count": int64(all - len(tight))}})
+		tight = slices.DeleteFunc(tight, func(t choose.Tight) bool {
+			return t.Copies == first.Copies && t.Needs == first.Needs && t.Described == first.Described
+		})
+		data := record.Document{"stage": stage, "shard": first.ID, "copies": int64(first.Copies), "needs": int64(first.Needs), "count": int64(all - len(tight))}
+		if first.Described {
+			data["described"] = true
+		}
+		warnings = append(warnings, record.Error{Code: record.CodeNoSpareCopy, Data: data})
 	}
 	return warnings
 }

@@ -7,21 +7,21 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: No replica leads, so no run continues.
-          description: See which replicas are up and what they log, and whether etcd and the store answer. `replictl leader` asks them.
+          summary: No replicore process leads, so no run continues.
+          description: See which replicore processes are up and what they log, and whether etcd and the store answer. `replictl leader` asks them.
       - alert: ReplicanteTwoLeaders
         expr: sum(replicante_leading) > 1
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} replicas report that they lead."
+          summary: "{{ $value }} replicore processes report that they lead."
           description: Only one of them can change runs. Does this Prometheus read two installations? Then give each a label, and sum by it.
       - alert: ReplicanteLeadershipChangesOften
         expr: round(sum(increase(replicante_takeovers_total[15m]))) > 3 # rounded, because increase() extrapolates 3 changes to about 3.2
         labels: {severity: ticket}
         annotations:
           summary: The leader changed more than 3 times in 15 minutes.
-          description: The reasons are in `replicante_leaderships_lost_total` and in the logs. Often etcd is slow, or a replica has too little processor time.
+          description: The reasons are in `replicante_leaderships_lost_total` and in the logs. Often etcd is slow, or a replicore process has too little processor time.
       - alert: ReplicanteStoreUnavailable
         expr: max(replicante_store_unavailable) > 0
         for: 30s
@@ -76,15 +76,15 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "The leader does not reach {{ $labels.instance }}, which sends its agents to other replicas."
-          description: Check its api.advertise, and the network between the replicas. See docs/troubleshooting/connections.md.
+          summary: "The leader does not reach {{ $labels.instance }}, which sends its agents to other replicore processes."
+          description: Check its api.advertise, and the network between the replicore processes. See docs/troubleshooting/connections.md.
       - alert: ReplicanteReplicaFillsUp
         expr: max by (instance) (replicante_agent_connections / replicante_agent_connections_max) > 0.8
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanizePercentage }} of the agents that it can."
-          description: It has little room for those of a replica that fails. See "A replica is full" in docs/troubleshooting/connections.md.
+          description: It has little room for those of a replicore process that fails. See "An agent cannot register" in docs/troubleshooting/connections.md.
       - alert: ReplicanteHookFails
         expr: max by (hook) (replicante_notify_lag_seconds) > 900 or max by (hook) (replicante_notify_undelivered) > 0
         for: 5m
@@ -97,7 +97,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.certificate }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          description: Certificates of the built-in authority are renewed long before, unless the replica logs why not. Replace your own; the replica reads the files again by itself.
+          description: Certificates of the built-in authority are renewed long before, unless the replicore process logs why not. Replace your own; the replicore process reads the files again by itself.
       - alert: ReplicanteEtcdCertificateExpires
         expr: min by (certificate) (replicante_cert_expiry_seconds{certificate=~"https://.*"}) < 2592000
         labels: {severity: ticket}

@@ -14,8 +14,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: No replica leads, so no run continues.
-              description: See which replicas are up and what they log, and whether etcd and the store answer. `replictl leader` asks them.
+              summary: No replicore process leads, so no run continues.
+              description: See which replicore processes are up and what they log, and whether etcd and the store answer. `replictl leader` asks them.
       - {eval_time: 10m, alertname: ReplicanteNoLeader}
       - {eval_time: 10m, alertname: ReplicanteTwoLeaders}
 
@@ -28,8 +28,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: No replica leads, so no run continues.
-              description: See which replicas are up and what they log, and whether etcd and the store answer. `replictl leader` asks them.
+              summary: No replicore process leads, so no run continues.
+              description: See which replicore processes are up and what they log, and whether etcd and the store answer. `replictl leader` asks them.
 
   - name: etcd fills up, and is full
     interval: 1m

@@ -66,7 +66,7 @@ func (a *Agent) check(s *source) {
 	for _, replica := range a.Replicas {
 		switch u, ok := webURL(replica); {
 		case !ok || u.Path != "" && u.Path != "/":
-			s.invalid("replicas", "%q is not a valid replica URL; write for example %score-1:16016", hideSecrets(replica), a.TLS.Scheme())
+			s.invalid("replicas", "%q is not a valid replicore URL; write for example %score-1:16016", hideSecrets(replica), a.TLS.Scheme())
 		case u.Scheme+"://" == a.TLS.Scheme() || a.TLS.Mode == TLSOptional:
 		case a.TLS.Used():
 			s.invalid("replicas", "%q does not use TLS, but the tls section is set; write https://%s", hideSecrets(replica), u.Host)
@@ -137,10 +137,10 @@ func (c Command) checkSettings(s *source, prefix string) {
 // checkNoPort checks an agent that is reached only through its connection to a replica.
 func (a *Agent) checkNoPort(s *source) {
 	if len(a.Replicas) == 0 {
-		s.invalid("api.listen", "is none, so the agent needs replicas to connect to; write for example replicas: [%score-1:16016]", a.TLS.Scheme())
+		s.invalid("api.listen", "is none, so the agent needs replicore processes to connect to; write for example replicas: [%score-1:16016]", a.TLS.Scheme())
 	}
 	if len(a.Etcd.Endpoints) > 0 {
-		s.invalid("etcd.endpoints", "an agent with api.listen: none registers through the replicas; remove etcd.endpoints")
+		s.invalid("etcd.endpoints", "an agent with api.listen: none registers through the replicore processes; remove etcd.endpoints")
 	}
 	if a.API.Advertise != "" {
 		s.invalid("api.advertise", "an agent with api.listen: none has no address; remove api.advertise")
@@ -207,7 +207,7 @@ func (a API) check(s *source, t TLS) {
 	host, port, splits := splitListen(a.Listen)
 	switch {
 	case a.Listen == ListenNone:
-		s.invalid("api.listen", "only an agent can use the value \"none\"; a replica needs an address, for example 127.0.0.1:16016")
+		s.invalid("api.listen", "only an agent can use the value \"none\"; a replicore process needs an address, for example 127.0.0.1:16016")
 	case !splits:
 		s.invalid("api.listen", "%q is not a valid address; write for example 127.0.0.1:16016", a.Listen)
 	case !a.Insecure && !loopback(host) && !t.Used():

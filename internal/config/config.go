@@ -24,9 +24,9 @@ import (
 
 // Core configures one replica of the control plane.
 type Core struct {
-	Name       string     `key:"name" usage:"name of this replica (default: the host name)"`
+	Name       string     `key:"name" usage:"name of this replicore process (default: the host name)"`
 	API        API        `key:"api" usage:"where the program serves HTTP"`
-	TLS        TLS        `key:"tls" usage:"the certificate of the replica, and the roots that it trusts"`
+	TLS        TLS        `key:"tls" usage:"the certificate of the replicore process, and the roots that it trusts"`
 	CA         CA         `key:"ca" usage:"the built-in certificate authority, which issues certificates to nodes when they enrol"`
 	Metrics    Metrics    `key:"metrics" usage:"where the program serves its metrics"`
 	Auth       Auth       `key:"auth" usage:"authentication and authorization"`
@@ -42,7 +42,7 @@ type Core struct {
 // API is where a program serves HTTP, and the URL under which others reach it.
 type API struct {
 	Listen    string   `key:"listen" usage:"address to serve HTTP on"`
-	Advertise string   `key:"advertise" usage:"URL that replicas use to reach this program (default: the listen address, with https:// where tls is set)"`
+	Advertise string   `key:"advertise" usage:"URL that replicore processes use to reach this program (default: the listen address, with https:// where tls is set)"`
 	Insecure  bool     `key:"insecure" usage:"allow serving without TLS on an address that other machines can reach"`
 	Hosts     []string `key:"hosts" empty:"unset" usage:"more host names that clients may use, such as a load balancer's"`
 }
@@ -78,7 +78,7 @@ type Metrics struct {
 
 // Etcd configures the connection to etcd.
 type Etcd struct {
-	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer (if no URL is set, a replica that uses SQLite runs an embedded etcd)"`
+	Endpoints    []string      `key:"endpoints" usage:"URLs of etcd 3.4 or newer (if no URL is set, a replicore process that uses SQLite runs an embedded etcd)"`
 	Prefix       string        `key:"prefix" usage:"prefix of every key in etcd; installations that share an etcd need different prefixes"`
 	LeaseTTL     time.Duration `key:"lease_ttl" usage:"how long etcd keeps the keys of a program that has stopped answering"`
 	Username     string        `key:"username" usage:"user name for etcd"`
@@ -88,7 +88,7 @@ type Etcd struct {
 
 // Store is the primary store to use.
 type Store struct {
-	URL      string `key:"url" usage:"URL of the primary store: mongodb://…?replicaSet=…, or sqlite:///… for a single replica"`
+	URL      string `key:"url" usage:"URL of the primary store: mongodb://…?replicaSet=…, or sqlite:///… for a single replicore process"`
 	Database string `key:"database" usage:"name of the database in MongoDB"`
 	TLS      Files  `key:"tls" usage:"TLS files for connecting to MongoDB, if its URL contains tls=true (default: the files in the top-level tls section)"`
 }
@@ -122,7 +122,7 @@ type Agent struct {
 	Node       Node               `key:"node" usage:"the node that the agent runs on"`
 	API        API                `key:"api" usage:"where the program serves HTTP"`
 	TLS        TLS                `key:"tls" usage:"the certificate of the agent, and the roots that it trusts"`
-	Replicas   []string           `key:"replicas" usage:"URLs of the replicas that the agent connects to and gets its certificate from"`
+	Replicas   []string           `key:"replicas" usage:"URLs of the replicore processes that the agent connects to and gets its certificate from"`
 	Etcd       Etcd               `key:"etcd" usage:"the connection to etcd"`
 	DataDir    string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
 	Actions    map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the commands that the agent may run, by name, in addition to the commands in actions_dir. A step refers to a command by this name"`

@@ -16,7 +16,7 @@ import (
 
 // CoreKeys returns the table of keys for a replica's config file. Keys that a flag or the environment can set are never marked as required.
 func CoreKeys() *keys.Mapping {
-	return document("replicore.yaml", "The configuration of a replica of the control plane.", defaultCore())
+	return document("replicore.yaml", "The configuration of a replicore process.", defaultCore())
 }
 
 // AgentKeys returns the table of keys for an agent's config file.

@@ -82,7 +82,7 @@ func (c CA) check(s *source, t TLS) {
 	case c.Used() && (c.CertFile == "" || c.KeyFile == ""):
 		s.invalid("ca", "has only one of cert_file and key_file; set both or neither")
 	case c.Used() && !t.Used():
-		s.invalid("ca", "is set, but not used: the replica has no certificate; set tls.cert_file, tls.key_file and tls.ca_file")
+		s.invalid("ca", "is set, but not used: the replicore process has no certificate; set tls.cert_file, tls.key_file and tls.ca_file")
 	}
 }
 

@@ -258,7 +258,7 @@ func (m *material) takePair(files TLSFiles) error {
 // takeSelf extracts the identity from the program's own certificate, and checks that peers with the same roots would accept it.
 func (m *material) takeSelf(files TLSFiles) error {
 	if m.chain == nil || m.roots == nil {
-		return errors.New("TLS between replicas and agents requires a certificate, its key and the root certificates")
+		return errors.New("TLS between replicore processes and agents requires a certificate, its key and the root certificates")
 	}
 	peer, err := PeerIn(m.chain[0])
 	if err == nil {

@@ -52,7 +52,7 @@ func (p Peer) DNSName() string {
 
 func (p Peer) String() string {
 	if p.IsController() {
-		return fmt.Sprintf("replica %s of %s", p.Controller, p.Installation)
+		return fmt.Sprintf("replicore process %s of %s", p.Controller, p.Installation)
 	}
 	return fmt.Sprintf("node %s of cluster %s of %s", p.Node, p.Cluster, p.Installation)
 }
@@ -81,7 +81,7 @@ var (
 )
 
 // ErrNoPeer means that a certificate names no peer, or several.
-var ErrNoPeer = errors.New("the certificate does not identify a replica or node")
+var ErrNoPeer = errors.New("the certificate does not identify a replicore process or node")
 
 // PeerIn returns the peer that a certificate names, or ErrNoPeer. It does not verify the certificate.
 func PeerIn(certificate *x509.Certificate) (Peer, error) {

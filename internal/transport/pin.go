@@ -37,7 +37,7 @@ func FindRoot(ctx context.Context, address string, wanted func(*x509.Certificate
 					return err
 				}
 				if !server.IsController() {
-					return fmt.Errorf("%s answered instead of a control plane replica", server)
+					return fmt.Errorf("%s answered instead of a replicore process", server)
 				}
 				root = certificate
 				return nil

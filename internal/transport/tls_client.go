@@ -17,7 +17,7 @@ import (
 )
 
 // errNobodyExpected indicates a bug: the request's context does not name the expected peer.
-var errNobodyExpected = errors.New("the request does not name its target replica or agent")
+var errNobodyExpected = errors.New("the request does not name its target replicore process or agent")
 
 // ByName returns a client configuration that verifies the server by host name. Call it for each connection, because the
 // certificates may be reloaded. If c is nil, the system's roots are trusted.
@@ -246,7 +246,7 @@ func (t *target) config() *tls.Config {
 				return ca.CheckNotReplaced(state.PeerCertificates[0], t.replaced)
 			}
 			if peer.Controller == anyController {
-				return fmt.Errorf("%s answered instead of a control plane replica", found)
+				return fmt.Errorf("%s answered instead of a replicore process", found)
 			}
 			return fmt.Errorf("%s answers, and not %s", found, peer)
 		},

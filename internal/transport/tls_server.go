@@ -132,7 +132,7 @@ func (c *Credentials) withPeer(ctx context.Context, w http.ResponseWriter) conte
 	if now := c.current.Load(); conn.against != now {
 		conn.authenticate(now)
 		if conn.err != nil {
-			c.log.Warn("a client's certificate does not identify a trusted replica or node", "address", conn.RemoteAddr().String(), "error", conn.err)
+			c.log.Warn("a client's certificate does not identify a trusted replicore process or node", "address", conn.RemoteAddr().String(), "error", conn.err)
 		}
 	}
 	switch {

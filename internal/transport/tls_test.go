@@ -119,13 +119,13 @@ func TestARequestReachesOnlyThePeerThatItIsFor(t *testing.T) {
 		"the node":                               {prod.Credentials(t, node), expectNode, "/controller/core-1 from "},
 		"another node":                           {prod.Credentials(t, prod.Node("orders", "redis-2")), expectNode, "node redis-2 of cluster orders of prod answers, and not node redis-1 of cluster orders of prod"},
 		"a node of that name of another cluster": {prod.Credentials(t, prod.Node("users", "redis-1")), expectNode, "node redis-1 of cluster users of prod answers"},
-		"a replica in the place of the node":     {prod.Credentials(t, prod.Controller("redis-1")), expectNode, "replica redis-1 of prod answers"},
+		"a replica in the place of the node":     {prod.Credentials(t, prod.Controller("redis-1")), expectNode, "replicore process redis-1 of prod answers"},
 		"that node of another authority":         {other.Credentials(t, other.Node("orders", "redis-1")), expectNode, "not signed by a root that is trusted here"},
 		"that node of another installation":      {sameRoot.Credentials(t, sameRoot.Node("orders", "redis-1")), expectNode, "belongs to another installation"},
 		"a server without TLS":                   {nil, expectNode, "the server does not speak TLS"},
 		"a replica":                              {prod.Credentials(t, prod.Controller("core-2")), transport.ExpectController, "/controller/core-1 from "},
 		"a node in the place of a replica":       {prod.Credentials(t, node), transport.ExpectController, "answered instead of a"},
-		"nobody in particular":                   {prod.Credentials(t, node), func(ctx context.Context) context.Context { return ctx }, "the request does not name its target replica or agent"},
+		"nobody in particular":                   {prod.Credentials(t, node), func(ctx context.Context) context.Context { return ctx }, "the request does not name its target replicore process or agent"},
 	} {
 		address := listen(t, transport.ServerConfig{TLS: c.server})
 		client := clientOf(t, transport.ClientConfig{TLS: core})
@@ -399,10 +399,10 @@ func TestCredentialsSayWhatIsWrongWithTheirFiles(t *testing.T) {
 	prod, other := transporttest.NewAuthority(t, "prod"), transporttest.NewAuthority(t, "prod")
 	good := func() transport.TLSFiles { return prod.Files(t, t.TempDir(), prod.Controller("core-1")) }
 	for want, files := range map[string]transport.TLSFiles{
-		"no such file":                                {CAFile: "/no/such/file"},
-		"has no certificate in PEM format":            {CAFile: good().KeyFile},
-		"are not a valid certificate and key pair":    {CertFile: good().CertFile, KeyFile: good().KeyFile, CAFile: good().CAFile},
-		"does not identify a": trusting(prod.Files(t, t.TempDir(), transport.Peer{})),
+		"no such file":                             {CAFile: "/no/such/file"},
+		"has no certificate in PEM format":         {CAFile: good().KeyFile},
+		"are not a valid certificate and key pair": {CertFile: good().CertFile, KeyFile: good().KeyFile, CAFile: good().CAFile},
+		"does not identify a":                      trusting(prod.Files(t, t.TempDir(), transport.Peer{})),
 		"peers that trust the roots": func() transport.TLSFiles {
 			files := trusting(good())
 			files.CAFile = other.Files(t, t.TempDir(), transport.Peer{}).CAFile

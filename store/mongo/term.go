@@ -112,7 +112,7 @@ func (s *database) beginTerm(ctx context.Context, floor int64, own []sessionID) 
 		return record.Term{}, nil, translate(err)
 	}
 	if result.MatchedCount == 0 {
-		return record.Term{}, nil, fmt.Errorf("%w: another replica began a term at the same time", store.ErrConflict)
+		return record.Term{}, nil, fmt.Errorf("%w: another replicore process began a term at the same time", store.ErrConflict)
 	}
 	// Kill the sessions again: until the update above, an earlier leader could still start a transaction and pass the term check.
 	s.killEarlier(ctx, earlier)
@@ -125,6 +125,6 @@ func (s *database) killEarlier(ctx context.Context, sessions []sessionID) {
 	step, cancel := context.WithTimeout(ctx, beginTermTimeout)
 	defer cancel()
 	if err := s.killSessions(step, sessions); err != nil {
-		s.log.Warn("cannot kill the sessions of an earlier leader; their open transactions may block this leader for a minute: let all replicas use the same MongoDB user, or grant it killAnySession", "error", err)
+		s.log.Warn("cannot kill the sessions of an earlier leader; their open transactions may block this leader for a minute: let all replicore processes use the same MongoDB user, or grant it killAnySession", "error", err)
 	}
 }

@@ -122,12 +122,12 @@ func (f *file) checkInPlace() error {
 	found, err := os.Stat(f.path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%s was removed while it was in use: stop this replica, put the file back or restore a backup, and start it: %w",
+		return fmt.Errorf("%s was removed while it was in use: stop this replicore process, put the file back or restore a backup, and start it: %w",
 			f.path, store.ErrUnusable)
 	case err != nil:
 		return fmt.Errorf("find %s: %w: %w", f.path, store.ErrUnavailable, err)
 	case !os.SameFile(found, f.identity):
-		return fmt.Errorf("%s was replaced while it was in use: stop this replica, check that the right file is there, and start it: %w",
+		return fmt.Errorf("%s was replaced while it was in use: stop this replicore process, check that the right file is there, and start it: %w",
 			f.path, store.ErrUnusable)
 	}
 	return nil

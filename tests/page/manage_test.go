@@ -174,6 +174,6 @@ func TestAnInstallationIsManagedFromThePage(t *testing.T) {
 		tab.click("Access")
 		tab.awaitText("needs the role admin")
 		tab.visit(in.url("/audit"))
-		tab.awaitText("needs the role admin for all clusters")
+		tab.awaitText("without the role admin for all clusters")
 	})
 }

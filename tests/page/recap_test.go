@@ -58,10 +58,10 @@ func TestAnOperatorFindsWhatBlocksACampaignAndReportsAFailure(t *testing.T) {
 			{"running", "search", "takes much longer than the others did: step migrate has been running on node db-1 since"},
 			{"waiting", "ledger", "it is frozen by freeze audit: the books are closed"},
 			{"waiting", "mail", "no window of the cluster is open"},
-			{"waiting", "orders", "has to end first; it is paused"},
+			{"waiting", "orders", "has to end first. That run is paused"},
 			{"pending", "users", "waits for its turn"},
 			{"done", "billing", ""},
-			{"skipped", "demo", "no stage is for it"},
+			{"skipped", "demo", "no stage selects the cluster"},
 		}
 		for i, row := range rows {
 			tab.await(fmt.Sprint("row ", i+1, " says ", row), fmt.Sprintf("((row) => row.startsWith(%s) && row.includes(%s))(%s[%d])", quote(row[0]+" "+row[1]), quote(row[2]), rowsOf("Clusters"), i))

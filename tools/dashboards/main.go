@@ -86,14 +86,14 @@ func number(title, description, unit string, bad float64, q query) *stat.PanelBu
 }
 
 func controlPlane() *dashboard.DashboardBuilder {
-	return newDashboard("Replicante: control plane", "replicante-control-plane", "The replicas, who leads, and what they work with.").
+	return newDashboard("Replicante: control plane", "replicante-control-plane", "The replicore processes, who leads, and what they work with.").
 		WithRow(dashboard.NewRowBuilder("Leadership")).
-		WithPanel(number("Leader", "The replica that leads. None: no run continues.", units.NoUnit, 0,
+		WithPanel(number("Leader", "The replicore process that leads. None: no run continues.", units.NoUnit, 0,
 			query{`replicante_leading == 1`, "{{instance}}"}).TextMode(common.BigValueTextModeName).NoValue("none")).
 		WithPanel(number("Term", "It grows with every change of leadership.", units.NoUnit, 0, query{`max(replicante_term)`, ""})).
 		WithPanel(number("Changes of leadership", "In the last hour.", units.NoUnit, 3, query{`round(sum(increase(replicante_takeovers_total[1h])))`, ""}).Decimals(0)).
-		WithPanel(number("Store does not answer", "Replicas that the primary store does not answer.", units.NoUnit, 1, query{`sum(replicante_store_unavailable)`, ""})).
-		WithPanel(number("Next certificate expires", "Of all that replicas use or trust.", units.Seconds, 0, query{`min(replicante_cert_expiry_seconds)`, ""})).
+		WithPanel(number("Store does not answer", "Replicore processes that the primary store does not answer.", units.NoUnit, 1, query{`sum(replicante_store_unavailable)`, ""})).
+		WithPanel(number("Next certificate expires", "Of all that replicore processes use or trust.", units.Seconds, 0, query{`min(replicante_cert_expiry_seconds)`, ""})).
 		WithPanel(number("Delayed inputs", "Inputs and calls that wait. They have to get fewer again.", units.Short, 5000,
 			query{`sum(replicante_mailbox_inputs) + sum(replicante_dispatcher_queue)`, ""})).
 		WithRow(dashboard.NewRowBuilder("Work of the leader")).
@@ -107,7 +107,7 @@ func controlPlane() *dashboard.DashboardBuilder {
 			query{`sum(replicante_mailbox_inputs)`, "inputs of runs"}, query{`sum(replicante_dispatcher_queue)`, "calls to agents"})).
 		WithPanel(lines("Time of a takeover", "From the election until all open runs continued.", units.Seconds,
 			query{`histogram_quantile(0.99, sum by (le) (rate(replicante_takeover_seconds_bucket[$__range])))`, "99 %"})).
-		WithRow(dashboard.NewRowBuilder("Replicas and what they need")).
+		WithRow(dashboard.NewRowBuilder("Replicore processes and what they need")).
 		WithPanel(lines("Failed calls of the store", "", units.OpsPerSecond, query{`sum by (instance, kind) (rate(replicante_store_errors_total[$__rate_interval]))`, "{{instance}} {{kind}}"})).
 		WithPanel(lines("Failed calls of etcd", "", units.OpsPerSecond, query{`sum by (instance, code) (rate(replicante_etcd_errors_total[$__rate_interval]))`, "{{instance}} {{code}}"})).
 		WithPanel(lines("Memory", "Resident.", units.BytesIEC, query{`process_resident_memory_bytes and on (instance) replicante_leading`, "{{instance}}"})).

@@ -49,11 +49,11 @@ const (
 
 var (
 	errNoProvider = problem.New(http.StatusNotFound, problem.CodeNoProvider,
-		"this installation has no identity provider (auth.oidc); use a token: replictl auth token create makes one")
+		"this installation has no identity provider (auth.oidc)").Advise("Use a token. To make one, run: replictl auth token create")
 	errProviderUnavailable = problem.New(http.StatusServiceUnavailable, problem.CodeProviderUnavailable,
 		"the identity provider does not answer: try again in a moment")
 	errLoginRefused = problem.New(http.StatusUnauthorized, problem.CodeLoginRefused,
-		"the login was refused, or took longer than 10 minutes: begin it again; the log of the replica says why")
+		"the login was refused, or took longer than 10 minutes: begin it again; the log of the replicore process says why")
 	errManyGroups = fmt.Errorf("groups that have a role here, and the limit is %d: have the provider send fewer", maxGroups)
 	ErrNoPerson   = problem.Forbidden("only people who have logged in with a browser can do this")
 	errBadHash    = problem.BadRequest("the address is not complete: copy all of what replictl login printed")

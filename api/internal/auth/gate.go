@@ -49,9 +49,9 @@ var (
 	errNoLogin = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
 		"log in first: the request has no valid token, session or certificate")
 	errSignedToken = problem.New(http.StatusUnauthorized, problem.CodeUnauthenticated,
-		"the signed token is not accepted: the log of this replica says why")
+		"the signed token is not accepted: the log of this replicore process says why")
 	errTokensUnavailable = problem.New(http.StatusServiceUnavailable, problem.CodeStoreUnavailable,
-		"this replica does not know the token, and the primary store does not answer: try again in a moment, or at another replica")
+		"this replicore process does not know the token, and the primary store does not answer: try again in a moment, or at another one")
 	ErrManyLogins = problem.New(http.StatusTooManyRequests, problem.CodeTooManyRequests,
 		"the login is not valid, and too many such requests came from this address: try again in a minute")
 	errBadCaller = problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+HeaderOnBehalf+" must be given once, with the name of a user: 1 to 200 bytes of text; omit the header to act as the program itself")
@@ -252,7 +252,7 @@ func decodeCaller(text string) (caller record.Caller, _ *problem.Failure) {
 		err = json.Unmarshal(raw, &caller)
 	}
 	if err != nil || caller.Kind == "" {
-		return record.Caller{}, problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+headerCaller+" cannot be read: are all replicas of the same version?")
+		return record.Caller{}, problem.New(http.StatusBadRequest, problem.CodeBadCaller, "the header "+headerCaller+" cannot be read: are all replicore processes of the same version?")
 	}
 	return caller, nil
 }

@@ -83,7 +83,7 @@ func (r *Rights) granted(ctx context.Context, by func([]record.Binding) bool) bo
 func (r *Rights) forbidden(ctx context.Context, permission access.Permission, target *access.Target) error {
 	caller, hint, who := CallerOf(ctx), "", CallerOf(ctx).Actor()
 	if caller.Kind == record.CallerUser && (caller.How == howSession || caller.How == record.HowLogin) && len(caller.Groups) == 0 {
-		hint = "; this login has no groups: the log of the replica says why"
+		hint = "; this login has no groups: the log of the replicore process says why"
 	}
 	if name := otherSpelling(caller, r.Directory.bindings()); name != "" {
 		hint = "; the user " + name + " has a role, but names must match in upper and lower case too: ask an admin to bind " + who

@@ -27,19 +27,19 @@ const (
 	CodeTooManyRequests     = "too_many_requests"    // The login failed, and this address has had too many failed logins within a minute.
 	CodeNoProvider          = "no_provider"          // The installation has no OpenID provider.
 	CodeProviderUnavailable = "provider_unavailable" // The OpenID provider, or the issuer of a signed token, does not answer.
-	CodeLoginRefused        = "login_refused"        // The browser's login was refused, or took too long. The replica's log says why.
-	CodeNoAuthority         = "no_authority"         // The replica has no certificate authority (`ca`), or cannot read it.
+	CodeLoginRefused        = "login_refused"        // The browser's login was refused, or took too long. The replicore process's log says why.
+	CodeNoAuthority         = "no_authority"         // The replicore process has no certificate authority (`ca`), or cannot read it.
 	CodeNodeDisabled        = "node_disabled"        // The certificate belongs to a node that is disabled or forgotten.
 	CodeNodeReplaced        = "node_replaced"        // The certificate was issued before its node was replaced.
 	CodeNotKnown            = "not_known"            // The certificate cannot be renewed, because its node is unknown.
 
-	CodeBusy              = "busy"               // The replica has reached a limit. Try again after `Retry-After`, or at another replica.
-	CodeNotLeader         = "not_leader"         // This replica is not the leader. Try again.
-	CodeLeaderUnreachable = "leader_unreachable" // The replica cannot reach the leader. Try again.
+	CodeBusy              = "busy"               // The replicore process has reached a limit. Try again after `Retry-After`, or at another one.
+	CodeNotLeader         = "not_leader"         // This replicore process is not the leader. Try again.
+	CodeLeaderUnreachable = "leader_unreachable" // The replicore process cannot reach the leader. Try again.
 	CodeInDoubt           = "in_doubt"           // The write may have taken effect. Repeat it with the same `Idempotency-Key`.
 	CodeStoreUnavailable  = "store_unavailable"  // The primary store did not answer in time. Try again.
 	CodeStoreUnusable     = "store_unusable"     // The primary store answers, but cannot be used.
 	CodeTimeout           = "timeout"            // The store or the leader did not answer in time. Try again.
-	CodeNotReady          = "not_ready"          // The replica is not ready. Only `/readyz` returns this code.
-	CodeInternal          = "internal"           // An internal error. The replica's log has the details.
+	CodeNotReady          = "not_ready"          // The replicore process is not ready. Only `/readyz` returns this code.
+	CodeInternal          = "internal"           // An internal error. The replicore process's log has the details.
 )

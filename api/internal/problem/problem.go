@@ -44,6 +44,13 @@ func New(status int, code, detail string) *Failure {
 	return f
 }
 
+// Advise adds what the caller should do, as a sentence. It changes and returns f.
+func (f *Failure) Advise(advice string) *Failure {
+	f.Explanation = &record.Explanation{Headline: f.Detail, Advice: advice}
+	f.Detail = f.Explanation.Line()
+	return f
+}
+
 // BadRequest returns a 400 for an invalid request.
 func BadRequest(detail string) *Failure { return New(http.StatusBadRequest, CodeBadRequest, detail) }
 
@@ -106,7 +113,7 @@ func (f *Failure) Write(w http.ResponseWriter) {
 
 // Failures that several packages return.
 var (
-	ErrBusy    = Busy("this replica is busy with other requests: try again in a moment")
+	ErrBusy    = Busy("this replicore process is busy with other requests: try again in a moment")
 	ErrInDoubt = New(http.StatusServiceUnavailable, CodeInDoubt,
 		"it is not known whether the request was carried out: repeat it with the same Idempotency-Key; it is carried out only once")
 )

@@ -26,7 +26,7 @@ const (
 )
 
 var errManyOutputs = problem.Busy(fmt.Sprintf(
-	"this replica has reached its limit of node output streams (%d, and %d for one caller): try again in a moment, or at another replica",
+	"this replicore process has reached its limit of node output streams (%d, and %d for one caller): try again in a moment, or at another one",
 	maxOutputNodes, maxOutputNodesFor))
 
 // Agents reads output from agents; agent/client implements it. It returns the errors of agent/wire.

@@ -32,9 +32,9 @@ const (
 )
 
 var (
-	errManyLive    = problem.Busy("this replica has reached its limit of nodes in live views: try again in a moment, or at another replica")
+	errManyLive    = problem.Busy("this replicore process has reached its limit of nodes in live views: try again in a moment, or at another one")
 	errManyStreams = problem.Busy(fmt.Sprintf(
-		"this replica has reached its limit of event streams (%d): try again in a moment, or at another replica", maxStreams))
+		"this replicore process has reached its limit of event streams (%d): try again in a moment, or at another one", maxStreams))
 )
 
 // Config holds the dependencies of streams.

@@ -105,7 +105,7 @@ func (up *Upload) Applied(stored record.Documents, before map[playbook.DocumentN
 		item.TextChanged = !item.Created && before[name].NewText
 		if _, has := p.Spec["defaults"]; !has && !record.IsCampaign(p.Spec) && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			item.Warnings = append(item.Warnings, record.Problem{Code: record.CodeOldDefaults, Message: "playbook " + p.Name +
-				" is stored with earlier defaults, because some replicas do not know the current ones; once all are upgraded, " + text.GetDefaults})
+				" is stored with earlier defaults, because some replicore processes do not know the current ones; once all are upgraded, " + text.GetDefaults})
 		} else if item.Created && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
 			item.Gained = before[name].Lacks
 		}

@@ -27,7 +27,7 @@ func (o *ownStore) alone(token record.Token, data string) *replica.Alone {
 func (o *ownStore) accept(term record.Term) error {
 	switch {
 	case term.CreatedBy != record.CreatedByDev && !(o.unmarked && term.CreatedBy == ""):
-		return fmt.Errorf("it was not created by replicore dev (installation %s, term %d), and belongs to other replicas: "+
+		return fmt.Errorf("it was not created by replicore dev (installation %s, term %d), and belongs to other replicore processes: "+
 			"name a file that does not exist yet, or a MongoDB without the database %s", term.Installation, term.Term, database)
 	case o.installation == term.Installation:
 		return nil

@@ -3,7 +3,6 @@
 package holder
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -166,15 +165,6 @@ func (h *Holder) why(s *record.HoldStatus) string {
 	return "run " + s.RunID + " is " + string(s.State)
 }
 
-// routine returns a calm line for a wait that every hold has, or "". The wait's own one-line message reads like a failure.
-func (h *Holder) routine(s *record.HoldStatus) string {
-	w := s.Waiting
-	if h.OnTerminal || s.Activity == record.ActivityWaiting || !w.Routine(time.Now()) || !w.FollowsHandOver() && !record.KeyNamed.In(w.Data) {
-		return ""
-	}
-	return oneLine(w.Explained())
-}
-
 func (h *Holder) ask(ctx context.Context, ask record.HoldRequest, noWait bool) (record.HoldStatus, error) {
 	calls, cancel := context.WithTimeout(ctx, firstRequestTimeout)
 	defer cancel()
@@ -231,7 +221,7 @@ func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func
 			if status.Waiting == nil {
 				pause = fastPollInterval
 			} else {
-				h.progress("waiting: " + cmp.Or(h.routine(&status), last))
+				h.progress("waiting: " + last)
 			}
 		case refused(err):
 			return status, err

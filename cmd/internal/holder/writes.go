@@ -2,7 +2,6 @@ package holder
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -31,7 +30,7 @@ func (h *Holder) sayWrites(s *record.HoldStatus) {
 	h.outage = now
 	for _, shard := range s.Writes.Down() {
 		if e := shard.Explanation; e != nil {
-			h.Say("%s%s", label, h.message(oneLine(e), e, ""))
+			h.Say("%s%s", label, h.message(e.Line(), e, ""))
 		}
 	}
 	switch {
@@ -52,8 +51,4 @@ func (h *Holder) stillDown(s *record.HoldStatus) string {
 		return "\nWARNING: writes are still down"
 	}
 	return "; writes are still down"
-}
-
-func oneLine(e *record.Explanation) string {
-	return strings.TrimSuffix(e.Headline+". "+strings.Join(e.Details(), " "), ". ")
 }

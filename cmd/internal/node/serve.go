@@ -42,9 +42,9 @@ func forReplicas(handler http.Handler, tls *transport.Credentials) http.Handler 
 		case !tls.Proves(), peer.IsController(), peer == tls.Self() && r.Method == http.MethodGet:
 			handler.ServeHTTP(w, r)
 		case !proven:
-			answer(w, http.StatusUnauthorized, wire.Rejection{Error: "an agent works only for replicas of its installation: the client showed no certificate of one"})
+			answer(w, http.StatusUnauthorized, wire.Rejection{Error: "an agent works only for replicore processes of its installation: the client showed no certificate of one"})
 		default:
-			answer(w, http.StatusForbidden, wire.Rejection{Error: "an agent works only for replicas of its installation, and not for " + peer.String()})
+			answer(w, http.StatusForbidden, wire.Rejection{Error: "an agent works only for replicore processes of its installation, and not for " + peer.String()})
 		}
 	})
 }

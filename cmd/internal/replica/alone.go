@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	errNotAccepted = errors.New("this replica cannot take over the primary store")
+	errNotAccepted = errors.New("this replicore process cannot take over the primary store")
 	// errNotAlone means that another process has become leader on a store that this replica must use exclusively.
 	errNotAlone = errors.New("another process has become leader on the same primary store: stop that process, or give each process its own store")
 )

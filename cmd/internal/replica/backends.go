@@ -29,7 +29,7 @@ func NewCredentials(c config.Core, log hclog.Logger) (Credentials, error) {
 	var ofPeers, ofEtcd, ofStore error
 	read.Peers, ofPeers = c.TLS.Credentials(ofReplica, log)
 	if errors.Is(ofPeers, fs.ErrNotExist) && c.CA != (config.CA{}) {
-		ofPeers = fmt.Errorf("%w; to create this replica's certificate, run: replicore ca issue", ofPeers)
+		ofPeers = fmt.Errorf("%w; to create this replicore process's certificate, run: replicore ca issue", ofPeers)
 	}
 	read.Etcd, ofEtcd = c.Etcd.TLS.Credentials(log)
 	read.Store, ofStore = c.Store.TLS.Credentials(log)
@@ -49,7 +49,7 @@ func wrap(key string, err error) error {
 
 func ofReplica(peer transport.Peer) error {
 	if !peer.IsController() {
-		return fmt.Errorf("the certificate is for %s, not for a replica", peer)
+		return fmt.Errorf("the certificate is for %s, not for a replicore process", peer)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func OpenStore(c config.Core, options store.Config, credentials *transport.Crede
 // Connect returns a client of the configured etcd. It calls onError, which may be nil, for every call that fails.
 func Connect(c config.Etcd, credentials *transport.Credentials, onError func(method, code string)) (*clientv3.Client, error) {
 	if len(c.Endpoints) == 0 {
-		return nil, errors.New("the configuration has no etcd.endpoints: the replica embeds its etcd, which needs no maintenance")
+		return nil, errors.New("the configuration has no etcd.endpoints: the replicore process embeds its etcd, which needs no maintenance")
 	}
 	password, err := c.Password()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 var certExpiry = prometheus.NewDesc("replicante_cert_expiry_seconds",
-	"Time until a certificate expires. Covers this replica's own and trusted certificates, and those of etcd members.", []string{"certificate"}, nil)
+	"Time until a certificate expires. Covers this replicore process's own and trusted certificates, and those of etcd members.", []string{"certificate"}, nil)
 
 // certificates is a Prometheus collector for the remaining lifetime of each certificate.
 type certificates struct {

@@ -10,11 +10,11 @@ import (
 type hubCollector struct{ hub func() *tunnel.Hub }
 
 var (
-	connectionsDesc = prometheus.NewDesc("replicante_agent_connections", "Open connections from agents to this replica.", nil, nil)
+	connectionsDesc = prometheus.NewDesc("replicante_agent_connections", "Open connections from agents to this replicore process.", nil, nil)
 	roomDesc        = prometheus.NewDesc("replicante_agent_connections_max",
-		"Maximum number of agent connections to this replica, derived from its open file limit.", nil, nil)
+		"Maximum number of agent connections to this replicore process, derived from its open file limit.", nil, nil)
 	cutOffDesc = prometheus.NewDesc("replicante_cut_off",
-		"1 while the leader cannot reach this replica. Agents without a port are then sent to other replicas.", nil, nil)
+		"1 while the leader cannot reach this replicore process. Agents without a port are then sent to other replicore processes.", nil, nil)
 )
 
 func (c hubCollector) Describe(descs chan<- *prometheus.Desc) {

@@ -75,7 +75,7 @@ func bindInstallation(ctx context.Context, client *clientv3.Client, prefix strin
 
 func otherInstallation(prefix, bound, id string) error {
 	return fmt.Errorf("%w: under %s etcd belongs to the store %s, but this store is %s. Check etcd.prefix, etcd.endpoints and "+
-		"store.url; if the store was replaced on purpose, stop all replicas and run: replicore store adopt-etcd",
+		"store.url; if the store was replaced on purpose, stop all replicore processes and run: replicore store adopt-etcd",
 		ErrOtherInstallation, prefix, bound, cmp.Or(id, "new and has no id yet"))
 }
 
@@ -101,7 +101,7 @@ func (r *Replica) checkInstallation(ctx context.Context) error {
 	}
 	err = otherInstallation(r.config.Etcd.Prefix, bound, term.Installation)
 	if !r.elsewhere.Swap(true) {
-		r.log.Error("this replica does not belong to its installation: it cannot lead, and it serves reads from a different store", "error", err)
+		r.log.Error("this replicore process does not belong to its installation: it cannot lead, and it serves reads from a different store", "error", err)
 	}
 	return err
 }

@@ -54,20 +54,20 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 		playbooks: playbooks,
 
 		registry: prometheus.NewRegistry(),
-		leading:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "replicante_leading", Help: "1 while this replica leads."}),
-		term:     prometheus.NewGauge(prometheus.GaugeOpts{Name: "replicante_term", Help: "The latest term that this replica began."}),
+		leading:  prometheus.NewGauge(prometheus.GaugeOpts{Name: "replicante_leading", Help: "1 while this replicore process leads."}),
+		term:     prometheus.NewGauge(prometheus.GaugeOpts{Name: "replicante_term", Help: "The latest term that this replicore process began."}),
 		takeovers: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "replicante_takeovers_total", Help: "How often this replica began to lead."}),
+			Name: "replicante_takeovers_total", Help: "How often this replicore process began to lead."}),
 		takeover: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "replicante_takeover_seconds",
-			Help: "Time from the election of this replica until all open runs continued.", Buckets: takeoverBuckets}),
+			Help: "Time from the election of this replicore process until all open runs continued.", Buckets: takeoverBuckets}),
 		takeoverPhases: prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "replicante_takeover_phase_seconds",
 			Help:    "Duration of the phases of a takeover: term (beginning a term), runs (reading nodes and claiming runs).",
 			Buckets: takeoverBuckets}, []string{"phase"}),
-		losses: counter("leaderships_lost_total", "How often this replica stopped leading, by the reason in the log.", "reason"),
-		ended:  counter("runs_ended_total", "Runs that ended while this replica was the leader, by their final state.", "state"),
+		losses: counter("leaderships_lost_total", "How often this replicore process stopped leading, by the reason in the log.", "reason"),
+		ended:  counter("runs_ended_total", "Runs that ended while this replicore process was the leader, by their final state.", "state"),
 		leftDown: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "replicante_runs_ended_with_writes_down_total", Help: "Runs that ended while one of their shards took no writes, unless that downtime was announced."}),
-		rollbacks: counter("rollbacks_total", "Rollbacks that ended while this replica was the leader, by result: DONE, FAILED, CANCELLED.", "state"),
+		rollbacks: counter("rollbacks_total", "Rollbacks that ended while this replicore process was the leader, by result: DONE, FAILED, CANCELLED.", "state"),
 		commits: counter("commits_total",
 			"Attempts to commit a decision about a run, by result: ok, unavailable, stale_term, conflict, other.", "result"),
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "replicante_commit_seconds",
@@ -78,15 +78,15 @@ func newMetrics(storeUnavailable func() bool, stats func() (controller.Stats, bo
 			"Failed calls to the primary store, by method and kind: unavailable, unusable, stale_term, conflict, other.", "call", "kind"),
 		etcdErrors: counter("etcd_errors_total", "Failed calls of etcd, by method and gRPC code.", "call", "code"),
 		schedules: counter("schedule_results_total",
-			"How often this replica handled a due schedule, by result (STARTED, SKIPPED, REJECTED) and reason code.", "state", "reason"),
-		notifySent:   counter("notify_sent_total", "Messages from this replica that a hook accepted.", "hook"),
-		notifyFailed: counter("notify_failed_total", "Failed attempts by this replica to send a message to a hook.", "hook"),
+			"How often this replicore process handled a due schedule, by result (STARTED, SKIPPED, REJECTED) and reason code.", "state", "reason"),
+		notifySent:   counter("notify_sent_total", "Messages from this replicore process that a hook accepted.", "hook"),
+		notifyFailed: counter("notify_failed_total", "Failed attempts by this replicore process to send a message to a hook.", "hook"),
 	}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.leading, m.term, m.takeovers, m.takeover, m.takeoverPhases, m.losses, m.ended, m.leftDown, m.rollbacks, m.commits, m.commit, m.dispatches,
 		m.storeErrors, m.etcdErrors, m.schedules, m.notifySent, m.notifyFailed, statsCollector{stats}, credentials, playbooks,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "replicante_store_unavailable",
-			Help: "1 while the primary store does not answer this replica."}, func() float64 {
+			Help: "1 while the primary store does not answer this replicore process."}, func() float64 {
 			if storeUnavailable() {
 				return 1
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // answerTimeout is how long the store, etcd or another replica may take to answer before it counts as unavailable.
@@ -97,7 +98,7 @@ func descriptorsNotReady() string {
 func (r *Replica) commitsNotReady() string {
 	if c, leads := r.controller(); leads {
 		if stats, _ := c.Stats(); stats.DelayedRuns > 0 {
-			return fmt.Sprintf("the primary store: it accepts no commits of %d runs: %s", stats.DelayedRuns, stats.DelayReason)
+			return fmt.Sprintf("the primary store: it accepts no commits of %s: %s", text.Plural(stats.DelayedRuns, "run"), stats.DelayReason)
 		}
 	}
 	return ""
@@ -108,7 +109,7 @@ func (r *Replica) leaderNotReady() string {
 		return ""
 	}
 	if why := r.whyNotLeading.Load(); why != nil {
-		return "the leader: this replica was elected and cannot lead: " + *why
+		return "the leader: this replicore process was elected and cannot lead: " + *why
 	}
 	return api.NoLeaderKnown
 }

@@ -192,7 +192,7 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 		stop()
 		return err
 	})
-	r.log.Info("replica serves", "name", r.config.Name, "url", r.url, "instance", r.instance, "store", r.config.Store.String(),
+	r.log.Info("replicore serves", "name", r.config.Name, "url", r.url, "instance", r.instance, "store", r.config.Store.String(),
 		"version", r.config.Version)
 	if r.config.Serving != nil {
 		r.config.Serving(r.url)

@@ -131,7 +131,7 @@ func (r *Replica) reportTTL(term record.Term) {
 	if kept == 0 || kept == configured || r.reportedTTL.Swap(int64(kept)) == int64(kept) {
 		return
 	}
-	r.log.Warn("runs.finished_ttl of this replica differs from the installation's, which is in the store and takes precedence; "+
+	r.log.Warn("runs.finished_ttl of this replicore process differs from the installation's, which is in the store and takes precedence; "+
 		"to change it there, run: replicore store init --set-finished-ttl", "installation", yamltree.FormatDuration(kept),
 		"configured", yamltree.FormatDuration(configured))
 }

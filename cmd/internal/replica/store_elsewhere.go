@@ -15,7 +15,7 @@ import (
 )
 
 // errStoreElsewhere ends the term of a leader that cannot reach the store while another replica can.
-var errStoreElsewhere = errors.New("this replica cannot reach the primary store, but another replica can")
+var errStoreElsewhere = errors.New("this replicore process cannot reach the primary store, but another replicore process can")
 
 const (
 	// After the store has been unavailable for storeElsewhereAfter, the leader checks whether another replica can reach it.
@@ -53,7 +53,7 @@ func (r *Replica) stepDownForStore(ctx context.Context, stepDown context.CancelC
 			// Do not step down yet. The store may be recovering, and may simply have answered the other replica first.
 			readySince = time.Now()
 		case time.Since(readySince) > answerTimeout:
-			stepDown(fmt.Errorf("%w (replica %s)", errStoreElsewhere, others[at].Name))
+			stepDown(fmt.Errorf("%w (replicore process %s)", errStoreElsewhere, others[at].Name))
 			return
 		}
 	}

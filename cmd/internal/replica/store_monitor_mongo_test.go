@@ -69,7 +69,7 @@ func TestRunsWaitForAMongoDBThatIsKilledOrHangs(t *testing.T) {
 				run, err := leader.plane.Run(t.Context(), run.ID)
 				slowest = max(slowest, time.Since(asked))
 				known := err == nil && run.Waiting != nil && run.Waiting.Data["error"] != nil // the first answers have no reason yet
-				return known && strings.Contains(waitMessage(run), "the primary store has not answered since")
+				return known && strings.Contains(waitMessage(run), "the primary store does not answer. It has not answered since")
 			})
 			t.Logf("the leader reports it %s after; the slowest answer took %s", time.Since(gone), slowest)
 			asked := time.Now()

@@ -90,7 +90,7 @@ func storeUnavailable(t *testing.T, i *installation) {
 	s.gone.Store(true)
 	wait.Until(t, "the run reports that it waits for the store", func() bool {
 		run, err := both.Run(t.Context(), run.ID)
-		return err == nil && run.State == record.RunRunning && strings.Contains(waitMessage(run), "the primary store has not answered since")
+		return err == nil && run.State == record.RunRunning && strings.Contains(waitMessage(run), "the primary store does not answer. It has not answered since")
 	})
 	for range 20 { // the action ends during the outage, but the run must not advance
 		time.Sleep(100 * time.Millisecond)
@@ -157,7 +157,7 @@ func electedWithoutStore(t *testing.T, i *installation) {
 	second.ready()
 	s.gone.Store(true)
 	first.stop()
-	second.refused("this replica was elected and cannot lead: ")
+	second.refused("this replicore process was elected and cannot lead: ")
 	s.gone.Store(false)
 	second.ready()
 	if leads, err := second.plane.Leader(t.Context()); err != nil || leads.Name != "core-2" || leads.Term != 2 {

@@ -11,7 +11,7 @@ import (
 )
 
 // errUpgrade ends a term once all replicas support a newer store schema. The records are then migrated while no run advances.
-var errUpgrade = errors.New("all replicas support a later schema of the primary store: its records will be upgraded before the next term")
+var errUpgrade = errors.New("all replicore processes support a later schema of the primary store: its records will be upgraded before the next term")
 
 // schemaSettled is how long the set of replicas must stay unchanged before the store's schema is upgraded. The delay leaves time
 // for a replica to restart, and for an operator to roll back to the previous version.
@@ -50,7 +50,7 @@ func (r *Replica) commonSchema() int {
 
 // upgradeStore migrates the store to the given schema. It retries while the store is unavailable.
 func (r *Replica) upgradeStore(ctx context.Context, term int64, schema int) (record.Term, error) {
-	r.log.Info("upgrading the primary store; runs wait until that is done, and replicas that do not support the new schema cannot use the store any more", "schema", schema, "term", term)
+	r.log.Info("upgrading the primary store; runs wait until that is done, and replicore processes that do not support the new schema cannot use the store any more", "schema", schema, "term", term)
 	begun := time.Now()
 	backoff := store.Backoff()
 	for {

@@ -39,7 +39,7 @@ func (r *Cache) Put(documents record.Documents, replace bool) {
 	for _, stored := range documents.Clusters {
 		var err error
 		if clusters[stored.Name], err = playbook.LoadCluster(stored); err != nil {
-			r.log.Error("this version cannot read the rules of a cluster, and treats it as frozen; upgrade this replica", "cluster", stored.Name, "error", err)
+			r.log.Error("this version cannot read the rules of a cluster, and treats it as frozen; upgrade this replicore process", "cluster", stored.Name, "error", err)
 		}
 	}
 	r.change(func() {

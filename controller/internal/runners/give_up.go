@@ -138,7 +138,7 @@ func (p *Pool) leaveUnknown(ctx context.Context, id string) (bool, error) {
 	p.mu.Lock()
 	p.left[id] = rejected
 	p.mu.Unlock()
-	p.config.Log.Error("skipping a run that needs features this version lacks; upgrade this replica, or let another replica lead",
+	p.config.Log.Error("skipping a run that needs features this version lacks; upgrade this replicore process, or let another one lead",
 		"run", id, "cluster", run.Cluster, "error", unknown)
 	if w := run.Waiting; w == nil || w.For != record.WaitLeader || w.Cause() != record.CodeUnknownFeature { // skip the write if an earlier leader has already recorded this reason
 		p.recordLeft(ctx, id, record.CodeUnknownFeature, unknown)

@@ -118,7 +118,7 @@ func (p *Pool) reportClock(open []record.Run) {
 		}
 	}
 	if behind >= reportedSkew {
-		p.config.Log.Warn("the clock of this replica is behind the previous leader's clock; runs continue from the previous leader's timestamps; "+
+		p.config.Log.Warn("the clock of this replicore process is behind the previous leader's clock; runs continue from the previous leader's timestamps; "+
 			"check that time is synchronised on both machines", "behind", behind.Round(time.Millisecond).String(), "run", by)
 	}
 }

@@ -103,6 +103,7 @@ func Conclusion(r *ledger.Records) *record.Conclusion {
 	c := &record.Conclusion{}
 	for _, n := range r.Nodes {
 		why := omissionReason(cmp.Or(NeededLater(n), n.LastCause()))
+		why.Forgotten = why.Code == record.CauseDisabled && n.Forgotten()
 		// A node is DONE if it has passed any stage, such as a download. Its cause shows that it has missed another stage.
 		missedStage := n.State == record.NodeDone && why.Code != "" && why.Code != record.CauseResolved
 		if missedStage || n.State == record.NodeSkipped || n.State == record.NodeRemoved {

@@ -84,20 +84,34 @@ func (v *View) needs(stage *playbook.Stage, id string) int {
 type Tight struct {
 	ID            string // empty for the whole cluster
 	Copies, Needs int
+	// Described is true if other copies stay up, and a driver's warning of downtime says what clients will notice.
+	Described bool
 }
 
 // TightShards returns the shards on the given nodes that have no copy to spare. The stage would leave these shards with too few healthy
 // copies, even if it stopped only one node at a time.
 func TightShards(v *View, stage *playbook.Stage, nodes []*ledger.Node) (tight []Tight) {
-	listed := map[string]bool{}
+	listed, warned := map[string]bool{}, map[string]bool{}
 	for _, n := range nodes {
+		warns := warnsOfDowntime(stage, &n.Fact)
 		for _, held := range copiesOn(n) {
-			if t := (Tight{held.ID, v.state().shards[held.ID].copies, v.needs(stage, held.ID)}); t.Copies <= t.Needs && !listed[t.ID] && MayStopNode(stage, &n.Fact) {
+			warned[held.ID] = warned[held.ID] || warns
+			t := Tight{ID: held.ID, Copies: v.state().shards[held.ID].copies, Needs: v.needs(stage, held.ID)}
+			if t.Copies <= t.Needs && !listed[t.ID] && MayStopNode(stage, &n.Fact) {
 				tight, listed[t.ID] = append(tight, t), true
 			}
 		}
 	}
+	for i, t := range tight {
+		tight[i].Described = t.Copies > 1 && warned[t.ID]
+	}
 	return tight
+}
+
+func warnsOfDowntime(stage *playbook.Stage, node *record.Node) bool {
+	return slices.ContainsFunc(node.Upkeep.AllCaveats(), func(c record.Caveat) bool {
+		return c.Code == record.CodeDowntime && slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return Concerns(&c, &step, node) })
+	})
 }
 
 // copies tracks the copies that are left while nodes are taken out.

@@ -177,11 +177,24 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 		}
 		return data
 	}
-	var settle time.Duration
+	return withSettle(data, v.Records, members)
+}
+
+// withSettle records in data how long a batch has to stay healthy, and why that is longer than an operator may expect.
+func withSettle(data record.Document, r *ledger.Records, members []*ledger.Node) record.Document {
+	var settle, asked, next time.Duration
 	for _, n := range members {
-		settle = max(settle, watchTime(v.Records, n))
+		settle, asked = max(settle, watchTime(r, n)), max(asked, Settle(r, n))
+		next = max(next, r.StageSpec().Health.SettleAt(n.LastEntry().Rung+1))
 	}
 	data["settle"] = settle.String()
+	switch {
+	case settle > asked:
+		delay := time.Duration(r.Stage().DelayMS) * time.Millisecond
+		data["asked_settle"], data["delay"] = asked.String(), max(delay.Round(time.Second), time.Second).String()
+	case settle > next:
+		data["next_settle"] = next.String()
+	}
 	return data
 }
 

@@ -84,7 +84,10 @@ func (n *Node) Failed() bool { return n.State == record.NodeFailed || n.State ==
 func (n *Node) Removed() bool { return n.Membership == record.MemberRemoved }
 
 // Withdrawn reports whether an operator has disabled or forgotten the node.
-func (n *Node) Withdrawn() bool { return n.Fact.Disabled || !n.Fact.Present && n.Fact.AgentURL == "" }
+func (n *Node) Withdrawn() bool { return n.Fact.Disabled || n.Forgotten() }
+
+// Forgotten reports whether the control plane no longer knows the node.
+func (n *Node) Forgotten() bool { return !n.Fact.Present && n.Fact.AgentURL == "" }
 
 // Reopened reports whether the node had ended, and is now in a stage of a rollback or a cleanup.
 func (n *Node) Reopened() bool { return n.Before != nil }

@@ -98,7 +98,7 @@ func TestACommandOnANodeRunsOnlyWhileTheNodeIsHeld(t *testing.T) {
 	if open := in.openRuns(); len(open) != 1 {
 		t.Errorf("want only the granted hold open; got %+v", open)
 	}
-	in.on(0, "release").exits(125, "only its holder")
+	in.on(0, "release").exits(125, "only the holder")
 	in.wantOnlyItself(in.Agents[1], in.Nodes[0])
 
 	second := in.on(1, "hold", touch...).says("replictl node release " + in.Nodes[0])
@@ -183,7 +183,7 @@ func TestAPersonHoldsANodeAndAnActionNeedsNoHold(t *testing.T) {
 	}
 	in.Do("node", "hold", node, "-c", "test", "--for", "1s")
 	wait.Until(t, "doctor names the overdue hold", func() bool { return strings.Contains(in.Try("", nil, "doctor").Stdout, "replictl node release "+node) })
-	in.on(1, "release", "--force", "--reason", "mine").exits(125, "only its holder")
+	in.on(1, "release", "--force", "--reason", "mine").exits(125, "only the holder")
 	run := in.begin("0.1")
 	in.AwaitRun(run.ID, "waits for the hold", func(r record.Run) bool { return r.Waiting != nil && strings.Contains(r.Waiting.Message, "new disk") })
 	in.Do("node", "release", node, "-c", "test")

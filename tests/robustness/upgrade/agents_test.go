@@ -41,7 +41,7 @@ func (in *installation) launchWithoutPort() *cluster.Member {
 	agent, err := in.LaunchAgent(in.T.Context(), noPortCluster, "first", "a", quick)
 	in.Must(err)
 	in.T.Cleanup(agent.Kill)
-	in.awaitPrinted(agent, in.Replicas[0].URL+" cannot reach an agent without a port: upgrade all replicas")
+	in.awaitPrinted(agent, in.Replicas[0].URL+" cannot reach an agent without a port: upgrade all replicore processes")
 	return agent
 }
 
@@ -50,7 +50,7 @@ func (in *installation) waitsForUpgrade(agent *cluster.Member) {
 	in.T.Helper()
 	in.Must(agent.Terminate(stopTimeout)) // restart the agent, because it rarely logs a persistent failure again
 	in.Must(agent.Launch())
-	in.awaitPrinted(agent, "refuses: replica core-")
+	in.awaitPrinted(agent, "refuses: replicore process core-")
 	if nodes, _ := in.Client.Nodes(in.T.Context(), noPortCluster); len(nodes) > 0 || strings.Contains(agent.LogTail(), "node registered") {
 		in.T.Errorf("an agent without a port has registered before all replicas can reach it: %+v", nodes)
 	}

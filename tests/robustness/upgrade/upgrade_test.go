@@ -229,7 +229,7 @@ func (in *installation) newerRuns() []record.Run {
 func (in *installation) refusesNewer(err error) {
 	in.T.Helper()
 	var refused *client.Error
-	if !errors.As(err, &refused) || refused.Code != record.CodeUnknownFeature || !strings.Contains(refused.Message, "upgrade") {
+	if !errors.As(err, &refused) || refused.Code != record.CodeUnknownFeature || !strings.Contains(strings.ToLower(refused.Message), "upgrade") {
 		in.T.Errorf("while not all programs know it, the newer playbook: %v", err)
 	}
 }

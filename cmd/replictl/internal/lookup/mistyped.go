@@ -59,7 +59,7 @@ func (f *Finder) correctPlaybook(ctx context.Context, name string) Correction {
 	if record.IsBuiltin(name) {
 		var answer *client.Error
 		if _, err := f.Connected.BuiltinPlaybooks(ctx); errors.As(err, &answer) && answer.TooOld {
-			return Correction{hint: ": replicore is too old for built-in playbooks\n  Upgrade all replicas.", Next: []render.Suggestion{}}
+			return Correction{hint: ": replicore is too old for built-in playbooks\n  Upgrade all replicore processes.", Next: []render.Suggestion{}}
 		}
 	}
 	if slices.Contains(known, record.BuiltinPrefix+name) {

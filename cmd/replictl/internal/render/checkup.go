@@ -72,7 +72,7 @@ func checked(c *record.Checkup) (rows [][2]string) {
 		}
 	}
 	if replicas != nil {
-		rows = append(rows, [2]string{"Replicas:", text.List(replicas)})
+		rows = append(rows, [2]string{"Replicore:", text.List(replicas)})
 	}
 	if c.Store != nil && c.Store.Kind != "" {
 		rows = append(rows, [2]string{"Store:", c.Store.Kind})

@@ -126,7 +126,7 @@ func lastResult(s *record.Schedule) string {
 func resultText(r record.ScheduleResult) string {
 	text := string(r.State) + optional(" run ", r.RunID) + optional(", which is ", string(r.RunState))
 	if r.Reason != nil {
-		text += ": " + layout.OneLine(r.Reason.Message)
+		text += ": " + layout.OneLine(r.Reason.Explained().Summary())
 	}
 	return text
 }

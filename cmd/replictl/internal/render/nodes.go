@@ -84,7 +84,7 @@ func Node(n record.Node) string {
 			n.NodeID, n.ClusterID)})
 	}
 	if n.Replica != "" {
-		lines = append(lines, []string{"Connected to:", "replica " + n.Replica})
+		lines = append(lines, []string{"Connected to:", "replicore process " + n.Replica})
 	}
 	if n.NoLease && n.Present {
 		lines = append(lines, []string{"Key:", "has no lease in etcd: the node stays present when its agent ends, until somebody deletes the key"})

@@ -67,7 +67,7 @@ func runWaitReason(node *record.RunNode, run *record.Run) string {
 		return ""
 	}
 	if w := run.Waiting; w != nil && w.Node == node.Node {
-		return w.Message
+		return w.Explained().Summary()
 	}
 	switch node.Stages[len(node.Stages)-1].State {
 	case record.NodeStagePassed:
@@ -90,7 +90,7 @@ func nodeReason(node *record.RunNode) string {
 	case !node.State.Final():
 		return workReason(node)
 	case node.Error != nil:
-		return node.Error.Message
+		return node.Error.Explained().Summary()
 	case len(node.History) > 0:
 		return node.History[len(node.History)-1].Reason
 	}
@@ -111,10 +111,10 @@ func ResolvedReason(node *record.RunNode) string {
 func workReason(node *record.RunNode) string {
 	if len(node.Stages) > 0 {
 		if stopped := node.Stages[len(node.Stages)-1].Interrupted; stopped != nil && !stopped.Done && stopped.Error != nil {
-			return "running its `always` steps after an error: " + stopped.Error.Message
+			return "running its `always` steps after an error: " + stopped.Error.Explained().Summary()
 		}
 		if w := node.Stages[len(node.Stages)-1].Waiting; w != nil {
-			return w.Message
+			return w.Explained().Summary()
 		}
 	}
 	if node.State == record.NodeWaiting && len(node.History) > 0 {

@@ -1,7 +1,6 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -93,7 +92,7 @@ func failureText(err *record.Error) string {
 	return layout.OneLine(errorLine(err))
 }
 
-func errorLine(e *record.Error) string { return cmp.Or(e.Message, e.Code) }
+func errorLine(e *record.Error) string { return e.Explained().Summary() }
 
 // Items returns the objects in the list data[key].
 func Items(data record.Document, key string) (objects []record.Document) {
