@@ -72,7 +72,7 @@ func TestACampaignWithoutAClusterIsForAll(t *testing.T) {
 	if len(starts) != 3 || slices.ContainsFunc(starts, func(r record.RunRequest) bool { return r.Cluster != "*" }) {
 		t.Errorf("want three starts for the cluster *; got %+v", starts)
 	}
-	rejected(t, s.as(t, "wide-operator", "POST", "/api/v1/schedules", at+`,"nodes":["demo"]}`), 400, "bad_request", "give a pattern")
+	rejected(t, s.as(t, "wide-operator", "POST", "/api/v1/schedules", at+`,"nodes":["demo"]}`), 400, "bad_request", "Give a pattern")
 	rejected(t, s.as(t, "operator", "POST", "/api/v1/runs", `{"playbook":"restart"}`), 400, "bad_request", "body.cluster is required")
 	rejected(t, s.as(t, "operator", "POST", "/api/v1/runs", `{"playbook":"restart","cluster":"*"}`), 403, "forbidden")
 }

@@ -54,7 +54,7 @@ func TestTheLeaderAnswersFromMemoryWhileTheStoreIsUnavailable(t *testing.T) {
 
 	s.mode.Store(fails)
 	run := into[record.Run](t, ok(t, call(t, leader, "GET", "/api/v1/runs/"+id, ""), 200))
-	if run.ID != id || run.Playbook.Spec == nil || run.Waiting == nil || run.Waiting.For != record.WaitStore || !strings.HasPrefix(run.Waiting.Message, "the primary store has not answered since") {
+	if run.ID != id || run.Playbook.Spec == nil || run.Waiting == nil || run.Waiting.For != record.WaitStore || !strings.HasPrefix(run.Waiting.Message, "the primary store does not answer. It has not answered since") {
 		t.Errorf("before the leader knows that the store is unavailable: %+v", run)
 	}
 	p.Delay(message)

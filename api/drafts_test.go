@@ -76,7 +76,7 @@ func TestADraftThatCannotBePlannedIsRefused(t *testing.T) {
 	rejected(t, plan("kind: [", "restart", "demo"), 422, "invalid_playbook")
 	rejected(t, plan(apitest.Playbook, "other", "demo"), 422, "no_playbook", `"other"`)
 	rejected(t, plan(apitest.Playbook, "restart", ""), 400, "bad_request", "body.cluster")
-	rejected(t, plan(both, "everywhere", ""), 400, "bad_request", "apply that playbook first")
+	rejected(t, plan(both, "everywhere", ""), 400, "bad_request", "Apply that playbook first")
 	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook), 200)
 	ok(t, plan(both, "everywhere", ""), 200)
 }

@@ -244,7 +244,7 @@ func TestARequesterCannotApproveTheirOwnRun(t *testing.T) {
 	s := secure(t)
 	ok(t, s.as(t, "wide-author", "POST", "/api/v1/apply", apitest.Playbook), 200)
 	run := into[record.Run](t, ok(t, s.as(t, "wide-admin", "POST", "/api/v1/runs", startDemo), 201))
-	for requestedBy, want := range map[string]string{"wide-admin (token)": "you have requested it", "schedule/nightly": "applied or resumed its schedule"} {
+	for requestedBy, want := range map[string]string{"wide-admin (token)": "You requested this run", "schedule/nightly": "applied or resumed its schedule"} {
 		s.Fail(&record.RejectedError{Code: record.CodeOwnRequest, Data: record.Document{"run": run.ID, "requested_by": requestedBy, "actor": "wide-admin (token)"}})
 		rejected(t, s.as(t, "wide-admin", "POST", "/api/v1/runs/"+run.ID+"/approve", ""), 403, "own_request", want, "somebody else")
 	}

@@ -114,7 +114,7 @@ func TestALeaderThatIsOlderThanAFollowerIsNamed(t *testing.T) {
 	p.Elect("core-1", olderReplica(t).URL)
 	follower := p.Replica("core-2")
 	newer := strings.Replace(apitest.Playbook, "name: restart", "name: newer", 1)
-	rejected(t, call(t, follower, "POST", "/api/v1/apply", newer), 409, "unknown_feature", "upgrade core-1 (an older version) first", "unknown key")
+	rejected(t, call(t, follower, "POST", "/api/v1/apply", newer), 409, "unknown_feature", "Upgrade core-1 (an older version) first", "unknown key")
 	rejected(t, call(t, follower, "POST", "/api/v1/apply", newer+"\n  typo: 1\n"), 422, "invalid_playbook")
 }
 

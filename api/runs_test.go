@@ -231,7 +231,7 @@ func TestAPlanIsAnsweredWithItsTextsAndWithoutARun(t *testing.T) {
 	if !strings.Contains(plan.Undecided[0].Error.Message, "refused") || !strings.Contains(plan.Error.Message, "run-2") {
 		t.Fatalf("want messages for the undecided node and for the plan's error; got %+v, %+v", plan.Undecided[0].Error, plan.Error)
 	}
-	if plan.Warnings[0].Message == "" || plan.Stages[0].Health.Error.Message != "node node-3: its status is UNHEALTHY" {
+	if plan.Warnings[0].Message == "" || plan.Stages[0].Health.Error.Message != "node node-3: the node is UNHEALTHY" {
 		t.Errorf("without texts: %+v, %+v", plan.Warnings[0], plan.Stages[0].Health.Error)
 	}
 	if _, starts, _ := p.Received(); !slices.Equal(starts[0].Nodes, []string{"node-2", "node-10"}) {

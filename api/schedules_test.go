@@ -226,9 +226,9 @@ func TestAStartInAFrozenClusterSaysWhyAndUntilWhen(t *testing.T) {
 	data := record.Document{"cluster": "demo", "freeze": "sales", "why": "peak", "until": "2026-11-30T00:00:00Z"}
 	p.Fail(&record.RejectedError{Code: record.CodeFrozen, Data: data})
 	body := `{"playbook": "restart", "cluster": "demo"}`
-	rejected(t, call(t, h, "POST", "/api/v1/runs", body, "Content-Type", "application/json"), 409, "frozen", "cluster demo is frozen by freeze sales: peak; until 2026-11-30T00:00:00Z")
+	rejected(t, call(t, h, "POST", "/api/v1/runs", body, "Content-Type", "application/json"), 409, "frozen", "cluster demo is frozen by freeze sales. Reason: peak. The freeze lasts until 2026-11-30T00:00:00Z")
 	delete(data, "until")
-	rejected(t, call(t, h, "POST", "/api/v1/runs", body, "Content-Type", "application/json"), 409, "frozen", "until the freeze is deleted")
+	rejected(t, call(t, h, "POST", "/api/v1/runs", body, "Content-Type", "application/json"), 409, "frozen", "The freeze lasts until it is deleted")
 	p.Fail(nil)
 	override := `{"playbook": "restart", "cluster": "demo", "override_freeze": true`
 	rejected(t, call(t, h, "POST", "/api/v1/runs", override+"}", "Content-Type", "application/json"), 400, "bad_request", "body.reason")

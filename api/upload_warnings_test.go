@@ -110,7 +110,7 @@ func TestAStartInAnUnknownClusterSuggestsASimilarName(t *testing.T) {
 	p.Fail(&record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": "dmeo"}})
 	for _, path := range []string{"/api/v1/runs", "/api/v1/plan"} {
 		a := call(t, h, "POST", path, `{"playbook":"restart","cluster":"dmeo"}`)
-		rejected(t, a, 422, record.CodeNoNodes, "cluster dmeo has no known nodes; did you mean demo?")
+		rejected(t, a, 422, record.CodeNoNodes, "cluster dmeo has no known nodes. Did you mean demo?")
 	}
 	rejected(t, call(t, h, "GET", "/api/v1/clusters/dmeo/nodes", ""), 404, "not_found", "did you mean demo?")
 }
@@ -135,7 +135,7 @@ func TestTheErrorForAMissingLeaderGivesTheReason(t *testing.T) {
 		c.NotReady = func(context.Context) []string { return []string{"etcd: connection refused", api.NoLeaderKnown} }
 	})
 	for _, a := range []answer{call(t, h, "GET", "/api/v1/leader", ""), call(t, h, "POST", "/api/v1/runs", startDemo)} {
-		if f := rejected(t, a, 503, "no_leader"); f.Detail != "there is no leader at the moment, and replica core-1 is not ready: etcd: connection refused" {
+		if f := rejected(t, a, 503, "no_leader"); f.Detail != "there is no leader at the moment, and replicore process core-1 is not ready: etcd: connection refused" {
 			t.Error(f.Detail)
 		}
 	}

@@ -14,7 +14,7 @@ func TestARevisionWithEarlierDefaultsWarnsAboutWhatItLacks(t *testing.T) {
 	p.StoreOld(apitest.Playbook)
 	p.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart", Revision: 1}})
 	ok(t, call(t, h, "POST", "/api/v1/apply", schedule+strings.NewReplacer("name: nightly", "name: pinned", "0 2 ", "0 3 ").Replace(schedule)+"  revision: 1\n"), 200)
-	const cure = "playbook restart revision 1 keeps the defaults with which it was applied (stage restart: batches open however many nodes are down; "
+	const cure = "playbook restart revision 1 has older, less safe defaults. In stage restart: batches open however many nodes are down. "
 	told := func(when string, warnings []record.Error, want string) {
 		t.Helper()
 		if len(warnings) != 1 || warnings[0].Code != record.CodeOldDefaults || !strings.HasPrefix(warnings[0].Message, cure) ||
@@ -31,8 +31,8 @@ func TestARevisionWithEarlierDefaultsWarnsAboutWhatItLacks(t *testing.T) {
 	schedules := func() []client.WarnedSchedule {
 		return into[items[client.WarnedSchedule]](t, ok(t, call(t, h, "GET", "/api/v1/schedules", ""), 200)).Items
 	}
-	const latest = `; to get the current defaults, write "defaults: 2" into its spec and apply it`
-	const pinned, current = latest + ", and name the new revision in the schedule", apitest.Playbook + "  defaults: 2\n"
+	const latest = `. To get the current defaults, write "defaults: 2" into the playbook's spec and apply it.`
+	const pinned, current = latest + " Then name the new revision in the schedule.", apitest.Playbook + "  defaults: 2\n"
 	told("the playbook", read().Warnings, latest)
 	told("the plan", plan(), latest)
 	told("the schedule", schedules()[0].Warnings, latest)

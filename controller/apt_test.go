@@ -90,7 +90,7 @@ func TestARunShowsWhatAnActionWaitsForOnItsNode(t *testing.T) {
 				t.Fatalf("want the wait %q; got %q", want, got)
 			}
 		}
-		const shown = "step a waits on node node-2: dpkg is locked"
+		const shown = "step a waits on node node-2. The agent reports: dpkg is locked."
 		wantAfter(time.Second, "")
 		h.fleet.tell("node-2", func(s *wire.State) { s.Waiting = "dpkg is locked" })
 		wantAfter(11*time.Second, shown)
@@ -122,7 +122,8 @@ func TestARunNamesTheWarningOfItsActionsOnceAndCountsEachNodeOnce(t *testing.T) 
 		}
 		h.await(run.ID, record.RunDone)
 		warnings := h.shownRun(run.ID).Warnings
-		if len(warnings) != 1 || warnings[0].Data["count"] != int64(6) || !strings.HasSuffix(warnings[0].Message, " more): a source was left out") {
+		if len(warnings) != 1 || warnings[0].Data["count"] != int64(6) || !strings.Contains(warnings[0].Message, "a source was left out") ||
+			!strings.Contains(warnings[0].Message, " and 2 more.") {
 			t.Errorf("want one warning of six nodes; got %+v", warnings)
 		}
 	})

@@ -182,14 +182,14 @@ func TestAHeldNodeCountsAsDownUntilItIsReleasedAndHealthy(t *testing.T) {
 		first := h.granted("ann", "node-1", record.HoldRequest{Reason: "new disk"})
 		second := h.hold("bo", "node-2")
 		h.pass(10 * time.Minute)
-		h.want(second, record.HoldWaiting, `node node-1 is held by ann ("new disk")`, "replictl node release node-1 -c c --force")
+		h.want(second, record.HoldWaiting, "node node-1 is held by ann (", `"new disk"`, "replictl node release node-1 -c c --force")
 		h.report("node-1", "UNAVAILABLE", "", "")
 		h.kill()
 		h.lead()
 		h.free(first)
 		h.pass(40 * time.Minute)
 		h.want(first, record.HoldReleased, "has not become healthy", "UNAVAILABLE")
-		h.want(second, record.HoldWaiting, "ann", "repair it")
+		h.want(second, record.HoldWaiting, "ann", "Repair the node")
 		h.report("node-1", "HEALTHY", "SECONDARY", "")
 		h.pass(4 * time.Second)
 		h.want(second, record.HoldWaiting)
@@ -202,7 +202,7 @@ func TestAHeldNodeCountsAsDownUntilItIsReleasedAndHealthy(t *testing.T) {
 func TestOnlyItsHolderFreesAHoldThatIsNotOverdue(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		one := h.granted("ann", "node-1", record.HoldRequest{Command: true})
-		h.wantRefusal(h.release("bo", one), "only its holder")
+		h.wantRefusal(h.release("bo", one), "only the holder")
 		for _, verb := range []record.Verb{record.VerbCancel, record.VerbPause} {
 			h.wantRefusal(commandOf(h.installation, one.run.ID, verb), "not possible during a hold")
 		}
@@ -211,10 +211,10 @@ func TestOnlyItsHolderFreesAHoldThatIsNotOverdue(t *testing.T) {
 		h.wantRefusal(h.current.Forget(t.Context(), record.Request{}, one.node), "forget is not possible")
 		one.dead = true
 		h.pass(time.Minute)
-		h.want(one, record.HoldGranted, "the holder is gone")
+		h.want(one, record.HoldGranted, "The holder is gone")
 		h.kill()
 		h.lead()
-		h.want(one, record.HoldGranted, "the holder is gone")
+		h.want(one, record.HoldGranted, "The holder is gone")
 		one.dead = false
 		h.pass(2 * time.Second)
 		h.want(one, record.HoldGranted, "expires at")
@@ -227,7 +227,7 @@ func TestOnlyItsHolderFreesAHoldThatIsNotOverdue(t *testing.T) {
 		h.report("node-1", "HEALTHY", "SECONDARY", "")
 		h.pass(10 * time.Second)
 		h.want(one, record.RunDone)
-		h.wantRefusal(commandOf(h.installation, one.run.ID, record.VerbRetry), "only a holder can start it")
+		h.wantRefusal(commandOf(h.installation, one.run.ID, record.VerbRetry), "only a holder can start playbook")
 	})
 }
 
@@ -240,8 +240,8 @@ func TestAHolderThatGivesUpOrDiesBeforeTheGrantLeavesNothing(t *testing.T) {
 		dies.dead = true
 		h.free(first) // the dead holder's turn comes before its death is noticed
 		h.pass(20 * time.Second)
-		h.want(gives, record.RunCancelled, "given up")
-		h.want(dies, record.RunCancelled, "has gone")
+		h.want(gives, record.RunCancelled, "gave up")
+		h.want(dies, record.RunCancelled, "stopped answering")
 		if granted := h.read(dies.run.ID).Hold.GrantedTS; granted != nil {
 			t.Errorf("a dead holder was granted its node at %s", granted)
 		}
@@ -277,7 +277,7 @@ func TestANewBootIDReleasesAHoldForAReboot(t *testing.T) {
 		h.pass(5 * time.Minute)
 		h.report("node-1", "HEALTHY", "SECONDARY", "boot-1") // only the agent has restarted
 		h.pass(time.Minute)
-		h.want(one, record.HoldGranted, "until its machine has rebooted")
+		h.want(one, record.HoldGranted, "until the machine has rebooted")
 		h.report("node-1", "JOINING", "", "boot-2")
 		h.pass(time.Minute)
 		h.want(one, record.HoldReleased, "JOINING")
@@ -363,8 +363,8 @@ func TestANodeThatOnlyItsAgentHasSeenHealthyCountsWhileItIsDown(t *testing.T) {
 		synctest.Wait()
 		one, run := h.hold("bo", "node-2"), h.start(record.Request{}, record.RunRequest{Nodes: []string{"node-1"}})
 		h.pass(30 * time.Second)
-		h.want(one, record.HoldWaiting, "node-3 (UNAVAILABLE")
-		h.wantRun(run.ID, record.RunRunning, "node-3 (UNAVAILABLE")
+		h.want(one, record.HoldWaiting, "node-3 is UNAVAILABLE")
+		h.wantRun(run.ID, record.RunRunning, "node-3 is UNAVAILABLE")
 	})
 }
 
@@ -397,7 +397,7 @@ func (h *holds) wantHolds(want map[string]string) {
 
 func TestAHoldThatOnlyItsAgentRemembersKeepsItsNodeUntilAPersonReleasesIt(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
-		const lost = "has left service for a hold that the control plane has lost; make sure that its work has ended, then run: replictl node release"
+		const lost = "Make sure that the work on the node has ended, then release the node. To do that, run: replictl node release"
 		h.leaveFor("node-1", "lost-1")
 		h.leaveFor("node-2", "lost-2") // no limit applies to a hold on a node that is already out of service
 		h.pass(5 * time.Second)
@@ -409,8 +409,8 @@ func TestAHoldThatOnlyItsAgentRemembersKeepsItsNodeUntilAPersonReleasesIt(t *tes
 		run := h.start(record.Request{}, record.RunRequest{Nodes: []string{"node-2"}})
 		h.pass(30 * time.Second)
 		h.wantHolds(map[string]string{"node-1": "lost-1", "node-2": "lost-2"})
-		h.want(same, record.HoldWaiting, lost)
-		h.want(other, record.HoldWaiting, lost)
+		h.want(same, record.HoldWaiting, "because of a lost hold", lost)
+		h.want(other, record.HoldWaiting, "because of a lost hold", lost)
 		h.wantRun(run.ID, record.RunRunning, lost)
 
 		h.wantRefusal(h.release("cy", same, record.ReleaseRequest{Holder: "a play", Own: true}), lost)
@@ -542,7 +542,7 @@ func TestTheNextHolderMayRepairANodeThatAHoldHasLeftDown(t *testing.T) {
 		h.free(broke)
 		repairs, other := h.hold("bo", "node-1"), h.hold("cy", "node-2")
 		h.pass(time.Minute)
-		h.want(broke, record.RunCancelled, "another hold takes it")
+		h.want(broke, record.RunCancelled, "another hold has taken over")
 		h.want(repairs, record.HoldGranted)
 		h.want(other, record.HoldWaiting)
 	})
@@ -553,12 +553,12 @@ func TestANodeHoldsItselfOnlyIfItsClusterAllowsIt(t *testing.T) {
 		_, err := h.try("c/node-1", "node-1", record.HoldRequest{ByNode: true})
 		h.wantRefusal(err, "nodes_may_hold: true")
 		_, err = h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: record.HoldPlaybook, Cluster: "c"})
-		h.wantRefusal(err, "only a holder can start it")
+		h.wantRefusal(err, "only a holder can start playbook")
 		h.describe(record.Document{"nodes_may_hold": true})
 		h.setDown("node-2", true)
 		silent := h.hold("c/node-2", "node-2", record.HoldRequest{ByNode: true})
 		h.pass(time.Minute)
-		h.want(silent, record.RunFailed, "did not answer") // the node's datastore may still be serving
+		h.want(silent, record.RunFailed, "the agent cannot be reached") // the node's datastore may still be serving
 		h.setDown("node-2", false)
 		h.granted("c/node-1", "node-1", record.HoldRequest{ByNode: true})
 	})
@@ -601,7 +601,7 @@ func TestAHoldOnANodeThatWentDownBlocksTheStopOfAnOpenBatch(t *testing.T) {
 		h.granted("ann", "node-2")
 		h.report("node-2", "HEALTHY", "SECONDARY", "") // the holder may stop the node again
 		h.pass(70 * time.Minute)
-		h.wantRun(run, record.RunRunning, "step restart on node node-1 is blocked", "held by ann")
+		h.wantRun(run, record.RunRunning, "Step restart on node node-1 is blocked", "held by ann")
 	})
 }
 
@@ -653,7 +653,7 @@ func TestHoldsAndMaintenanceOrTogetherExcludeEachOther(t *testing.T) {
 				h.kill()
 				h.lead()
 				h.pass(15 * time.Second)
-				h.want(during, record.HoldWaiting, "in maintenance, or is in stages that run together")
+				h.want(during, record.HoldWaiting, "in maintenance, is rolling back, or is in stages that run together")
 				h.pass(2 * time.Minute)
 				h.pass(3 * time.Second)
 				h.wantRun(run, record.RunDone)

@@ -99,7 +99,7 @@ func (h *campaigns) wantRefused(run string, retry record.Command, words string) 
 func TestRetriesWithAnotherRevisionAtOnceStartOneRunOfTheNodesThatAreLeft(t *testing.T) {
 	withCampaigns(t, 1, func(t *testing.T, h *campaigns) {
 		old := h.failedRun("")
-		h.wantRefused(old.ID, record.Command{Latest: true, Nodes: []string{"k1.1"}}, "it is DONE")
+		h.wantRefused(old.ID, record.Command{Latest: true, Nodes: []string{"k1.1"}}, "It is DONE")
 		h.wantRefused(old.ID, record.Command{Latest: true, Nodes: []string{"k9"}}, "has no node k9")
 		h.wantRefused(old.ID, record.Command{Revision: 7}, "there is no revision 7")
 		retry := func(i int) (record.Run, error) {
@@ -125,7 +125,7 @@ func TestRetriesWithAnotherRevisionAtOnceStartOneRunOfTheNodesThatAreLeft(t *tes
 		if again, err := retry(winner); err != nil || again.ID != started.ID {
 			t.Errorf("want the same run under the same key; got %s, %v", again.ID, err)
 		}
-		h.wantRefused(old.ID, record.Command{Latest: true}, "run "+started.ID+" of revision")
+		h.wantRefused(old.ID, record.Command{Latest: true}, "Run "+started.ID+" of revision")
 		h.await(started.ID, record.RunDone)
 		h.wantStartedTwice("k1.2")
 		if state := h.read(old.ID).State; state != record.RunFailed {

@@ -154,7 +154,7 @@ func TestAStatusCheckThatRunsOutOfTimeKeepsTheAnswersThatItHas(t *testing.T) {
 		check := checkOf(agents)
 		check.inventory.Agents = awayAgents{agents}
 		nodes := check.Within(t.Context(), []string{"prompt", wire.NoPort}, 10*time.Second)
-		if nodes[0].Status != record.StatusHealthy || nodes[1].Status != record.StatusUnreachable || !strings.Contains(nodes[1].StatusReason, "replica") {
+		if nodes[0].Status != record.StatusHealthy || nodes[1].Status != record.StatusUnreachable || !strings.Contains(nodes[1].StatusReason, "replicore process") {
 			t.Errorf("want the first node HEALTHY, and the second UNREACHABLE because of its replica; got %+v", nodes)
 		}
 		if known := check.inventory.of("c", []string{wire.NoPort})[0]; known.Status != record.StatusHealthy {

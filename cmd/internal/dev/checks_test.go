@@ -36,12 +36,12 @@ spec:
 			t.Fatal(err)
 		}
 		run = follow(t, plane, run.ID)
-		const why = "check zones is false for node-3 (n.attributes.zone is c, params.zone is c)"
+		const why = "Check zones is false for node-3. Values for node node-3: n.attributes.zone is c, params.zone is c."
 		failed, err := plane.RunNodes(t.Context(), run.ID, []string{"FAILED"}, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want := "the health check of its batch was not true within 5s: " + why; len(failed) != 1 || failed[0].Error.Message != want {
+		if want := "the batch did not pass its health check within 5s. " + why; len(failed) != 1 || !strings.HasPrefix(failed[0].Error.Message, want) {
 			t.Errorf("these failed: %+v\nwant node-1: %s", failed, want)
 		}
 		if run.State != record.RunFailed || !strings.Contains(run.Error.Message, why) {
@@ -60,7 +60,7 @@ spec:
 				waits = append(waits, message)
 			}
 		}
-		if len(waits) == 0 || !strings.HasPrefix(waits[0], "the health check of stage work is not true yet: "+why+"; waiting until ") {
+		if len(waits) == 0 || !strings.HasPrefix(waits[0], "the batch has not passed its health check yet. "+why) || !strings.Contains(waits[0], "times out at ") {
 			t.Errorf("waits: %q", waits)
 		}
 	})

@@ -41,7 +41,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndBothEndsOfItsOutput(t *testing.T)
 			t.Fatal(err)
 		}
 		run = follow(t, plane, run.ID)
-		const why = `exit code 3: "trying" … "could not connect to 10.0.0.1"`
+		const why = `exit code 3. The command printed "trying" … "could not connect to 10.0.0.1"`
 		texts := map[string]string{"run": run.Error.Message}
 		nodes, err := plane.RunNodes(t.Context(), run.ID, nil, 0)
 		if err != nil || len(nodes) != 1 {
@@ -77,7 +77,7 @@ func TestAFailedActionIsNamedWithItsExitCodeAndBothEndsOfItsOutput(t *testing.T)
 			t.Errorf("want eight texts; got %v", texts)
 		}
 		for _, where := range []string{"run", "node", string(record.EventNodeState), string(record.EventRunFinished)} {
-			if !strings.Contains(texts[where], "step restart failed: "+why) {
+			if !strings.Contains(texts[where], "step restart failed with "+why) {
 				t.Errorf("%s: %q", where, texts[where])
 			}
 		}
@@ -92,8 +92,8 @@ func TestAnUnknownActionIsRefusedBeforeTheRunStarts(t *testing.T) {
 	withDev(t, dev.Config{Etcd: address}, func(plane *client.Client) {
 		joined(t, plane, 2)
 		for name, c := range map[string]struct{ stage, refused string }{
-			"misspelled": {"steps: [{name: restart, action: external.agent.replicante.io/restrat}]", "in cluster own, no node knows action external.agent.replicante.io/restrat of step restart (stage one; did you mean external.agent.replicante.io/restart?)"},
-			"on-one":     {"steps: [{name: promote, action: external.agent.replicante.io/promote}]", "in cluster own, 1 of 2 nodes (redis-2) does not know action external.agent.replicante.io/promote"},
+			"misspelled": {"steps: [{name: restart, action: external.agent.replicante.io/restrat}]", "of cluster own lack an action that the playbook needs. No node knows action external.agent.replicante.io/restrat of step restart (stage one). Did you mean external.agent.replicante.io/restart?"},
+			"on-one":     {"steps: [{name: promote, action: external.agent.replicante.io/promote}]", "of cluster own lack an action that the playbook needs. 1 of 2 nodes (redis-2) does not know action external.agent.replicante.io/promote"},
 			"targeted":   {"targets: 'node.id == \"redis-1\"'\n      steps: [{name: promote, action: external.agent.replicante.io/promote}]", ""},
 		} {
 			run, err := startOwn(t, plane, name, "    - name: one\n      health: none\n      "+c.stage+"\n")
