@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -38,8 +40,9 @@ type Call struct {
 	warning     string
 	startReport json.RawMessage
 
-	mu      sync.Mutex // guards waiting; take it before the agent's locks
+	mu      sync.Mutex // guards the fields below; take it before the agent's locks
 	waiting string
+	clauses []string // see Advise
 }
 
 // CodedError makes a built-in action fail with a specific error code.
@@ -56,16 +59,18 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 		return a.withFiles(ctx, t, nil, func(action wire.Action, f *output.Files) wire.State {
 			call := &Call{agent: a, task: t, action: action, files: f}
 			err := builtin.Run(ctx, call)
+			clauses := append(advice.In(err), call.clauses...)
 			state := wire.State{Phase: wire.PhaseFailed, StartReport: call.startReport}
 			switch coded, hasCode := errors.AsType[*CodedError](err); {
 			case err == nil:
-				state.Phase, state.Warning = wire.PhaseDone, call.warning
+				state.Phase = wire.PhaseDone
+				state.Warning, state.WarningReason = actionReason(call.warning, clauses)
 			case ctx.Err() != nil:
-				state.Error = failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+validReason(err))
+				state.Error = failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+err.Error(), clauses...)
 			case hasCode:
-				state.Error = failure(coded.Code, validReason(err))
+				state.Error = failure(coded.Code, err.Error(), clauses...)
 			default:
-				state.Error = failure(wire.CodeFailed, validReason(err))
+				state.Error = failure(wire.CodeFailed, err.Error(), clauses...)
 			}
 			return state
 		})
@@ -139,6 +144,7 @@ func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", arg
 func (c *Call) Wait(why string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	why, parts := actionReason(why, c.clauses)
 	if why == c.waiting {
 		return
 	}
@@ -147,10 +153,22 @@ func (c *Call) Wait(why string) {
 	}
 	_ = c.agent.update(c.task, false, func(e *journal.Entry) { // only a durable update can fail
 		if e.Action.State.Waiting == c.waiting {
-			e.Action.State.Waiting = why
+			e.Action.State.Waiting, e.Action.State.WaitingReason = why, parts
 		}
 	})
 	c.waiting = why
+}
+
+// Advise declares clauses that tell the operator what to do. If the action's error, warning or wait has one of them after "; ", that clause
+// is sent as advice. Any goroutine may call Advise until Builtin.Run returns.
+func (c *Call) Advise(clauses ...string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, clause := range clauses {
+		if !slices.Contains(c.clauses, clause) {
+			c.clauses = append(c.clauses, clause)
+		}
+	}
 }
 
 // Hide masks the agent's secrets and the datastore's passwords in a text.
@@ -166,6 +184,12 @@ func (c *Call) Stderr() io.Writer { return c.files.Stderr.File }
 func (c *Call) Warn(message string) {
 	c.Say("warning: %s", message)
 	c.warning = JoinReasons(c.warning, message)
+}
+
+// WarnOf works like Warn, and keeps the advice that the problem wraps.
+func (c *Call) WarnOf(problem error) {
+	c.Advise(advice.In(problem)...)
+	c.Warn(problem.Error())
 }
 
 // SetStartReport attaches a report to the action's result.
@@ -200,7 +224,7 @@ func (c *Call) Command(ctx context.Context, name string) error {
 	c.Say("running action %s", name)
 	state := withTimeout(ctx, command.Timeout, func(ctx context.Context) wire.State { return c.agent.execute(ctx, c.task, c.action, c.files, command) })
 	c.mu.Lock()
-	c.agent.showWait(c.task, c.waiting) // ends the command's own wait
+	c.agent.showWait(c.task, c.waiting, c.clauses...) // ends the command's own wait
 	c.mu.Unlock()
 	if state.Phase != wire.PhaseDone {
 		return fmt.Errorf("action %s: %s", name, errorOf(state).Message)

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/internal/output"
@@ -45,7 +47,7 @@ func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, r
 	before := readSecrets(t.setup.Secrets)
 	var err error
 	if action.Args, err = fill(action.Args, refs, before.value); err != nil {
-		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeSecret, err.Error())}
+		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeSecret, err.Error(), advice.In(err)...)}
 	}
 	f, err := output.CreateFiles(a.cfg.DataDir, action)
 	if err != nil {
@@ -57,8 +59,8 @@ func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, r
 	stopCapture()
 	hide := newMask(before, a.secretsToHide(t)) // the command may have changed a secret
 	state.StdoutTail, state.StderrTail = f.Stdout.Tail(hide), f.Stderr.Tail(hide)
-	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != "" && state.Phase == wire.PhaseFailed {
-		state.Error = failure(errorOf(state).Code, errorOf(state).Message+"; "+hint)
+	if hint := readOnlyHint(state.StdoutTail+state.StderrTail, isReadOnlyInUnit); hint != nil && state.Phase == wire.PhaseFailed {
+		state.Error = alsoFailed(state, hint)
 	}
 	if state.Payload, err = f.ReadPayload(hide); err != nil {
 		state = withoutPayload(state, err)
@@ -89,13 +91,18 @@ func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *out
 
 // withoutPayload marks state as failed because the action's payload is invalid.
 func withoutPayload(state wire.State, reason error) wire.State {
-	message := "the command succeeded, but " + reason.Error()
-	code := wire.CodeFailed
 	if state.Phase == wire.PhaseFailed {
-		code, message = errorOf(state).Code, errorOf(state).Message+"; "+reason.Error()
+		state.Error = alsoFailed(state, reason)
+		return state
 	}
-	state.Phase, state.Error = wire.PhaseFailed, failure(code, message)
+	state.Phase, state.Error = wire.PhaseFailed, failure(wire.CodeFailed, "the command succeeded, but "+reason.Error())
 	return state
+}
+
+// alsoFailed returns the error of a failed action with one more reason.
+func alsoFailed(state wire.State, reason error) json.RawMessage {
+	first := errorOf(state)
+	return failure(first.Code, first.Message+"; "+reason.Error(), append(advice.In(reason), first.Reason.Advice)...)
 }
 
 // startCommand starts the command in its own session and, if possible, its own cgroup. t is nil for a read-only command, which runs

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -82,7 +83,7 @@ func (f *facts) continueCheck(ctx context.Context) (Info, error) {
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.Setup().Probe == nil {
 		now := time.Now()
-		return Info{Status: wire.StatusHealthy}.normal(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine), now, nil
+		return Info{Status: wire.StatusHealthy}.normal(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine).withReasons(), now, nil
 	}
 	return f.probed(ctx)
 }
@@ -146,11 +147,12 @@ func (f *facts) startProbe() bool {
 			err = info.checkSize()
 		}
 		if err != nil {
-			info = Info{Status: wire.StatusUnknown, Reason: err.Error(), UnsafeToStop: info.UnsafeToStop, Upkeep: info.Upkeep}
+			info = Info{Status: wire.StatusUnknown, Reason: err.Error(), UnsafeToStop: info.UnsafeToStop, Upkeep: info.Upkeep,
+				Advice: append(advice.In(err), info.Advice...)}
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
-		info = info.normal(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine)
+		info = info.normal(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine).withReasons()
 		if ctx.Err() == nil { // the result of a cancelled probe is meaningless
 			f.publish(info)
 		}

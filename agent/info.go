@@ -39,6 +39,8 @@ type Info struct {
 	Hangs bool
 	// Warnings lists problems in the probe's output that did not prevent its use.
 	Warnings []string
+	// Advice lists the clauses of the messages above that tell the operator what to do. A user's probe has none.
+	Advice []string
 }
 
 // Shard is one shard of a node.
@@ -56,10 +58,8 @@ type Lag struct {
 	Unit  string
 }
 
-// StatusReason returns Reason and Warnings as one text.
-func (i Info) StatusReason() string {
-	return JoinReasons(append([]string{i.Reason}, i.Warnings...)...)
-}
+// StatusReason returns Reason and Warnings as one text, which ends with their advice.
+func (i Info) StatusReason() string { return i.statusParts().String() }
 
 // JoinReasons joins the non-empty reasons into one status_reason.
 func JoinReasons(reasons ...string) string {
@@ -67,7 +67,7 @@ func JoinReasons(reasons ...string) string {
 }
 
 // normal returns a normalized copy of the info. It validates the status, derives a missing role from the shards, shortens
-// UnsafeToStop, and merges in the node's static attributes.
+// a probe's UnsafeToStop, and merges in the node's static attributes.
 func (i Info) normal(own map[string]any) Info {
 	switch i.Status {
 	case wire.StatusHealthy, wire.StatusUnhealthy, wire.StatusUnavailable, wire.StatusJoining, wire.StatusLeaving,
@@ -80,7 +80,9 @@ func (i Info) normal(own map[string]any) Info {
 	if i.Role == "" && len(i.Shards) > 0 && !slices.ContainsFunc(i.Shards, func(s Shard) bool { return s.Role != i.Shards[0].Role }) {
 		i.Role = i.Shards[0].Role
 	}
-	i.UnsafeToStop = firstLine(i.UnsafeToStop)
+	if !i.Upkeep.KnowsDatastore() {
+		i.UnsafeToStop = firstLine(i.UnsafeToStop)
+	}
 	attributes := maps.Clone(own)
 	if attributes == nil {
 		attributes = map[string]any{}

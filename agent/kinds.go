@@ -52,7 +52,7 @@ func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, er
 		return nil, invalid("this agent has no action %q", request.Kind)
 	}
 	if request.Metadata[wire.MetaEffect] == string(record.EffectNone) && record.Effect(command.Effect).TakesOut() {
-		return nil, invalid("the effect of action %s has changed from none to %s since the run prepared the step; retry the node", name, command.Effect)
+		return nil, invalid("the effect of action %s has changed from none to %s since the run prepared the step, so retry the node", name, command.Effect)
 	}
 	if _, err := argEnvironment(request.Args); err != nil {
 		return nil, err

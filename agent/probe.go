@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/internal/process"
@@ -128,10 +129,12 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 type probeTimeoutError struct{ limit time.Duration }
 
 func (e probeTimeoutError) Error() string {
-	return fmt.Sprintf("the probe did not end within %s; see probe.timeout", e.limit)
+	return fmt.Sprintf("the probe did not end within %s; %s", e.limit, errSeeTimeout)
 }
 
-func (probeTimeoutError) Unwrap() error { return context.DeadlineExceeded }
+var errSeeTimeout = advice.New("see probe.timeout")
+
+func (probeTimeoutError) Unwrap() []error { return []error{context.DeadlineExceeded, errSeeTimeout} }
 
 // limited is a writer that buffers up to MaxProbeOutput bytes and discards the rest.
 type limited struct {

@@ -1,10 +1,13 @@
 package agent
 
 import (
+	"fmt"
 	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 )
 
 // protections lists the directories that a systemd unit can make read-only, with the setting that lifts each protection. The first
@@ -19,8 +22,8 @@ var protections = []struct {
 }
 
 // readOnlyHint checks a failed command's output for a write that the agent's systemd unit blocked. It returns advice on how to allow
-// the write, or "".
-func readOnlyHint(output string, isReadOnly func(directory string) bool) string {
+// the write, or nil.
+func readOnlyHint(output string, isReadOnly func(directory string) bool) error {
 	for line := range strings.Lines(output) {
 		if !strings.Contains(strings.ToLower(line), "read-only file system") {
 			continue
@@ -28,13 +31,13 @@ func readOnlyHint(output string, isReadOnly func(directory string) bool) string 
 		for _, p := range protections {
 			for _, directory := range p.directories {
 				if strings.Contains(line, directory+"/") && isReadOnly(p.directories[0]) {
-					return "the systemd unit of the agent makes " + directory + " read-only for commands; to change that, run `systemctl edit repliagent`, " +
-						"write the lines \"[Service]\" and \"" + p.setting + "\", and restart the agent"
+					return fmt.Errorf("the systemd unit of the agent makes %s read-only for commands; %w", directory,
+						advice.New("to change that, run `systemctl edit repliagent`, write the lines \"[Service]\" and \"%s\", and restart the agent", p.setting))
 				}
 			}
 		}
 	}
-	return ""
+	return nil
 }
 
 // isReadOnlyInUnit reports whether a directory is read-only for an agent that systemd has started.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -20,11 +21,11 @@ func TestACommandThatMayNotWriteIsToldHow(t *testing.T) {
 		"in the words of a Go tool":    {"open /proc/sys/vm/swappiness: read-only file system", "/proc/sys", []string{"ProtectKernelTunables=no"}},
 	} {
 		hint := readOnlyHint(c.output, func(directory string) bool { return directory == c.readOnly })
-		if c.want == nil && hint != "" {
+		if c.want == nil && hint != nil {
 			t.Errorf("%s: %s", name, hint)
 		}
 		for _, want := range c.want {
-			if !strings.Contains(hint, want) {
+			if !strings.Contains(fmt.Sprint(hint), want) {
 				t.Errorf("%s: %q does not contain %s", name, hint, want)
 			}
 		}

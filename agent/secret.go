@@ -12,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -140,7 +141,8 @@ func readSecretRefs(request wire.ActionRequest) ([]wire.SecretRef, error) {
 func (s secrets) value(name string) (string, error) {
 	found, known := s[name]
 	if !known {
-		return "", fmt.Errorf("this agent has no secret %q; add it to secrets in the agent's configuration, and reload the agent", name)
+		return "", fmt.Errorf("this agent has no secret %q; %w", name,
+			advice.New("add it to secrets in the agent's configuration, and reload the agent"))
 	}
 	if found.err != nil {
 		return "", fmt.Errorf("the agent's secret %q cannot be used: %w", name, found.err)

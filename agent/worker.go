@@ -8,10 +8,12 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // journalInterval is how long a worker waits before it retries a failed journal write.
@@ -104,8 +106,10 @@ func (a *Agent) update(t *task, durable bool, modify func(*journal.Entry)) error
 }
 
 // showWait sets the reason why an action is waiting. The reason is not written to the journal.
-func (a *Agent) showWait(t *task, why string) {
-	_ = a.update(t, false, func(e *journal.Entry) { e.Action.State.Waiting = why }) // only a durable update can fail
+func (a *Agent) showWait(t *task, why string, clauses ...string) {
+	_ = a.update(t, false, func(e *journal.Entry) { // only a durable update can fail
+		e.Action.State.Waiting, e.Action.State.WaitingReason = actionReason(why, clauses)
+	})
 }
 
 // finish writes an action's result to the journal, and only then publishes it. It retries a failed write until the agent closes.
@@ -169,8 +173,9 @@ func (a *Agent) waitForJournal(t *task, failed error) bool {
 	}
 }
 
-func failure(code, message string) json.RawMessage {
-	raw, _ := json.Marshal(wire.Error{Code: code, Message: message})
+func failure(code, message string, clauses ...string) json.RawMessage {
+	parts := advice.Split(message, clauses).Within(record.MaxReason)
+	raw, _ := json.Marshal(wire.Error{Code: code, Message: parts.String(), Reason: wire.Reason(parts)})
 	return raw
 }
 

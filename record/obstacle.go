@@ -46,13 +46,13 @@ const (
 // Obstacles returns the reasons not to stop the node, from the report of an agent of any version.
 func (n *Node) Obstacles() (all []Obstacle) {
 	if cause := n.Objection(); cause != "" {
-		all = append(all, Obstacle{Kind: ObstacleUnsafe, Cause: cause})
+		all = append(all, Obstacle{Kind: ObstacleUnsafe, Cause: cause}.split(n.Upkeep.Parts(cause)))
 	}
 	if n.Upkeep == nil {
 		return all
 	}
 	if cause := n.Upkeep.HandOverBlocked; cause != "" {
-		all = append(all, Obstacle{Kind: ObstacleUnsafe, Cause: cause, Actions: []string{ActionHandOver}})
+		all = append(all, Obstacle{Kind: ObstacleUnsafe, Cause: cause, Actions: []string{ActionHandOver}}.split(n.Upkeep.Parts(cause)))
 	}
 	for _, w := range n.Upkeep.OtherWork {
 		all = append(all, Obstacle{Kind: ObstacleWork, Cause: w.What, Advice: w.Advice, Since: w.Since, Work: w.Kind})
@@ -62,9 +62,17 @@ func (n *Node) Obstacles() (all []Obstacle) {
 		if c.Offline {
 			kind = ObstacleOffline
 		}
-		all = append(all, Obstacle{Kind: kind, Cause: c.Message, Actions: c.Actions})
+		all = append(all, Obstacle{Kind: kind, Cause: c.Message, Actions: c.Actions}.split(c.Reason))
 	}
 	return all
+}
+
+// split moves the advice out of the cause, if the agent has sent the parts.
+func (o Obstacle) split(sent *Reason) Obstacle {
+	if parts := sent.Of(o.Cause); parts != nil {
+		o.Cause, o.Advice = parts.Cause, parts.AdviceSentence()
+	}
+	return o
 }
 
 // Concerns reports whether the obstacle applies to an action that takes the node out of service.

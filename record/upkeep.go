@@ -64,6 +64,8 @@ type Upkeep struct {
 	Marks []string `json:"marks,omitempty" urgent:"no"`
 	// MemberID is the node's id among the members of its datastore; "" if it is not known.
 	MemberID string `json:"member_id,omitempty" urgent:"no"`
+	// Aliases are the IDs and addresses by which other members' messages may refer to this node. They outlast a stop of the server.
+	Aliases []string `json:"aliases,omitempty" urgent:"set"`
 	// Members lists a few of the datastore's other members. In a large datastore, each node lists a different subset.
 	Members []Member `json:"members,omitempty" urgent:"no"`
 	// MemberCount is the number of members that the node knows, including itself. It is 0 if the node does not report it.
@@ -77,6 +79,8 @@ type Upkeep struct {
 	OtherWork []OtherWork `json:"other_work,omitempty" urgent:"set"`
 	// HandOverBlocked says why a hand-over cannot begin. An agent reports it only after it has postponed a hand-over.
 	HandOverBlocked string `json:"hand_over_blocked,omitempty" urgent:"set"`
+	// Reasons has the parts of the node's status reason, of its objection to a stop, and of HandOverBlocked. See Upkeep.Parts.
+	Reasons []Reason `json:"reasons,omitempty" urgent:"no"`
 	// Side is nil unless the node takes the writes of a shard. Two sides of one shard are a split.
 	Side *Side `json:"side,omitempty" urgent:"value"`
 	// Explained is true if the node's status reason has a cause that the server, or its log, reports. It changes only texts.
@@ -203,6 +207,8 @@ func (u *Upkeep) AllMarks() []string {
 type Caveat struct {
 	Code    string `json:"code"` // data_loss, shared_machine, lost_slot, unsupported, downtime, risk, no_hand_over or keeps_role
 	Message string `json:"message"`
+	// Reason has the parts of Message. It is nil if the agent sends none.
+	Reason *Reason `json:"reason,omitempty"`
 	// Actions lists the action kinds that the caveat applies to. If it is empty, the caveat applies to every step that takes the
 	// node out of service.
 	Actions []string `json:"actions,omitempty"`

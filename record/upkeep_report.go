@@ -81,6 +81,8 @@ const (
 	maxMemberCount = 1 << 20
 	maxFindings    = 4 // limits the lasting obstacles, the harms and the certificates
 	maxIndividual  = 16
+	maxAliases     = 6
+	maxReasons     = 3
 )
 
 // Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
@@ -102,8 +104,13 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })
 	stored.Caveats = storableList(u.Caveats, maxCaveats, func(c Caveat) Caveat {
 		c.Code, c.Message, c.Actions = storableName(c.Code), storableName(c.Message), storableList(c.Actions, maxCaveats, storableName)
+		if c.Reason != nil {
+			c.Reason = new(c.Reason.Within(MaxName))
+		}
 		return c
 	})
+	stored.Aliases = storableList(u.Aliases, maxAliases, storableID)
+	stored.Reasons = storableList(u.Reasons, maxReasons, func(r Reason) Reason { return r.Within(MaxReason) })
 	stored.Lasting = storableList(u.Lasting, maxFindings, func(o Obstacle) Obstacle {
 		o.Kind, o.Work, o.Since = ObstacleKind(storableID(string(o.Kind))), WorkKind(storableID(string(o.Work))), Time(o.Since)
 		o.Cause, o.Advice, o.Actions = storableName(o.Cause), CleanText(o.Advice, maxSentences), storableList(o.Actions, maxCaveats, storableID)

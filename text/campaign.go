@@ -47,7 +47,7 @@ func lostText(v values) string {
 	if more := v.number("nodes") - 1; more > 0 {
 		text += " (and " + Plural(more, "more node") + ")"
 	}
-	return text + " is " + v.text("status") + optional(": ", Shorten(v.text("status_reason")))
+	return text + " is " + v.text("status") + optional(": ", v.shortReport("status_reason"))
 }
 
 // forCampaignPlan returns a copy of a campaign's plan with its messages filled in. The plan may be nil.

@@ -50,7 +50,7 @@ func explainFinding(cluster string, f *record.ClusterFinding, now time.Time) dra
 	case known && f.Code == record.FindingWritesDown:
 		d = d.cause("Node {node} reports: {cause}")
 	case known && about.cause == "{cause}" && !endsSentence(cause): // an agent's clause may begin with a name, so it is not capitalized
-		d = d.cause("Cause: {cause}" + when(!endsInCode.MatchString(cause), "."))
+		d = d.cause("Cause: {cause}" + when(!record.EndsInCode(cause), "."))
 	case known && f.Code == record.FindingHoldOverdue: // it ends with a command
 		d = d.causeLines(capitalized(cause))
 	case known:

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -221,31 +220,6 @@ func sentence(clause string) string {
 		return capitalized(clause)
 	}
 	return capitalized(clause) + "."
-}
-
-var (
-	// instruction matches the start of the advice in a one-line error, such as "; restart ".
-	instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
-	// endsInCode matches advice that ends with a command, a path or a setting. Such advice gets no full stop, because users may copy
-	// it.
-	endsInCode = regexp.MustCompile(`repli(ctl|agent|core) |[-/=:]\S*( \S+)?$`)
-)
-
-// ExplainLine splits a plain-text error of the form "problem; instruction" into a headline and advice. Text in any other form
-// becomes the headline unchanged.
-func ExplainLine(line string) *record.Explanation {
-	for _, at := range instruction.FindAllStringIndex(line, -1) {
-		problem, advice := line[:at[0]], line[at[0]+len("; "):]
-		enclosed := strings.Count(problem, `"`)%2 == 1 || strings.Count(problem, "(") > strings.Count(problem, ")")
-		switch {
-		case enclosed || problem == "" || strings.Contains(line, "\n"):
-		case endsInCode.MatchString(advice):
-			return &record.Explanation{Headline: problem, Advice: capitalized(advice)}
-		default:
-			return &record.Explanation{Headline: problem, Advice: sentence(advice)}
-		}
-	}
-	return &record.Explanation{Headline: line}
 }
 
 // explainers maps the code of each error, warning and cause to its explainer. It is filled in init(), because explainers refer back

@@ -93,8 +93,8 @@ func explainExit(v values) draft {
 		return explainFailed(v)
 	}
 	_, hint, _ := strings.Cut(v.text("message"), "; ") // the agent may have added a reason after the exit code
-	v = v.with("Exit", exitText(v)).with("Hint", hint)
-	return v.headline("step {step} failed with {Exit}", "the command failed with {Exit}").reported("Hint").defaultAdvice(readOutput)
+	v = v.with("Exit", exitText(v)).with("message", hint)
+	return v.headline("step {step} failed with {Exit}", "the command failed with {Exit}").reported("message").defaultAdvice(readOutput)
 }
 
 func explainUnreachable(v values) draft {

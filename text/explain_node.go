@@ -74,5 +74,5 @@ func statusLines(v values) []string {
 	if v.text("node") != "" {
 		subject = "Node " + v.text("node")
 	}
-	return []string{sentence(subject + " is " + v.text("status") + optional(": ", Shorten(v.text("status_reason"))))}
+	return []string{sentence(subject + " is " + v.text("status") + optional(": ", v.shortReport("status_reason")))}
 }

@@ -48,7 +48,8 @@ var waitExplainers = map[record.WaitReason]explainer{
 	},
 	record.WaitRetry: func(v values) draft {
 		if v.text("code") == record.CodePostponed {
-			return v.with("Why", v.object("about")["message"]).headline("step {step} cannot begin on {Nodes} yet").reported("Why").
+			report := draft{data: v.object("about")}.reported("message")
+			return v.headline("step {step} cannot begin on {Nodes} yet").causeLines(report.Cause...).adviceText(report.Advice).
 				advice("The run tries again at {Until}.")
 		}
 		failure := explainError(&record.Error{Code: v.text("code"), Data: record.Document(v.object("about").with("step", v["step"]))})

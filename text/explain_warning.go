@@ -76,7 +76,7 @@ func warningExplainers() map[string]explainer {
 // report contains no advice.
 func caveat(headline, advice string) explainer {
 	return func(v values) draft {
-		reason := ExplainLine(v.text("why"))
+		reason := v.report("why")
 		v = v.with("Node", v.or("node", v.text("next"))).with("Reason", reason.Headline).with("Others", v.names("others", v.number("count")-1))
 		return v.headline(headline).cause("Reason: {Reason}.", "This also concerns {Others}.").adviceText(reason.Advice).defaultAdvice(advice)
 	}

@@ -32,7 +32,7 @@ func writesExplainers() map[string]explainer {
 func explainNewPrimary(v values) draft {
 	return v.headline("the cluster has to settle after the hand-over of node {next}").reported("why").
 		causeLines(v.eachLine("named", 0, func(node values) []string {
-			return node.with("Reason", Shorten(node.text("status_reason"))).sentences("Node {node} is not ready yet: {Reason}.")
+			return node.with("Reason", node.shortReport("status_reason")).sentences("Node {node} is not ready yet: {Reason}.")
 		})...).withoutAdvice().advice("This usually takes a few seconds. Step {step} then begins.", "The wait times out at {Until}.")
 }
 

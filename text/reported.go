@@ -1,6 +1,7 @@
 package text
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
@@ -11,15 +12,32 @@ func NodeStatus(n *record.Node) *record.Explanation {
 	if n.StatusReason == "" {
 		return nil
 	}
-	return ExplainLine(n.StatusReason)
+	return values(record.Document{}.WithReason("reason", n.StatusReason, n.Upkeep.Parts(n.StatusReason))).report("reason")
 }
 
-// reported appends an agent's message, d.data[key], to the cause. If the message ends with an instruction, that instruction becomes
-// the advice. A cause from the server's log gets a line of its own.
+// report returns the cause of an agent's message, v[key], as a headline with the agent's advice. Only the message of an older agent,
+// which sends no parts, is searched for advice.
+func (v values) report(key string) *record.Explanation {
+	message := v.text(key)
+	advice, sent := v[key+record.AdviceSuffix].(string)
+	if !sent {
+		return ExplainLine(message)
+	}
+	return &record.Explanation{Headline: strings.TrimSuffix(message, optional("; ", advice)), Advice: record.Reason{Advice: advice}.AdviceSentence()}
+}
+
+// shortReport returns an agent's message, v[key], with a shortened cause and all of its advice.
+func (v values) shortReport(key string) string {
+	advice := optional("; ", v.text(key+record.AdviceSuffix))
+	return Shorten(strings.TrimSuffix(v.text(key), advice)) + advice
+}
+
+// reported appends an agent's message, d.data[key], to the cause. The agent's advice becomes the draft's advice.
+// A cause from the server's log gets a line of its own.
 func (d draft) reported(key string) draft {
-	logged, message := cutLogCause(d.data.text(key))
-	report := ExplainLine(message)
-	return d.causeLines(values{"Logged": logged, "Report": report.Headline}.sentences("The server's log reports {Logged}.", "The agent reports: {Report}.")...).
+	report := d.data.report(key)
+	logged, cause := cutLogCause(report.Headline)
+	return d.causeLines(values{"Logged": logged, "Report": cause}.sentences("The server's log reports {Logged}.", "The agent reports: {Report}.")...).
 		adviceText(report.Advice)
 }
 
@@ -38,4 +56,20 @@ func cutLogCause(message string) (cause, rest string) {
 	}
 	cause, rest, _ = strings.Cut(logged, "; ")
 	return cause, rest
+}
+
+// instruction matches the start of the advice in an older agent's message, such as "; restart ".
+var instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
+
+// ExplainLine splits an older agent's message of the form "problem; instruction" into a headline and advice. Text in any other form
+// becomes the headline unchanged.
+func ExplainLine(line string) *record.Explanation {
+	for _, at := range instruction.FindAllStringIndex(line, -1) {
+		problem, advice := line[:at[0]], line[at[0]+len("; "):]
+		enclosed := strings.Count(problem, `"`)%2 == 1 || strings.Count(problem, "(") > strings.Count(problem, ")")
+		if !enclosed && problem != "" && !strings.Contains(line, "\n") {
+			return &record.Explanation{Headline: problem, Advice: record.Reason{Advice: advice}.AdviceSentence()}
+		}
+	}
+	return &record.Explanation{Headline: line}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -123,13 +124,24 @@ func (d *Datastore) working(kind string, run func(*work, context.Context) error)
 		defer d.acting.Unlock()
 		d.actions.Add(1)
 		defer d.actions.Add(1)
-		defer w.progress.publish(ctx, call.Wait)()
+		defer w.progress.publish(ctx, func(line string) {
+			w.noteStatusAdvice()
+			call.Wait(line)
+		})()
 		began := time.Now()
 		err := run(w, ctx)
+		w.noteStatusAdvice()
 		if err == nil && !w.closing() {
 			w.passOnWarnings(began)
 		}
 		return err
+	}
+}
+
+// noteStatusAdvice declares the advice of the latest status, because the action's messages may quote that status.
+func (w *work) noteStatusAdvice() {
+	if status := w.server.latest.Load(); status != nil {
+		w.call.Advise(status.Advice...)
 	}
 }
 
@@ -147,7 +159,11 @@ func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
 		err = d.pending.change(func(p *pendingWork) { p.AfterStart = false })
 	}
 	if err != nil {
-		d.failure.Store(&failure{time.Now(), errors.New(agent.JoinReasons(err.Error(), call.LastError()))})
+		why := err
+		if printed := call.LastError(); printed != "" { // the control plane leaves quoted text as it is
+			why = fmt.Errorf(`%w; it printed "%s"`, err, printed)
+		}
+		d.failure.Store(&failure{time.Now(), why})
 		return err
 	}
 	d.failure.Store(nil)
@@ -204,7 +220,7 @@ func (w *work) restart(ctx context.Context) error {
 	case todo.Runtime.RunID == w.call.RunID() && w.allows(record.ActionPatch):
 		return w.restartWithRuntime(ctx, todo.Runtime)
 	default:
-		w.call.Warn(todo.Runtime.reason() + ", so an earlier patch has left it out; run builtin.patch to install it")
+		w.call.WarnOf(fmt.Errorf("%s, so an earlier patch has left it out; %w", todo.Runtime.reason(), advice.New("run builtin.patch to install it")))
 		if err := w.saveRuntimeUpdate(nil); err != nil {
 			return err
 		}
@@ -215,7 +231,9 @@ func (w *work) restart(ctx context.Context) error {
 
 // restartServer restarts the datastore. Call watchStart first.
 func (w *work) restartServer(ctx context.Context) error {
+	w.watch.ordering.Store(true)
 	err := w.orderRestart(ctx)
+	w.watch.ordering.Store(false)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}

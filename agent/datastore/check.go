@@ -50,8 +50,8 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	}
 	// If one of these actions is allowed, the caveats above already report a wrong unit.
 	if d.file.Replace.Restart == "" && !d.file.Allows("restart", "upgrade", "reboot") {
-		if why := d.machineCheck.wrongUnit(ctx, &status); why != "" {
-			problems = append(problems, errors.New(why))
+		if why := d.machineCheck.wrongUnit(ctx, &status); why != nil {
+			problems = append(problems, why)
 		}
 	}
 	if status.answers() && prediction != nil {

@@ -2,9 +2,11 @@ package datastore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -56,7 +58,7 @@ func (w *work) withoutRuntime(ctx context.Context, plan installer.Plan) (install
 	case machine.Find(status.PID).Runs() && !machine.InContainer(status.PID):
 		return plan, w.saveRuntimeUpdate(nil)
 	case !w.file.Allows("restart"):
-		w.call.Warn(update.reason() + ", so the patch has left it out; add restart to datastore.allow")
+		w.call.WarnOf(fmt.Errorf("%s, so the patch has left it out; %w", update.reason(), advice.New("add restart to datastore.allow")))
 	default:
 		w.call.Say("%s, so it is left for the restart", update.reason())
 		if err := w.saveRuntimeUpdate(update); err != nil {

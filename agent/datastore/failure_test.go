@@ -139,7 +139,8 @@ func TestACommandThatFailsOrHasNoEffectEndsItsActionThere(t *testing.T) {
 	const blockState = "rm datastore.json && mkdir -p datastore.json/blocked"
 	for name, c := range map[string]struct{ kind, command, script, wantError, wantRan string }{
 		"before_stop fails": {record.ActionRestart, "before_stop", "exit 3",
-			"before_stop has failed, and nothing was stopped", "before_stop"},
+			"before_stop has failed, and nothing was stopped: action before_stop: the command ended with exit status 3; " +
+				"the agent undoes it with action after_start", "before_stop"},
 		"the hand-over fails": {record.ActionRestart, "hand_over", "exit 3",
 			"the hand-over has failed, and nothing was stopped", "before_stop hand_over"},
 		"the hand-over does nothing": {record.ActionRestart, "hand_over", "true",
@@ -247,5 +248,16 @@ func TestAnUnknownArgumentIsRefusedBeforeAnyCommand(t *testing.T) {
 	t.Parallel()
 	if end, ran := newNode(t).run(record.ActionUpgrade, `{"verison": "2.0"}`); !strings.Contains(string(end.Error), "verison") || ran != "" {
 		t.Errorf("want a refusal that names the argument; got %s %s after %q", end.Phase, end.Error, ran)
+	}
+}
+
+func TestAFailedActionSendsItsCauseAndAdviceAsFields(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.write("state", "hung")
+	end, _ := n.run(record.ActionRestart, "")
+	var got wire.Error
+	if err := json.Unmarshal(end.Error, &got); err != nil || got.Reason.Advice != "to stop it anyway, set even_unknown" || got.Message != got.Reason.Cause+"; "+got.Reason.Advice {
+		t.Errorf("want the advice as a field, and at the end of the message; got %s", end.Error)
 	}
 }

@@ -7,16 +7,18 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // handOverRecord remembers the hand-overs of a run that may have stopped writes, and have not succeeded.
 type handOverRecord struct {
-	RunID      string `json:"run_id"`
-	RunRetries int    `json:"run_retries,omitempty"` // how often a person had retried the run
-	Begun      int    `json:"begun,omitempty"`
-	Failure    string `json:"failure,omitempty"` // empty if the agent was stopped or killed before the hand-over ended
+	RunID      string   `json:"run_id"`
+	RunRetries int      `json:"run_retries,omitempty"` // how often a person had retried the run
+	Begun      int      `json:"begun,omitempty"`
+	Failure    string   `json:"failure,omitempty"` // empty if the agent was stopped or killed before the hand-over ended
+	Advice     []string `json:"advice,omitempty"`  // the clauses of Failure that are advice
 }
 
 // maxInterrupted is how many hand-overs may be cut off by the agent's own end. One crash says nothing about the datastore, but an
@@ -37,6 +39,7 @@ func (w *work) earlierHandOvers() (handOverRecord, error) {
 		earlier.Failure = fmt.Sprintf("the agent was stopped or killed during %d hand-overs", earlier.Begun)
 	}
 	if earlier.Failure != "" {
+		w.call.Advise(earlier.Advice...)
 		return earlier, w.handOverFailed(earlier.Failure)
 	}
 	return earlier, err
@@ -44,7 +47,7 @@ func (w *work) earlierHandOvers() (handOverRecord, error) {
 
 func (w *work) handOverFailed(why string) error {
 	if w.args.RunRetries == nil { // an older control plane does not say when a person retries the run
-		return errors.New(failedPrefix + why + "; to repeat the hand-over, start a new run")
+		return fmt.Errorf("%s%s; %w", failedPrefix, why, advice.New("to repeat the hand-over, start a new run"))
 	}
 	return &agent.CodedError{Code: record.CodeHandOverFailed, Message: why}
 }
@@ -72,6 +75,7 @@ func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
 		if w.args.Switchover { // after a long wait, the role would move when nobody expects it
 			return errors.Join(fmt.Errorf("the switchover has not begun: %w", failed), remember(&earlier))
 		}
+		w.call.Advise(advice.In(failed)...)
 		w.blockage.set(failed, time.Now())
 		return errors.Join(w.postpone(failed.Error()), remember(&earlier))
 	}
@@ -93,7 +97,8 @@ func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
 	case byCommand && after.writesDownAt.Before(began): // the step's attempts apply to a command that was not seen to stop writes
 		this = earlier
 	case !w.closing():
-		this.Failure = err.Error()
+		this.Failure, this.Advice = err.Error(), advice.In(err)
+		w.call.Advise(this.Advice...)
 		return errors.Join(w.handOverFailed(this.Failure), remember(&this))
 	}
 	if failed != nil || unfinished != nil {

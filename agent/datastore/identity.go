@@ -66,6 +66,18 @@ func (a *sideAge) complete(f *driver.Facts, namedShard string, now time.Time) {
 	f.Side = &side
 }
 
+// aliases returns record.Upkeep.Aliases for the server at an address.
+func aliases(f *driver.Facts, address string) []string {
+	all := append([]string{address, f.MemberID, f.StoreID}, f.Aliases...)
+	for _, m := range f.Members {
+		if m.ID == f.MemberID && m.ID != "" {
+			all = append(all, m.Address)
+		}
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(alias string) bool { return alias == "" || alias == driver.PrimaryID }) // that ID moves with the role
+}
+
 // neighbours returns up to record.MaxMembers members that follow this member in ID order, wrapping around at the end. In a large
 // datastore each node thus reports different members, and together the nodes report all members.
 func neighbours(self string, members []record.Member) []record.Member {

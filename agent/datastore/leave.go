@@ -95,6 +95,9 @@ func (d *departure) runBeforeStop(ctx context.Context) (err error) {
 	}
 	defer d.progress.say("action " + name + " (before_stop) is running")()
 	if err := d.call.Command(ctx, name); err != nil {
+		if undo := d.file.AfterStart; undo != "" {
+			err = fmt.Errorf("%w; the agent undoes it with action %s (after_start), at once if the server is healthy", err, undo)
+		}
 		return fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
 	}
 	d.status, err = d.awaitSafe(ctx, d.status.UnsafeToStop() != "")

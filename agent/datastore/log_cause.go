@@ -128,7 +128,7 @@ func withCause(cause logcause.Cause, reason string) string {
 	if cause == "" {
 		return reason
 	}
-	return agent.JoinReasons(record.LogReports+string(cause), strings.Replace(reason, seeTimeout, "", 1))
+	return agent.JoinReasons(record.LogReports+string(cause), strings.Replace(reason, "; "+errSeeTimeout.Error(), "", 1))
 }
 
 // refresh starts a search in the background, if one is due. It returns a channel that is closed at the end of that search, or nil.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -27,10 +28,11 @@ type machineCheck struct {
 	file    *config.Datastore
 	systemd *units.Manager
 
-	mu    sync.Mutex // no other lock of this package is taken while mu is held
-	pid   int
-	until time.Time
-	found []record.Obstacle
+	mu     sync.Mutex // no other lock of this package is taken while mu is held
+	pid    int
+	until  time.Time
+	found  []record.Obstacle
+	advice []string
 }
 
 // caveats returns the problems on the machine. It caches them for a short time, or until the server's PID changes.
@@ -45,11 +47,14 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 			s.until = time.Now().Add(keepCaveats)
 		}
 		s.found = append(s.found, s.risks(ctx, status)...)
+		s.advice = status.Advice
+	} else {
+		status.Advice = slices.Concat(status.Advice, s.advice)
 	}
 	return slices.Clone(s.found)
 }
 
-// fresh returns the problems that refuse an action, without using the cache.
+// fresh returns the problems that refuse an action, without using the cache. It notes their advice in the status.
 func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.Obstacle) {
 	var byUnit []string
 	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
@@ -60,13 +65,15 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 		byUnit = append(byUnit, record.ActionReboot)
 	}
 	if len(byUnit) > 0 {
-		if why := s.wrongUnit(ctx, status); why != "" {
-			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why, Actions: byUnit})
+		if why := s.wrongUnit(ctx, status); why != nil {
+			status.NoteAdvice(why)
+			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why.Error(), Actions: byUnit})
 		}
 	}
 	if reboots && len(caveats) == 0 {
-		if why := s.staysDown(ctx); why != "" {
-			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why, Actions: []string{record.ActionReboot}})
+		if why := s.staysDown(ctx); why != nil {
+			status.NoteAdvice(why)
+			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why.Error(), Actions: []string{record.ActionReboot}})
 		}
 	}
 	if s.file.Allows("upgrade", "patch", "reboot") {
@@ -77,45 +84,46 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 	return caveats
 }
 
-// wrongUnit returns why datastore.unit is not the server's unit, or "".
-func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) string {
+// wrongUnit returns why datastore.unit is not the server's unit, or nil.
+func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) error {
 	name := s.file.Unit
 	if name == "" {
-		return ""
+		return nil
 	}
 	unit, err := s.systemd.Unit(ctx, name)
 	switch {
 	case err != nil:
-		return err.Error() + "; without systemd, name commands in datastore.replace"
+		return fmt.Errorf("%w; %w", err, advice.New("without systemd, name commands in datastore.replace"))
 	case !unit.Loaded:
-		return "there is no unit " + name + ", or it is masked; correct datastore.unit"
+		return fmt.Errorf("there is no unit %s, or it is masked; %w", name, advice.New("correct datastore.unit"))
 	case status.remote:
-		return "the server at " + s.file.Address + " is not on this machine; correct datastore.address"
+		return fmt.Errorf("the server at %s is not on this machine; %w", s.file.Address, advice.New("correct datastore.address"))
 	case status.PID == 0 || status.Status == wire.StatusUnavailable || machine.InGroup(status.PID, unit.Group) || machine.Started(status.PID) == nil:
-		return ""
+		return nil
 	}
 	if proxy, _ := machine.SocketHolder(s.file.Address); machine.InContainer(proxy) && proxy != status.PID {
 		if machine.InGroup(proxy, unit.Group) { // the unit is Docker's own
-			return ""
+			return nil
 		}
-		return fmt.Sprintf("unit %s does not contain the server, which runs in a container; name commands in datastore.replace", name)
+		return fmt.Errorf("unit %s does not contain the server, which runs in a container; %w", name,
+			advice.New("name commands in datastore.replace"))
 	}
 	if right := machine.Service(status.PID); right != "" {
-		return fmt.Sprintf("unit %s does not contain the server, which runs in %s; correct datastore.unit", name, right)
+		return fmt.Errorf("unit %s does not contain the server, which runs in %s; %w", name, right, advice.New("correct datastore.unit"))
 	}
-	return fmt.Sprintf("unit %s does not contain the server (process %d), which was not started by a service", name, status.PID)
+	return fmt.Errorf("unit %s does not contain the server (process %d), which was not started by a service", name, status.PID)
 }
 
-// staysDown returns why the server would not start at boot, or "".
-func (s *machineCheck) staysDown(ctx context.Context) string {
+// staysDown returns why the server would not start at boot, or nil.
+func (s *machineCheck) staysDown(ctx context.Context) error {
 	starts, err := s.systemd.StartsAtBoot(ctx, s.file.Unit)
 	switch {
 	case err != nil:
-		return err.Error()
+		return err
 	case !starts:
-		return "unit " + s.file.Unit + " would not start at boot; run systemctl enable " + s.file.Unit
+		return fmt.Errorf("unit %s would not start at boot; %w", s.file.Unit, advice.New("run systemctl enable %s", s.file.Unit))
 	}
-	return ""
+	return nil
 }
 
 // otherInstances names the other processes on the machine that run the server's program, or returns "".

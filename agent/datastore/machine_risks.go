@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/units"
@@ -52,7 +53,9 @@ func timeoutRisk(name string, unit units.Unit, f *driver.Facts) (why string) {
 		return float64(bytes)/bytesPerSecond > timeout.Seconds()
 	}
 	if unit.StopTimeout > 0 && exceeds(f.SaveBytes, unit.StopTimeout) {
-		why = fmt.Sprintf("systemd kills %s if its stop takes %s, and saving its data may take longer; raise TimeoutStopSec", name, unit.StopTimeout)
+		raise := advice.New("raise TimeoutStopSec")
+		f.NoteAdvice(raise)
+		why = fmt.Sprintf("systemd kills %s if its stop takes %s, and saving its data may take longer; %s", name, unit.StopTimeout, raise)
 	}
 	var cause string
 	switch {
@@ -65,5 +68,7 @@ func timeoutRisk(name string, unit units.Unit, f *driver.Facts) (why string) {
 	default:
 		return why
 	}
-	return agent.JoinReasons(why, fmt.Sprintf("systemd kills %s if its start takes %s, and %s; raise TimeoutStartSec", name, unit.StartTimeout, cause))
+	raise := advice.New("raise TimeoutStartSec")
+	f.NoteAdvice(raise)
+	return agent.JoinReasons(why, fmt.Sprintf("systemd kills %s if its start takes %s, and %s; %s", name, unit.StartTimeout, cause, raise))
 }

@@ -3,9 +3,11 @@ package datastore
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -51,12 +53,15 @@ func (d *Datastore) obstacles(ctx context.Context, status *serverStatus) []recor
 	return slices.Concat(unsafe, status.OtherWork(), d.caveats(ctx, status))
 }
 
-const noHandOver = "it is a primary with replicas, and cannot hand its role over; if the cluster has no automatic failover, set primary: in_place " +
-	"in the agent's configuration, or else name an action in replace.hand_over"
+var errNoHandOver = fmt.Errorf("it is a primary with replicas, and cannot hand its role over; %w",
+	advice.New("if the cluster has no automatic failover, set primary: in_place in the agent's configuration, or else name an action in replace.hand_over"))
+
+var errAllowHandOver = advice.New("add hand_over to datastore.allow")
 
 // caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
 func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.Obstacle {
 	caveats := slices.Concat(d.machineCheck.caveats(ctx, status), status.Caveats())
+	status.NoteAdvice(errNoHandOver, errAllowHandOver)
 	add := func(kind record.ObstacleKind, cause string, actions ...string) {
 		if cause != "" {
 			caveats = append(caveats, record.Obstacle{Kind: kind, Cause: cause, Actions: actions})
@@ -64,15 +69,15 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 	}
 	add(record.ObstacleUnsupported, status.Cause(driver.Unsupported), append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
 	if d.file.BeforeStop+d.file.AfterStart != "" && !d.allows(record.ActionLeave) {
-		add(record.ObstacleRisk, "a hold runs neither before_stop nor after_start; add hand_over to datastore.allow", record.ActionLeave)
+		add(record.ObstacleRisk, "a hold runs neither before_stop nor after_start; "+errAllowHandOver.Error(), record.ActionLeave)
 	}
 	downtime, offline := status.Cause(driver.Downtime), status.Cause(driver.Offline)
 	switch {
 	case d.handsOver(status) && !d.allows(record.ActionHandOver):
-		add(record.ObstacleKeepsRole, "it is the primary, and its agent is not allowed to hand the role over; add hand_over to datastore.allow", record.ActionLeave)
+		add(record.ObstacleKeepsRole, "it is the primary, and its agent is not allowed to hand the role over; "+errAllowHandOver.Error(), record.ActionLeave)
 	case d.handsOver(status):
 	case !d.stopsInPlace(status):
-		add(record.ObstacleNoHandOver, agent.JoinReasons(status.Cause(driver.NoSuccessor), noHandOver), record.StopActions...)
+		add(record.ObstacleNoHandOver, agent.JoinReasons(status.Cause(driver.NoSuccessor), errNoHandOver.Error()), record.StopActions...)
 		return caveats
 	case status.Duty == driver.Alone:
 		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can become the primary")

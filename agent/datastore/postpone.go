@@ -3,7 +3,6 @@ package datastore
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -26,7 +25,7 @@ func (w *work) postpone(why string) error {
 // refuseWithoutHandOver returns the error for a primary that may neither hand its role over nor stop in place.
 func (w *work) refuseWithoutHandOver(status *serverStatus) error {
 	if status.Cause(driver.NoSuccessor) == "" {
-		return errors.New(noHandOver)
+		return errNoHandOver
 	}
 	w.blockage.set(errors.New(status.Cause(driver.NoSuccessor)), time.Now())
 	return w.postpone(status.Cause(driver.NoSuccessor))
@@ -43,7 +42,7 @@ func (w *work) workInTheWay(status *serverStatus) string {
 
 // blockage says why the last hand-over could not begin.
 type blockage struct {
-	why   string // empty once a hand-over could begin
+	why   error // nil once a hand-over could begin
 	since time.Time
 	// delay is the least time until the next try. It doubles with each try in a row, because some refusals show in no check.
 	delay time.Duration
@@ -54,7 +53,7 @@ func (b *blockage) set(why error, now time.Time) {
 	if now.Sub(b.since) > 2*longestDelay {
 		b.delay = 0
 	}
-	b.why, b.since, b.delay = why.Error(), now, min(max(2*b.delay, time.Second/2), longestDelay)
+	b.why, b.since, b.delay = why, now, min(max(2*b.delay, time.Second/2), longestDelay)
 }
 
 // handOverBlocked returns why a hand-over still cannot begin, or "". It asks the driver only after a hand-over could not begin, so
@@ -67,20 +66,21 @@ func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) s
 	defer d.acting.Unlock()
 	b := &d.blockage
 	switch age := time.Since(b.since); {
-	case b.why == "":
+	case b.why == nil:
 	case age <= forgetAfter && status.Cause(driver.NoSuccessor) != "" && !d.handsOver(status) && !d.stopsInPlace(status):
-		b.why = status.Cause(driver.NoSuccessor)
+		b.why = errors.New(status.Cause(driver.NoSuccessor))
 	case age > forgetAfter || status.answers() && !d.handsOver(status):
 		*b = blockage{}
 	case !status.answers():
 		return ""
 	case age >= b.delay:
-		b.why = ""
-		if err := d.checkHandOver(ctx); err != nil {
-			b.why = err.Error()
-		}
+		b.why = d.checkHandOver(ctx)
 	}
-	return strings.ReplaceAll(b.why, "\n", "; ") // errors.Join separates errors by lines
+	if b.why == nil {
+		return ""
+	}
+	status.NoteAdvice(b.why)
+	return b.why.Error()
 }
 
 func (d *Datastore) checkHandOver(ctx context.Context) error {

@@ -45,6 +45,10 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		info.Upkeep.LeftFor = todo.Stop.RunID
 	}
 	info.Warnings = append(slices.Clip(info.Warnings), unreported(todo.Warnings, time.Now())...)
+	info.Advice = status.Advice
+	for _, w := range todo.Warnings {
+		info.Advice = slices.Concat(info.Advice, w.Advice)
+	}
 	select {
 	case d.probed <- struct{}{}:
 	default:
@@ -146,11 +150,12 @@ func (d *Datastore) finish(ctx context.Context) error {
 		return err
 	}
 	text := d.pending.Get(driver.NoteWarning)
+	clauses := strings.FieldsFunc(d.pending.Get(driver.NoteAdvice), func(r rune) bool { return r == '\n' })
 	if text != "" {
 		d.log.Warn(text)
 	}
 	return d.pending.change(func(p *pendingWork) {
-		p.Finish, p.Warnings = false, withWarning(p.Warnings, text, time.Now())
+		p.Finish, p.Warnings = false, withWarning(p.Warnings, warning{Text: text, Advice: clauses, At: time.Now()})
 		maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.Lasting) })
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/units"
@@ -48,6 +49,7 @@ type server struct {
 	process     process
 	last        start // the start ID and PID that the server last reported
 	marks       recentMarks
+	aliases     []string
 	side        sideAge
 	writes      writesMemory
 	workAges    workAges
@@ -181,9 +183,9 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	status.Facts, lagUnknown, err = s.askExcusingLag(ctx)
 	switch {
 	case err != nil:
-		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error()}}
+		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error(), Advice: advice.In(err)}}
 	case status.Cause(driver.Unsupported) != "":
-		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Cause(driver.Unsupported)},
+		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Cause(driver.Unsupported), Advice: status.Advice},
 			Obstacles: status.All(driver.Unsupported)}
 	case status.Unknown != "":
 		s.rememberPrimary(status.Duty)
@@ -197,12 +199,15 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.findProcess(&status)
 		s.last = start{status.StartID, status.PID}
 		status.Marks = s.marks.with(status.Marks, time.Now())
+		if s.probe == nil && (status.MemberID != "" || s.aliases == nil) {
+			s.aliases = aliases(&status.Facts, s.config.Address)
+		}
 		s.learn(&status, lagUnknown, time.Now())
 	}
 	s.down = status.Status == wire.StatusUnavailable
 	status.primaryAt, status.primaryDuty = s.primaryAt, s.primaryDuty
 	status.hangs = errors.Is(err, context.DeadlineExceeded)
-	status.last, status.err = s.last, err
+	status.last, status.Aliases, status.err = s.last, s.aliases, err
 	s.compareFiles(&status)
 	if s.down {
 		s.askOthers(ctx, &status)
@@ -341,8 +346,10 @@ func (s *server) findProcess(status *serverStatus) {
 
 type timeoutError struct{ limit time.Duration }
 
-const seeTimeout = "; see datastore.timeout"
+var errSeeTimeout = advice.New("see datastore.timeout")
 
-func (e timeoutError) Error() string { return "no answer within " + e.limit.String() + seeTimeout }
+func (e timeoutError) Error() string {
+	return fmt.Sprintf("no answer within %s; %s", e.limit, errSeeTimeout)
+}
 
-func (timeoutError) Unwrap() error { return context.DeadlineExceeded }
+func (timeoutError) Unwrap() []error { return []error{context.DeadlineExceeded, errSeeTimeout} }

@@ -54,7 +54,8 @@ func sinceFlag(t time.Time) string {
 	return fmt.Sprintf("--since=@%d.%06d", t.Unix(), t.Nanosecond()/1000)
 }
 
-// advice returns the end of a message: "; see " and a command that reads the logs. It returns "" if no log is known.
+// advice returns "see " and a command that reads the logs. Control planes match that word.
+// It returns "" if no log is known.
 func (l *serverLog) advice() string {
 	var commands []string
 	if l.unit != "" {
@@ -66,7 +67,7 @@ func (l *serverLog) advice() string {
 	if len(commands) == 0 {
 		return ""
 	}
-	return "; see " + strings.Join(commands, "; ")
+	return "see " + strings.Join(commands, "; ")
 }
 
 var plainWord = regexp.MustCompile(`^[\w@:./-]+$`)

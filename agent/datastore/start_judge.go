@@ -10,8 +10,9 @@ import (
 
 // observation is what the agent sees of a restarting server at one moment.
 type observation struct {
-	status  *serverStatus
-	managed bool // true if a manager such as Patroni starts and stops the server
+	status   *serverStatus
+	managed  bool // true if a manager such as Patroni starts and stops the server
+	ordering bool // see startWatch
 
 	oldRuns, oldAnswers bool   // about the process from before the restart
 	waitsFor            string // what keeps that process from stopping
@@ -54,8 +55,12 @@ func (o *observation) line(reason, seeLog string) string {
 		return "the server has not stopped yet"
 	case status.Status == wire.StatusJoining:
 		return agent.JoinReasons("the server is starting", reason)
+	case status.answers() && o.ordering:
+		return agent.JoinReasons("the server answers, but the command that restarts it has not ended yet", reason)
+	case status.answers() && status.Status != wire.StatusHealthy:
+		return agent.JoinReasons("the server has started, but is not healthy yet", reason)
 	case status.answers():
-		return agent.JoinReasons("the server has started", reason)
+		return "the agent is checking the role and the settings of the restarted server"
 	case o.unit.AwaitsRestart():
 		state = "the server has exited, and systemd will start it again"
 	case status.Status == wire.StatusUnknown:
@@ -63,7 +68,7 @@ func (o *observation) line(reason, seeLog string) string {
 	case o.unitRuns() || o.newRuns:
 		state = "the server is starting"
 	}
-	return agent.JoinReasons(state, reason) + seeLog
+	return agent.JoinReasons(state, reason, seeLog)
 }
 
 // failure returns how the start has failed, provided that nothing is starting the server now. The argument "exited" is true if the

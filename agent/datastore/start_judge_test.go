@@ -93,3 +93,18 @@ func TestAnExcerptOfALogIsShortAndLacksLikelyPasswords(t *testing.T) {
 		t.Errorf("want the last lines, without the password; got %s", got)
 	}
 }
+
+func TestTheProgressLineOfAStartedServerSaysWhatIsLeft(t *testing.T) {
+	is := func(status string) *serverStatus {
+		return &serverStatus{Facts: driver.Facts{Info: agent.Info{Status: status}}}
+	}
+	for want, o := range map[string]observation{
+		"has not ended yet":     {status: is(wire.StatusHealthy), ordering: true},
+		"not healthy yet":       {status: is(wire.StatusUnhealthy)},
+		"the agent is checking": {status: is(wire.StatusHealthy)},
+	} {
+		if got := o.line("", ""); !strings.Contains(got, want) {
+			t.Errorf("want %q; got %q", want, got)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package datastore
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -29,6 +30,8 @@ type startWatch struct {
 	programs      []string // the names that the server's process may have
 	log           serverLog
 
+	ordering atomic.Bool // true until the command, the driver or systemd has finished the restart
+
 	current  machine.Process // the new process, once it has answered
 	searched bool            // true if the agent has looked for that process since the server began to answer
 	evidence evidence
@@ -50,6 +53,7 @@ func (w *work) watchStart(ctx context.Context, before start) {
 		s.oldInvocation = s.unit(ctx).InvocationID
 	}
 	w.watch = s
+	w.call.Advise(s.log.advice())
 	w.progress.show(s.describe)
 }
 
@@ -65,7 +69,7 @@ func (s *startWatch) unit(ctx context.Context) (unit units.Unit) {
 
 // observe adds what the machine knows to a status.
 func (s *startWatch) observe(ctx context.Context, status *serverStatus) *observation {
-	o := &observation{status: status, oldRuns: s.old.Runs(), managed: s.d.kind.Manager}
+	o := &observation{status: status, oldRuns: s.old.Runs(), managed: s.d.kind.Manager, ordering: s.ordering.Load()}
 	o.oldAnswers = status.answers() && s.before != start{} && status.last == s.before
 	// A restart command need not use the unit, and may leave it stopped for a while. The unit then counts only once it has started again.
 	unit := s.unit(ctx)
@@ -151,5 +155,5 @@ func (w *work) serverDown(ctx context.Context, proof string) error {
 	if w.file.ShowLog {
 		w.showLog(ctx, &w.watch.log)
 	}
-	return &agent.CodedError{Code: record.CodeServerDown, Message: withCause(w.server.log.failure(ctx), proof) + w.watch.log.advice()}
+	return &agent.CodedError{Code: record.CodeServerDown, Message: agent.JoinReasons(withCause(w.server.log.failure(ctx), proof), w.watch.log.advice())}
 }

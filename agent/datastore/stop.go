@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -70,10 +71,12 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryDuty != driver.None && w.file.Primary == "":
 		return fmt.Errorf("it was the primary when it last answered, and may still be serving clients: %s", status.Reason)
 	case status.Status == wire.StatusUnknown && !w.args.EvenUnknown: // comes last, because even_unknown lifts none of the refusals above
-		return fmt.Errorf("the agent cannot tell whether the node is safe to stop: %s; to stop it anyway, set even_unknown", status.Reason)
+		return fmt.Errorf("the agent cannot tell whether the node is safe to stop: %s; %w", status.Reason,
+			advice.New("to stop it anyway, set even_unknown"))
 	}
 	for _, caveat := range w.machineCheck.fresh(ctx, status) {
 		if caveat.Kind == record.ObstacleUnsupported && slices.Contains(caveat.Actions, w.kind) {
+			w.call.Advise(status.Advice...)
 			return errors.New(caveat.Cause)
 		}
 	}

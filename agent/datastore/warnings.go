@@ -16,8 +16,9 @@ const (
 )
 
 type warning struct {
-	Text string    `json:"text"`
-	At   time.Time `json:"at"`
+	Text   string    `json:"text"`
+	Advice []string  `json:"advice,omitempty"` // the clauses of Text that are advice
+	At     time.Time `json:"at"`
 	// SentWith is the ID of the action that has taken the warning. The agent may have crashed before it recorded that action's result.
 	SentWith string `json:"sent_with,omitempty"`
 }
@@ -25,11 +26,11 @@ type warning struct {
 func (w warning) dated() string { return "at " + w.At.UTC().Format(time.RFC3339) + ", " + w.Text }
 
 // withWarning puts a warning before the others, and drops the oldest. It ignores an empty text.
-func withWarning(all []warning, text string, now time.Time) []warning {
-	if text == "" {
+func withWarning(all []warning, newest warning) []warning {
+	if newest.Text == "" {
 		return all
 	}
-	all = append([]warning{{Text: text, At: now}}, slices.DeleteFunc(slices.Clone(all), func(w warning) bool { return w.Text == text })...)
+	all = append([]warning{newest}, slices.DeleteFunc(slices.Clone(all), func(w warning) bool { return w.Text == newest.Text })...)
 	return all[:min(len(all), maxWarnings)]
 }
 
@@ -56,6 +57,7 @@ func (w *work) passOnWarnings(began time.Time) {
 		default:
 			w.call.Warn(one.Text)
 		}
+		w.call.Advise(one.Advice...)
 		one.SentWith = w.call.ID()
 		sent = append(sent, one)
 	}

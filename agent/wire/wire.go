@@ -189,6 +189,9 @@ type State struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Warning says what a successful action skipped or could not check.
 	Warning string `json:"warning,omitempty"`
+	// WaitingReason and WarningReason have the parts of Waiting and Warning.
+	WaitingReason Reason `json:"waiting_reason,omitzero"`
+	WarningReason Reason `json:"warning_reason,omitzero"`
 	// StartReport is a record.StartReport. It says what a restart has changed, or why the action has refused to restart.
 	StartReport json.RawMessage `json:"start_report,omitempty"`
 	// Digest identifies the action's definition and program at the time it started.
@@ -215,6 +218,13 @@ const MaxDigests = 32
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
+	Reason  Reason `json:"reason,omitzero"` // the parts of Message
+}
+
+// Reason has the parts of a message: see record.Reason.
+type Reason struct {
+	Cause  string `json:"cause"`
+	Advice string `json:"advice,omitempty"`
 }
 
 // TailBytes limits how many bytes from the end of a command's stdout and stderr are reported.

@@ -75,6 +75,11 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	if err := takeFacts(n, attributes); err != nil {
 		n.DropFacts("the answer of " + theAgent(n) + " cannot be used: " + err.Error())
 	}
+	if hasAliases(n) {
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		v.nameMembers(n)
+	}
 }
 
 // upkeepOf parses the upkeep field of an agent's response. It returns nil if the field is missing or this version cannot parse it.

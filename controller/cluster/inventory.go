@@ -189,6 +189,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 	for _, change := range update.Changes {
 		key := record.NodeKey{Cluster: change.Node.ClusterID, Node: change.Node.NodeID}
 		known, unreadable := nodeOf(&change.Node), change.Unreadable
+		v.nameMembers(&known)
 		known.NoLease = change.NoLease
 		if unreadable == nil && !change.Gone {
 			unreadable = checkAddress(&known)

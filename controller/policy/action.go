@@ -49,7 +49,7 @@ func (e *stepper) onSilent(in AgentSilent) {
 
 func (e *stepper) onActionWaits(in ActionWaits) {
 	if n := e.nodeOfAction(in.Node, in.ActionID); n != nil && n.Acts() && in.Why != "" {
-		e.view.Blocked[n] = in.Why
+		e.view.Blocked[n] = record.Document{}.WithReason("why", in.Why, in.Reason)
 	} else {
 		delete(e.view.Blocked, n)
 	}

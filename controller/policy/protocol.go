@@ -82,7 +82,10 @@ type AgentSilent struct{ Node, Reason string }
 type AgentAnswers struct{ Node string }
 
 // ActionWaits reports what a running action waits for on its node. Why is "" if it no longer waits.
-type ActionWaits struct{ Node, ActionID, Why string }
+type ActionWaits struct {
+	Node, ActionID, Why string
+	Reason              *record.Reason // the parts of Why; may be nil
+}
 
 // CannotStop reports that an agent cannot stop an action, which has to end by itself.
 type CannotStop struct{ Node, ActionID string }

@@ -75,7 +75,7 @@ func changesOfNode(before record.NodeBaseline, fact *record.Node) (changes []rec
 	now := fact.Baseline()
 	wasKnown := before.Status != "" && before.Status != record.StatusUnknown
 	if now.Status != before.Status && (wasKnown || now.Status != record.StatusHealthy) {
-		changes = append(changes, record.Change{Kind: record.ChangeStatus, Node: fact.NodeID, Before: string(before.Status), Now: string(now.Status), Reason: fact.StatusReason})
+		changes = append(changes, record.Change{Kind: record.ChangeStatus, Node: fact.NodeID, Before: string(before.Status), Now: string(now.Status), Reason: fact.StatusCause()})
 	}
 	differs := func(kind record.ChangeKind, before, now string) {
 		if before != "" && now != "" && before != now {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -81,6 +82,8 @@ type dispatcher struct {
 	identified bool                    // true once the agent has confirmed that it belongs to the node
 	report     func(policy.Input) bool // sends an input to the run; returns false if the dispatcher should stop
 	higherTerm func(term int64) bool   // reports that the agent has seen a higher term; returns false if the leader ignores it
+	// nameMembers is cluster.Inventory.NameMembers for this node.
+	nameMembers func(cause string) string
 
 	asked   time.Time     // when the last request was sent
 	held    time.Duration // how long the agent may delay its response to that request
@@ -407,7 +410,8 @@ func (d *dispatcher) stopRefused(ctx context.Context, fenced *wire.Fenced) bool 
 func (d *dispatcher) reportEnd(action wire.Action) bool {
 	if why := action.State.Waiting; !action.State.Phase.Ended() && (why != d.waiting || d.replaces) {
 		d.waiting = why
-		d.report(policy.ActionWaits{Node: d.Node, ActionID: d.Action.ID, Why: record.CleanText(why, record.MaxName)})
+		why, parts := d.message(why, action.State.WaitingReason, record.MaxName)
+		d.report(policy.ActionWaits{Node: d.Node, ActionID: d.Action.ID, Why: why, Reason: parts})
 	}
 	d.answered()
 	if action.Kind != d.Action.Kind {
@@ -423,10 +427,11 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 		Node: d.Node, ActionID: d.Action.ID, State: record.ActionDone, Payload: content,
 		ExitCode: action.State.ExitCode, StdoutTail: record.CleanText(action.State.StdoutTail, maxTail),
 		StderrTail: record.CleanText(action.State.StderrTail, maxTail), Replayed: d.replayed(&action),
-		Digest: record.Digest(action.State.Digest).Storable(), Warning: record.CleanText(action.State.Warning, record.MaxName),
+		Digest: record.Digest(action.State.Digest).Storable(),
 	}
+	ended.Warning, ended.WarningReason = d.message(action.State.Warning, action.State.WarningReason, record.MaxName)
 	if action.State.Phase == wire.PhaseFailed {
-		ended.State, ended.Error = record.ActionFailed, failure(action.State.Error)
+		ended.State, ended.Error = record.ActionFailed, d.failure(action.State.Error)
 		if ended.Error.Code == wire.CodeLost {
 			ended.State = record.ActionUnknown
 		}
@@ -504,10 +509,10 @@ func payload(raw json.RawMessage) (record.Document, error) {
 
 // failure converts an agent's error to a record.Error, with the agent's message in Data. It accepts any value, because
 // third-party agents use their own formats.
-func failure(raw json.RawMessage) *record.Error {
+func (d *dispatcher) failure(raw json.RawMessage) *record.Error {
 	var known wire.Error
 	if json.Unmarshal(raw, &known) == nil && known.Code != "" {
-		return &record.Error{Code: record.CleanText(known.Code, maxCode), Data: agentWords(known.Message)}
+		return &record.Error{Code: record.CleanText(known.Code, maxCode), Data: d.agentWords(known.Message, known.Reason)}
 	}
 	var text string
 	if json.Unmarshal(raw, &text) != nil {
@@ -516,14 +521,28 @@ func failure(raw json.RawMessage) *record.Error {
 			text = ""
 		}
 	}
-	return &record.Error{Code: wire.CodeFailed, Data: agentWords(text)}
+	return &record.Error{Code: wire.CodeFailed, Data: d.agentWords(text, wire.Reason{})}
 }
 
-func agentWords(text string) record.Document {
+func (d *dispatcher) agentWords(text string, sent wire.Reason) record.Document {
 	if text == "" {
 		return nil
 	}
-	return record.Document{"message": record.CleanText(text, maxMessage)}
+	text, parts := d.message(text, sent, maxMessage)
+	return record.Document{}.WithReason("message", text, parts)
+}
+
+// message returns an agent's message and its parts as they are stored. The parts are nil if the agent has sent none.
+func (d *dispatcher) message(text string, sent wire.Reason, most int) (string, *record.Reason) {
+	parts := (*record.Reason)(&sent).Of(text)
+	if parts == nil {
+		return record.CleanText(text, most), nil
+	}
+	if !strings.HasPrefix(d.Action.Kind, wire.KindExternalPrefix) {
+		parts.Cause = d.nameMembers(parts.Cause)
+	}
+	*parts = parts.Within(most)
+	return parts.String(), parts
 }
 
 // failed records a request that the agent did not answer. If the failures persist, it reports the agent as silent.

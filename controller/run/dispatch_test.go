@@ -361,3 +361,14 @@ func TestAnActionIsSentToNoAgentOfAnotherNode(t *testing.T) {
 		})
 	}
 }
+
+func TestAnErrorKeepsItsAdviceAndNamesMembersOnlyInOurOwnCause(t *testing.T) {
+	const sent = `{"code": "failed", "message": "pg1 is stale; reinit pg1", "reason": {"cause": "pg1 is stale", "advice": "reinit pg1"}}`
+	for kind, want := range map[string]string{record.ActionRestart: "db-1 is stale; reinit pg1", wire.KindExternalPrefix + "own": "pg1 is stale; reinit pg1"} {
+		d := dispatcher{nameMembers: strings.NewReplacer("pg1", "db-1").Replace}
+		d.Action.Kind = kind
+		if got := d.failure([]byte(sent)).Data; got["message"] != want || got["message_advice"] != "reinit pg1" {
+			t.Errorf("%s: want %q with its advice; got %v", kind, want, got)
+		}
+	}
+}

@@ -92,8 +92,9 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 	d := &dispatcher{
 		ActionOrder: order, stopCode: stopCode, agents: r.Agents, limiter: r.Limiter, cluster: r.cluster, runID: r.id, term: r.Term.Term,
 		installation: r.Term.Installation, connectTimeout: r.engine.Grace(), sent: resumed || before.actionID == order.Action.ID,
-		replaces:   before.actionID == order.Action.ID,
-		higherTerm: func(term int64) bool { return r.HigherTerm(node, term) },
+		replaces:    before.actionID == order.Action.ID,
+		nameMembers: func(cause string) string { return r.Inventory.NameMembers(node, cause) },
+		higherTerm:  func(term int64) bool { return r.HigherTerm(node, term) },
 		report: func(input policy.Input) bool {
 			if _, ended := input.(policy.Ended); ended {
 				r.Inventory.Acted()

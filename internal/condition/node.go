@@ -73,12 +73,12 @@ func (j *judge) judgeNode(n *record.Node) {
 // judgeStatus reports whether the status of a node, or its reason, has become a finding.
 func (j *judge) judgeStatus(n *record.Node) bool {
 	if n.Status == record.StatusHealthy {
-		return n.StatusReason != "" && j.addIfLasting(subject{code: record.FindingNodeWarns, node: n.NodeID}, because(n.StatusReason, ""), 0, j.inWork(n))
+		return n.StatusReason != "" && j.addIfLasting(subject{code: record.FindingNodeWarns, node: n.NodeID}, becauseOfStatus(n), 0, j.inWork(n))
 	}
 	if j.inWork(n) {
 		return false
 	}
-	data := because(n.StatusReason, "")
+	data := becauseOfStatus(n)
 	if n.Status == record.StatusUnreachable {
 		j.keepAge(subject{code: record.FindingNodeUnhealthy, node: n.NodeID})
 		about := subject{code: record.FindingNodeUnreachable, node: n.NodeID}
@@ -96,6 +96,13 @@ func (j *judge) judgeStatus(n *record.Node) bool {
 	// A hand-over can make another replica copy all data again.
 	expected := j.interrupted[n.WriteShard()] || j.Announced[n.WriteShard()] || n.Status == record.StatusJoining && j.anyWork()
 	return j.addIfLasting(about, data, moment, expected)
+}
+
+func becauseOfStatus(n *record.Node) record.Document {
+	if parts := n.Upkeep.Parts(n.StatusReason); parts != nil {
+		return because(parts.Cause, parts.AdviceSentence())
+	}
+	return because(n.StatusReason, "")
 }
 
 // mayRecover reports whether a status other than HEALTHY often ends by itself: the server replicates and is catching up or changing its

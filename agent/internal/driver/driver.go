@@ -11,10 +11,12 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/retry"
@@ -114,8 +116,11 @@ type Notes interface {
 // Lasting begins the key of a note that outlasts Finish, because a later stop depends on it.
 const Lasting = "lasting."
 
-// NoteWarning is the key of the note that Warn writes.
-const NoteWarning = "warning"
+// The keys of the notes that Warn writes.
+const (
+	NoteWarning = "warning"
+	NoteAdvice  = "warning_advice" // one clause per line
+)
 
 // Warn records a problem that will not go away by waiting, but does not keep the server from serving. Once Finish has succeeded,
 // the agent adds the warning to the running action, or else to the node's status until the next action.
@@ -124,6 +129,11 @@ func Warn(notes Notes, format string, args ...any) error {
 	noted, text := notes.Get(NoteWarning), fmt.Sprintf(format, args...)
 	if strings.Contains(noted, text) {
 		return nil
+	}
+	for _, clause := range advice.In(args...) {
+		if err := notes.Set(NoteAdvice, notes.Get(NoteAdvice)+clause+"\n"); err != nil {
+			return err
+		}
 	}
 	return notes.Set(NoteWarning, agent.JoinReasons(text, noted))
 }
@@ -138,6 +148,7 @@ type Facts struct {
 	//   - Marks must have a value in common on all members, so a driver that is unsure returns none. The agent keeps reporting the
 	//     marks of earlier status checks for a while.
 	//   - Members lists all members that the server knows, including itself. The agent counts them, and reports a few that have an ID.
+	//   - Aliases needs only the names that the driver's messages use besides MemberID, StoreID and the server's addresses.
 	//   - ClusterFault is cleared by Degrade, because any further reason is a problem of this node.
 	//   - Explained keeps the agent from searching the server's log for a cause.
 	//   - Side is completed by the agent, which fills in Settled, and uses StartID if the ID is empty.
@@ -307,11 +318,17 @@ func Await(ctx context.Context, timeout time.Duration, try func(context.Context)
 	}
 }
 
+// NoteAdvice keeps the advice in the arguments of a message. Degrade and Mark call it. See package advice.
+func (f *Facts) NoteAdvice(args ...any) {
+	f.Advice = slices.Concat(f.Advice, advice.In(args...))
+}
+
 // Degrade sets a status other than HEALTHY, and adds a reason. If the status is already degraded, Degrade only adds the reason.
 func (f *Facts) Degrade(status, format string, args ...any) {
 	if f.Status == "" || f.Status == wire.StatusHealthy {
 		f.Status = status
 	}
 	f.ClusterFault = false
+	f.NoteAdvice(args...)
 	f.Reason = agent.JoinReasons(f.Reason, fmt.Sprintf(format, args...))
 }

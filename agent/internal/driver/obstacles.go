@@ -40,6 +40,7 @@ func (f *Facts) Add(obstacles ...record.Obstacle) {
 func (f *Facts) Mark(kind record.ObstacleKind, format string, args ...any) {
 	if cause := fmt.Sprintf(format, args...); cause != "" {
 		f.Add(record.Obstacle{Kind: kind, Cause: cause})
+		f.NoteAdvice(args...)
 	}
 }
 

@@ -39,7 +39,7 @@ func (t *Tool) RefreshFailed(err error, reasons []string) error {
 
 // WarnOfSkipped warns of the sources that an Update has skipped.
 func (t *Tool) WarnOfSkipped(sources []string) {
-	t.Action.Warn(t.Name + " cannot refresh " + strings.Join(sources, ", ") + ", so the run has skipped the updates from there")
+	t.Action.WarnOf(errors.New(t.Name + " cannot refresh " + strings.Join(sources, ", ") + ", so the run has skipped the updates from there"))
 }
 
 // quote joins the first few lines for an error message. The action's output has all lines.

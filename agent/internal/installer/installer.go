@@ -62,7 +62,7 @@ type Config struct {
 type action interface {
 	io.Writer
 	Wait(why string)
-	Warn(message string)
+	WarnOf(problem error)
 	Outlast(context.Context) (context.Context, context.CancelFunc)
 }
 

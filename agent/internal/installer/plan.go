@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 )
 
 // Plan describes the changes that an installation would make.
@@ -40,15 +42,16 @@ func (t *Tool) RefuseRemoval(name string) error {
 // CheckChosen returns an error if this node cannot get the version that another node has chosen. That version may be empty.
 func (t *Tool) CheckChosen(name, chosen string, available []string) error {
 	if chosen != "" && !slices.Contains(available, chosen) {
-		return fmt.Errorf("this node's %s has no version %s of %s, which the run installs on the other nodes; check its sources", t.Name, chosen, name)
+		return fmt.Errorf("this node's %s has no version %s of %s, which the run installs on the other nodes; %w", t.Name, chosen, name,
+			advice.New("check its sources"))
 	}
 	return nil
 }
 
 // WarnOfSibling warns of a package that cannot follow the datastore to its new version.
 func (t *Tool) WarnOfSibling(name, version string) {
-	t.Action.Warn(fmt.Sprintf("%s has no version %s of %s, which is built from the datastore's source; to upgrade it, add it to datastore.packages",
-		t.Name, version, name))
+	t.Action.WarnOf(fmt.Errorf("%s has no version %s of %s, which is built from the datastore's source; %w", t.Name, version, name,
+		advice.New("to upgrade it, add it to datastore.packages")))
 }
 
 // CheckUpgrade refuses a plan that lacks the requested version, moves one of the packages to another release series, or leaves an
@@ -90,7 +93,7 @@ type Sources map[string]string
 func (s Sources) CheckInstalled(packages []string) error {
 	for _, name := range packages {
 		if _, installed := s[name]; !installed {
-			return fmt.Errorf("package %s is not installed; correct datastore.packages", name)
+			return fmt.Errorf("package %s is not installed; %w", name, advice.New("correct datastore.packages"))
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
@@ -53,7 +54,8 @@ func (t *Tool) freeService(ctx context.Context) (string, error) {
 			return unit, nil
 		}
 	}
-	return "", fmt.Errorf("earlier installations have left too many processes behind; see systemctl status 'replicante-%s*'", t.Name)
+	return "", fmt.Errorf("earlier installations have left too many processes behind; %w",
+		advice.New("see systemctl status 'replicante-%s*'", t.Name))
 }
 
 // Ask runs a read-only command, and returns the lines of its output. If the error wraps a Failure, Ask returns the lines too.
@@ -71,7 +73,7 @@ func (t *Tool) Ask(ctx context.Context, program string, args ...string) ([]strin
 }
 
 func notInstalled(err error) error {
-	return fmt.Errorf("%w; without apt or dnf, name commands in datastore.replace", err)
+	return fmt.Errorf("%w; %w", err, advice.New("without apt or dnf, name commands in datastore.replace"))
 }
 
 // Fetch runs Program to download the packages of a plan. The options come before the plan's arguments.

@@ -22,7 +22,7 @@ func objections(plan *record.Plan, spec *playbook.Spec, known []record.Node) (al
 			why = n.Upkeep.HandOverBlocked
 		}
 		if why != "" && len(all) < maxListed && mayStop(plan, spec, n) {
-			all = append(all, record.Error{Code: record.CauseUnsafeToStop, Data: record.Document{"next": n.NodeID, "why": why}})
+			all = append(all, record.Error{Code: record.CauseUnsafeToStop, Data: record.Document{"next": n.NodeID}.WithReason("why", why, n.Upkeep.Parts(why))})
 		}
 	}
 	return all

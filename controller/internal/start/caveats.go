@@ -69,7 +69,7 @@ func caveatData(why string, caveats ...policy.Met) record.Document {
 			counted[id] = true
 		}
 	}
-	data := record.Document{"node": named[0], "why": why, "count": int64(len(counted))}
+	data := record.Document{"node": named[0], "count": int64(len(counted))}.WithReason("why", why, caveats[0].Reason)
 	if len(named) > 1 {
 		data["others"] = named[1:]
 	}

@@ -208,7 +208,7 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)
 	case caveat != nil:
-		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{"why": caveat.Message},
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{}.WithReason("why", caveat.Message, caveat.Reason),
 			record.KeyCause.Is(record.WaitCause(caveat.Code))))
 	case knownNotServing(n):
 		return nil
@@ -219,7 +219,7 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	case obstacle != nil:
 		wait = *obstacle
 	case n.Fact.Objection() != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
-		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{"why": n.Fact.UnsafeToStop},
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(objectionData(&n.Fact, n.Fact.UnsafeToStop),
 			record.KeyCause.Is(record.CauseUnsafeToStop)))
 	default:
 		return nil
@@ -267,6 +267,11 @@ func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
 		(AwaitsRepair(wait) || cause == record.CauseFailover || cause == record.CauseUnsafeToStop || record.KeyUnsettled.Get(wait.Data))
 }
 
+// objectionData returns the data for a node's objection to a stop or a hand-over.
+func objectionData(fact *record.Node, objection string) record.Document {
+	return record.Document{}.WithReason("why", objection, fact.Upkeep.Parts(objection))
+}
+
 func workData(w record.OtherWork) record.Document {
 	return record.WaitData(record.Document{"why": w.What, "kind": string(w.Kind), "work_since": w.Since.Format(time.RFC3339), "advice": w.Advice},
 		record.KeyCause.Is(record.CauseOtherWork))
@@ -281,7 +286,7 @@ func obstacle(v *View, n *ledger.Node) *record.Wait {
 		return v.NewWait(record.WaitNode, 0, n.ID(), WithSilence(workData(work[0]), &n.Fact))
 	case n.Fact.Status == record.StatusUnreachable: // see StopsUnheard
 	case upkeep.HandOverBlocked != "" && (step.HandsOver() || n.LastEntry().Postponed > 0):
-		return v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{"why": upkeep.HandOverBlocked},
+		return v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(objectionData(&n.Fact, upkeep.HandOverBlocked),
 			record.KeyCause.Is(record.CauseHandOverBlocked)))
 	}
 	return nil

@@ -37,7 +37,7 @@ const (
 	FirstAnswerTimeout = 10 * time.Second
 	// MaxNamed is how many nodes an error or a wait names.
 	MaxNamed = 3
-	// maxReasonText bounds a status_reason in the data of an error, in bytes.
+	// maxReasonText bounds the cause of a status_reason in the data of an error, in bytes.
 	maxReasonText = 300
 )
 
@@ -73,10 +73,10 @@ type View struct {
 	Simulated bool
 	// Unstorable is true if the store rejects the run's record. The run then ends without rollback or cleanup.
 	Unstorable bool
-	Locked     map[*ledger.Node]bool         // nodes that this run has locked
-	Holders    map[string]reservation.Holder // locks of other runs, by node ID
-	Silent     map[*ledger.Node]Silence      // nodes whose agents stopped answering during an action
-	Blocked    map[*ledger.Node]string       // what each running action is waiting for, according to its agent
+	Locked     map[*ledger.Node]bool            // nodes that this run has locked
+	Holders    map[string]reservation.Holder    // locks of other runs, by node ID
+	Silent     map[*ledger.Node]Silence         // nodes whose agents stopped answering during an action
+	Blocked    map[*ledger.Node]record.Document // what each running action is waiting for, according to its agent
 	// BlockedRollback is the ID of a run whose rollback waits for this run's hold, or "".
 	BlockedRollback string
 	// LookedAfter is the number of batches that had opened at the last status check of all nodes, or NotChecked.
@@ -105,7 +105,7 @@ type Silence struct {
 func NewView(r *ledger.Records) *View {
 	v := &View{
 		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]Silence{},
-		Blocked: map[*ledger.Node]string{},
+		Blocked: map[*ledger.Node]record.Document{},
 		runVar:  map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
 	v.LookedAfter = NotChecked
@@ -316,7 +316,8 @@ func WithStatus(data map[string]any, fact *record.Node) map[string]any {
 	if fact != nil && fact.Status != "" {
 		data["status"] = string(fact.Status)
 		if fact.StatusReason != "" {
-			data["status_reason"] = record.CleanText(fact.StatusReason, maxReasonText)
+			message, parts := fact.ShortReason(maxReasonText)
+			record.Document(data).WithReason("status_reason", message, parts)
 		}
 		if fact.Upkeep != nil && fact.Upkeep.Explained && fact.Status != record.StatusUnreachable {
 			data["explained"] = true

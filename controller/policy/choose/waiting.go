@@ -55,8 +55,10 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return v.Run.FinalCheck
 	case len(v.Blocked) > 0:
 		n := nodeToName(v.Records, record.WaitStep, maps.Keys(v.Blocked))
+		data := maps.Clone(v.Blocked[n])
+		data["nodes"] = int64(len(v.Blocked))
 		return &record.Wait{For: record.WaitStep, Since: v.Now, Node: n.ID(),
-			Data: record.WaitData(record.Document{"why": v.Blocked[n], "nodes": int64(len(v.Blocked))}, record.KeyStep.Is(n.LastAction().Step))}
+			Data: record.WaitData(data, record.KeyStep.Is(n.LastAction().Step))}
 	}
 	if wait := stageWait(v.Records); wait != nil {
 		return wait

@@ -42,6 +42,7 @@ type ActionEnd struct {
 	Replayed       bool // see record.Action
 	Digest         record.Digest
 	Warning        string
+	WarningReason  *record.Reason // the parts of Warning; may be nil
 	StartReport    *record.StartReport
 }
 
@@ -197,7 +198,7 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	a.Payload, a.ExitCode, a.StdoutTail, a.StderrTail, a.Error = end.Payload, end.ExitCode, end.StdoutTail, end.StderrTail, end.Error
 	a.StartReport = end.StartReport
 	l.setDigest(n, end.Digest)
-	l.setWarning(n, end.Warning)
+	l.setWarning(n, end.Warning, end.WarningReason)
 	if a.State != record.ActionDone {
 		a.Error = actionError(a)
 	}

@@ -15,7 +15,7 @@ const (
 )
 
 // setWarning records the warning of a node's latest action. The run lists each warning once, with the nodes that have reported it.
-func (l *Ledger) setWarning(n *Node, why string) {
+func (l *Ledger) setWarning(n *Node, why string, parts *record.Reason) {
 	if why == "" {
 		return
 	}
@@ -37,7 +37,7 @@ func (l *Ledger) setWarning(n *Node, why string) {
 		count++
 	}
 	if count < maxActionWarnings {
-		l.change().Warnings = append(warnings, record.Error{Code: record.CodeActionWarns, Data: record.Document{"node": n.ID(), "why": why, "count": int64(1)}})
+		l.change().Warnings = append(warnings, record.Error{Code: record.CodeActionWarns, Data: record.Document{"node": n.ID(), "count": int64(1)}.WithReason("why", why, parts)})
 	}
 }
 

@@ -70,7 +70,7 @@ func TestAnUpgradeIsRefusedUnlessAllNodesCanGetOneSafeVersion(t *testing.T) {
 		s.publish(t, "odd", fmt.Sprintf("redis_again %[1]s 7.2.10 && redis_again %[1]s 7.0.90", original))
 		s.addSource(t, s.nodes[0], "http://10.77.0.1/odd", true)
 		s.failsUntouched(t, upgrade, "changes the release series")
-		s.failsUntouched(t, upgrade+" -p version=7.0.90", "has no version 5:7.0.90", "check its sources")
+		s.failsUntouched(t, upgrade+" -p version=7.0.90", "has no version 5:7.0.90", "Check its sources")
 		s.failsUntouched(t, upgrade+" -p version=7.0.89", s.installer()+" has no version 7.0.89")
 		run(t, s.nodes[1], s.choose("apt-mark hold", "dnf versionlock add")+" redis-server")
 		s.failsUntouched(t, upgrade+" -p version="+next, "package redis-server is held")

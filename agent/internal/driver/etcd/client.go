@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -169,7 +170,8 @@ func refusedByLearner(err error) bool {
 // anyVoter tries the voters in turn, until a voter succeeds or rejects the password. Each attempt has its own timeout,
 // so a hung voter cannot use up all the time.
 func anyVoter(ctx context.Context, voters []*client, try func(context.Context, *client) error) error {
-	err := errors.New("an etcd learner cannot list the other members; list some voting members in datastore.options.voters")
+	err := fmt.Errorf("an etcd learner cannot list the other members; %w",
+		advice.New("list some voting members in datastore.options.voters"))
 	for _, voter := range voters {
 		asking, cancel := driver.PeerContext(ctx)
 		err = try(asking, voter)

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -41,7 +42,7 @@ func (e *etcd) SwitchOver(ctx context.Context, _ driver.Notes, to string) error 
 	})
 }
 
-var errNoSuccessor = errors.New("no other member has taken over; see the logs of the voters")
+var errNoSuccessor = fmt.Errorf("no other member has taken over; %w", advice.New("see the logs of the voters"))
 
 // CheckHandOver implements driver.Switcher.
 func (e *etcd) CheckHandOver(ctx context.Context) error {
@@ -78,7 +79,7 @@ func (e *etcd) moveLeader(ctx context.Context, to *pb.Member) error {
 	}
 	switch err = fmt.Errorf("move the leader to %s: %w", name(to), err); {
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return driver.NotBegun(fmt.Errorf("%w; run etcdctl user grant-role %s root", err, userName(e.config)))
+		return driver.NotBegun(fmt.Errorf("%w; %w", err, advice.New("run etcdctl user grant-role %s root", userName(e.config))))
 	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrBadLeaderTransferee):
 		return driver.NotBegun(err)
 	case !errors.As(err, new(rpctypes.EtcdError)):

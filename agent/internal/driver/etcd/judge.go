@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -43,6 +44,7 @@ func judge(a answers) (f driver.Facts) {
 		f.Degrade(wire.StatusNotInCluster, "this node is not in etcd's member list")
 	default:
 		c.describe(&f)
+		f.Aliases = []string{name(c.self)}
 		for _, m := range c.all {
 			f.Members = append(f.Members, record.Member{ID: hex(m.ID), Address: cmp.Or(addressOf(m, a.Scheme), m.Name)})
 		}
@@ -191,7 +193,7 @@ func (r reply) checkIdentity(m *pb.Member) error {
 	case r.Status == nil:
 		return errors.New(r.Error)
 	case r.Status.Header.GetMemberId() != m.ID:
-		return fmt.Errorf("another member answers at %s; correct its advertise-client-urls", r.Address)
+		return fmt.Errorf("another member answers at %s; %w", r.Address, advice.New("correct its advertise-client-urls"))
 	}
 	return nil
 }

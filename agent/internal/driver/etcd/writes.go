@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -40,7 +41,8 @@ func judgeAlarms(own *pb.StatusResponse, f *driver.Facts) {
 	slices.Sort(alarms)
 	for _, alarm := range slices.Compact(alarms) {
 		otherwiseHealthy := f.Status == wire.StatusHealthy
-		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; see etcdctl alarm list", alarm)
+		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; %s", alarm,
+			advice.New("see etcdctl alarm list"))
 		if alarm == pb.AlarmType_NOSPACE.String() {
 			f.ClusterFault = otherwiseHealthy
 			f.WritesDown("The database has reached its quota, and etcd has raised the alarm NOSPACE.", freeSpace)

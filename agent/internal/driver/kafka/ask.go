@@ -2,7 +2,7 @@ package kafka
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -93,7 +94,8 @@ func (k *kafka) seesAllTopics(ctx context.Context) error {
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: new("no-such-topic.repliagent")}}
 	answer, err := request.RequestWith(ctx, k.own())
 	if err == nil && len(answer.Topics) == 1 && answer.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
-		return errors.New("the driver's user lacks the Describe permission on some topics; repliagent check lists the required privileges")
+		return fmt.Errorf("the driver's user lacks the Describe permission on some topics; %w",
+			advice.New("repliagent check lists the required privileges"))
 	}
 	return err
 }

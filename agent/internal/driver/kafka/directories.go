@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -103,6 +104,7 @@ func judgeDirectories(offline []offlineDirectory, f *driver.Facts) {
 			continue
 		}
 		f.RestartCures = false
-		f.Degrade(wire.StatusUnhealthy, "the log directory %s is offline, and %s; repair that, and then restart the broker", directory.Path, directory.Fault)
+		f.Degrade(wire.StatusUnhealthy, "the log directory %s is offline, and %s; %s", directory.Path, directory.Fault,
+			advice.New("repair that, and then restart the broker"))
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -37,7 +38,8 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	case err == nil:
 		return nil
 	case time.Now().After(by):
-		return driver.Warn(notes, "the broker has not regained the leadership of its partitions after %s: %s; run a preferred election once it is in sync", timeout, err)
+		return driver.Warn(notes, "the broker has not regained the leadership of its partitions after %s: %s; %s", timeout, err,
+			advice.New("run a preferred election once it is in sync"))
 	}
 	return driver.Harmless(fmt.Errorf("the broker has not yet regained the leadership of its partitions: %w", err))
 }

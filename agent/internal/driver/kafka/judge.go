@@ -48,7 +48,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.ID)), StoreVersion: n.Version, StartID: n.StartID, PID: n.PID,
 		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.Broker}}
 	f.SetProduct("Kafka", driver.Release(n.Version), map[bool]string{true: "broker", false: "controller"}[n.Broker])
-	f.MemberID, f.VotingShard = f.StoreID, metadataTopic
+	f.MemberID, f.Aliases, f.VotingShard = f.StoreID, []string{"node " + f.StoreID}, metadataTopic
 	for _, broker := range cluster.Brokers {
 		if broker.NodeID == n.ID && broker.Rack != nil {
 			f.Attributes["rack"] = *broker.Rack
@@ -227,7 +227,7 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		f.Degrade(wire.StatusUnhealthy, "the broker is not an in-sync replica of %s", summarize(behind))
 	}
 	if len(atRisk) > 0 {
-		f.Mark(driver.Unsafe, "%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", "))
+		f.Mark(driver.Unsafe, "%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", node "))
 	}
 	if len(moving) > 0 {
 		f.AddWork(record.WorkResharding, time.Time{}, "a reassignment is moving "+summarize(moving),

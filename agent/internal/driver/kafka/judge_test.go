@@ -72,7 +72,7 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 		{"partition without a leader", "broker", func(a *answers) { a.Partitions[0].Leader = -1 }, want{Status: unhealthy, Reason: "numbers-0"}},
 		{"one other replica is enough", "broker", func(a *answers) { a.Partitions[0].InSync, a.Partitions[0].MinInSync = []int32{1, 3}, 1 }, want{}},
 		{"last replica in sync", "broker", func(a *answers) { a.Partitions[0].InSync, a.Partitions[0].MinInSync = []int32{3}, 1 },
-			want{UnsafeToStop: "waiting for node 1, 2"}},
+			want{UnsafeToStop: "waiting for node 1, node 2"}},
 		{"writes need all replicas", "broker", func(a *answers) { a.Partitions[0].MinInSync = 3 }, want{Downtime: "the topic numbers would be"}},
 		{"a topic with one replica is named apart", "broker", func(a *answers) {
 			a.addTopics([]int32{1, 3}, "pairs", "pairs", "twins")

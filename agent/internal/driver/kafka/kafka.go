@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -114,7 +115,8 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	n.PID, _ = machine.Listener(k.config.Address) // after an error the PID is 0, for which StartID returns ""
 	n.StartID, n.Version = machine.StartID(n.PID), versionOf(n.PID)
 	if n.StartID == "" {
-		return nil, errors.New("the agent sees no process that listens at " + k.config.Address + "; run the agent on Kafka's machine, as root or as Kafka's user")
+		return nil, fmt.Errorf("the agent sees no process that listens at %s; %w", k.config.Address,
+			advice.New("run the agent on Kafka's machine, as root or as Kafka's user"))
 	}
 	if err := readID(ctx, k.own(), n); err != nil {
 		return nil, err
@@ -148,7 +150,8 @@ func readID(ctx context.Context, from kmsg.Requestor, n *node) error {
 		case !own:
 			continue
 		case !n.Broker && strings.Contains(settings[rolesKey], "broker"):
-			return unsupported("the address is the controller listener of a combined broker and controller; write the broker's listener into datastore.address")
+			return fmt.Errorf("%w; %w", unsupported("the address is the controller listener of a combined broker and controller"),
+				advice.New("write the broker's listener into datastore.address"))
 		}
 		for role := range strings.SplitSeq(settings[rolesKey], ",") {
 			role = strings.TrimSpace(role)
@@ -192,7 +195,8 @@ func possibleIDs(ctx context.Context, from kmsg.Requestor, n *node) (ids []strin
 			return found[1:], nil
 		}
 	}
-	return nil, errors.New("this controller does not reveal its node ID; raise metadata.version to 3.7 or later with kafka-features.sh upgrade")
+	return nil, fmt.Errorf("this controller does not reveal its node ID; %w",
+		advice.New("raise metadata.version to 3.7 or later with kafka-features.sh upgrade"))
 }
 
 var clientsJar = regexp.MustCompile(`/kafka-clients-(\d[^/]*)\.jar`)

@@ -9,6 +9,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -100,7 +101,8 @@ func (s *set) judgeConcern(a answers, f *driver.Facts) {
 	f.Shards[0].MinHealthyCopies = max(f.Shards[0].MinHealthyCopies, min(c.Members-(len(all)-copies), copies-1))
 	switch {
 	case c.Refused:
-		f.Mark(record.ObstacleRisk, "the agent cannot see whether the default write concern needs this member; grant the action getDefaultRWConcern to its user's role")
+		f.Mark(record.ObstacleRisk, "the agent cannot see whether the default write concern needs this member; %s",
+			advice.New("grant the action getDefaultRWConcern to its user's role"))
 	case c.Error != "":
 		f.Mark(driver.Unsafe, "the default write concern cannot be read: %s", c.Error)
 	case c.Unknown:

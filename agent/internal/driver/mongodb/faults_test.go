@@ -125,7 +125,7 @@ func TestAMemberWithAnotherKeyFileOrABadSettingHasANamedCause(t *testing.T) {
 	restartWith("--keyFile", other, "its log reports a missing permission")
 	restartWith("--config", l.WriteFile("bad.conf", "systemLog: {typo: 1}\n"), "its log reports a bad setting")
 	l.Must(os.Chmod(other, 0o400))
-	restartWith("--keyFile", other, "its login as a member is refused by "+l.addresses[0])
+	restartWith("--keyFile", other, "its login as a member is refused by "+l.Servers[0].Name)
 	if n := f.Node(s); strings.Contains(n.StatusReason, "its log reports") || !n.Upkeep.Explained {
 		t.Errorf("want only what the server tells; got %q and %+v", n.StatusReason, n.Upkeep)
 	}

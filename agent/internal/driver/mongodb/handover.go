@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
@@ -104,7 +105,8 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 	// Both commands need the same right. A primary checks that right first, and then rejects replSetFreeze without any effect.
 	switch err := primary.runOnce(asking, nil, "replSetFreeze", 0); {
 	case hasCode(err, codeUnauthorized):
-		return nil, nil, errors.New("the driver's user is not authorized to run replSetStepDown; grant the action replSetStateChange to its role")
+		return nil, nil, fmt.Errorf("the driver's user is not authorized to run replSetStepDown; %w",
+			advice.New("grant the action replSetStateChange to its role"))
 	case err != nil && !hasCode(err, codeNotSecondary):
 		return nil, nil, fmt.Errorf("replSetFreeze: %w", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -159,7 +160,9 @@ func explain(current status, f *driver.Facts) {
 	switch {
 	case f.Status == wire.StatusHealthy:
 	case len(refusing) > 0:
-		cause = "its login as a member is refused by " + strings.Join(refusing, ", ") + "; check that all members have the same key file, or matching certificates"
+		check := advice.New("check that all members have the same key file, or matching certificates")
+		f.NoteAdvice(check)
+		cause = fmt.Sprintf("its login as a member is refused by %s; %s", strings.Join(refusing, ", "), check)
 	case current.TooStale:
 		cause = "it is too stale to catch up, because no member has the oplog entries that it needs, so it needs a new initial sync"
 	}

@@ -109,7 +109,7 @@ func TestAMemberIsJudgedByItsStateAndTheMajority(t *testing.T) {
 		{"removed member", "removed", nil, want{Status: wire.StatusNotInCluster, Reason: "not in the replica set's configuration"}},
 		{"delayed member", "delayed", nil, want{}},
 		{"delayed member at the limit", "delayed", behindBy(5 + 1 + 20), want{}}, // the sum of the member's delay, max_lag and idleGap
-		{"delayed member over the limit", "delayed", behindBy(27), want{Status: unhealthy, Reason: "22s on top of its configured delay"}},
+		{"delayed member over the limit", "delayed", behindBy(27), want{Status: unhealthy, Reason: "22s behind its primary, on top of its configured delay"}},
 		{"delayed member stops answering", "delayed", func(a *answers) { a.Delayed = reply{Error: "timeout"} }, want{Status: unhealthy, Reason: "timeout"}},
 		{"a delayed voter acknowledges too late", "secondary", func(a *answers) { a.View.Config.Members[2].DelaySecs = 60 }, want{Downtime: "w: majority"}},
 		{"initial sync after the users are copied", "recovering", func(a *answers) { a.View.Status.State = 5 },

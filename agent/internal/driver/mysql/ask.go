@@ -90,7 +90,7 @@ func (m *mysql) askServer(ctx context.Context, address string) reply {
 func (m *mysql) askReplicas(ctx context.Context, replicas []member) []reply {
 	return driver.Each(replicas, func(replica member) reply {
 		if replica.Address == "" {
-			return reply{member: replica, Error: "its address is not known; set report_host in its file"}
+			return reply{member: replica, Error: "its address is not known, because its file does not set report_host"}
 		}
 		r := m.askServer(ctx, replica.Address)
 		r.ID = replica.ID
@@ -140,7 +140,7 @@ func (m *mysql) askReplication(ctx context.Context, a *answers, now time.Time) {
 
 // measure compares a replica's position with the end of its source's binary log. It sends no query if the replication is not running.
 func (m *mysql) measure(ctx context.Context, tracker *driver.LagTracker[position], replica, source *server) (h hop) {
-	if linkFault(replica.link()) != "" {
+	if linkFault(replica.link()) != nil {
 		return h
 	}
 	delayed := replica.link().number("sql_delay") > 0
@@ -176,7 +176,7 @@ func (m *mysql) measure(ctx context.Context, tracker *driver.LagTracker[position
 // because it includes nodes that are joining, are desynced, or have just died.
 func (m *mysql) askGalera(ctx context.Context, a *answers) (err error) {
 	own := a.Own
-	if own.cannotRejoin(m.size) != "" {
+	if own.cannotRejoin(m.size) != nil {
 		return nil
 	}
 	if !own.inPrimaryComponent() {

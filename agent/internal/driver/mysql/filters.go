@@ -2,10 +2,12 @@ package mysql
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -65,16 +67,18 @@ func (all variables) filtersFrom(origins ...origin) map[string]string {
 
 // judgeFilters returns a problem if the restart has dropped a filter that may have been set by command. The result "blocks" is true
 // if replication must stay stopped.
-func (was savedState) judgeFilters(own *server) (problem string, blocks bool) {
+func (was savedState) judgeFilters(own *server) (blocks bool, problem error) {
 	lost := strings.Join(slices.DeleteFunc(slices.Sorted(maps.Keys(was.Filters)), func(name string) bool {
 		return was.Filters[name] == driver.Private(own.filter(name)).Hash
 	}), ", ")
 	if lost == "" {
-		return "", false
+		return false, nil
 	}
-	problem = "the restart has changed the replication filter " + lost
+	changed := "the restart has changed the replication filter " + lost
 	if slices.Contains(was.Threads, applier) && stopped(own.link(), "sql") {
-		return problem + ", so replication was not started; set the filter again, or run START REPLICA to accept the change", true
+		return true, fmt.Errorf("%s, so replication was not started; %w", changed,
+			advice.New("set the filter again, or run START REPLICA to accept the change"))
 	}
-	return problem + "; unless you intended that, set the filter again, add it to an option file, and check the replica's data", false
+	return false, fmt.Errorf("%s; %w", changed,
+		advice.New("unless you intended that, set the filter again, add it to an option file, and check the replica's data"))
 }

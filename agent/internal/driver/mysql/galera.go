@@ -2,11 +2,14 @@ package mysql
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -32,10 +35,11 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	f.Attributes["topology"], f.Attributes["cluster_size"], f.Attributes["desync"] = "galera", members, own.is("wsrep_desync")
 	f.Attributes["receive_queue"], f.Attributes["flow_control"] = own.number("wsrep_local_recv_queue"), own.is("wsrep_flow_control_requested")
 	if rival := findRival(own, a.Absent); rival != nil { // the repair needs a stop, so the node is not marked as unsafe to stop
-		f.Degrade(wire.StatusUnhealthy, "it is in a cluster of its own, apart from the primary component of %s; check its %s", rival.Address, clusterAddress)
+		f.Degrade(wire.StatusUnhealthy, "it is in a cluster of its own, apart from the primary component of %s; %s", rival.Address,
+			advice.New("check its %s", clusterAddress))
 		return
 	}
-	if why := own.cannotRejoin(o.size); why != "" {
+	if why := own.cannotRejoin(o.size); why != nil {
 		f.Mark(driver.Unsupported, "%s", why)
 		return
 	}
@@ -101,15 +105,15 @@ func (s *server) galeraSize(configured int) int {
 	return max(s.componentSize(), cmp.Or(configured, s.listedNodes()))
 }
 
-// cannotRejoin returns why the node's configuration would keep it out of its cluster after a restart, or "" if it can rejoin.
-func (s *server) cannotRejoin(configuredSize int) string {
+// cannotRejoin returns why the node's configuration would keep it out of its cluster after a restart, or nil if it can rejoin.
+func (s *server) cannotRejoin(configuredSize int) error {
 	switch {
 	case s.listedNodes() == 0 && s.number("wsrep_cluster_size") > 1:
-		return "its wsrep_cluster_address names no node, so it would not join its cluster again; " + s.mendAddress()
+		return fmt.Errorf("its wsrep_cluster_address names no node, so it would not join its cluster again; %w", advice.New("%s", s.mendAddress()))
 	case s.galeraSize(configuredSize) == 1 && s.isLastNode():
-		return lastNode
+		return errors.New(lastNode)
 	}
-	return ""
+	return nil
 }
 
 // identifyInGalera adds the cluster's identity and its members. A member's ID is its address. Arbitrators are not listed.

@@ -2,11 +2,13 @@ package mysql
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -89,7 +91,8 @@ func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
 	}
 	if own.isReadOnly() { // for example after a crash, or after a failover to another server
-		f.Degrade(wire.StatusUnhealthy, "the server is read-only, but is not a replica; make it writable, or a replica")
+		f.Degrade(wire.StatusUnhealthy, "the server is read-only, but is not a replica; %s",
+			advice.New("make it writable, or a replica"))
 		return
 	}
 	f.Shards[0].Lag = driver.Seconds(0)
@@ -101,7 +104,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	f.Role = roleSecondary
 	f.Attributes["primary"], f.Attributes["delay"] = own.sourceAddress(), own.link().number("sql_delay")
 	f.Attributes["semi_sync"] = own.is("rpl_semi_sync_replica_status")
-	if fault := linkFault(own.link()); fault != "" {
+	if fault := linkFault(own.link()); fault != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", fault)
 		f.Explained = refusedLogin(own.link().number("last_io_errno")) != ""
 	}
@@ -174,23 +177,24 @@ func stopped(link fields, thread string) bool {
 	return link["replica_"+thread+"_running"] == "No" && link.number("last_"+thread+"_errno") == 0
 }
 
-// linkFault returns why replication is not running, or "" if it is running.
+// linkFault returns why replication is not running, or nil if it is running.
 // It reports only the error number, because the error text can quote rows and statements.
-func linkFault(link fields) string {
+func linkFault(link fields) error {
 	switch {
 	case stopped(link, "io") || stopped(link, "sql"):
-		return "its replication is stopped"
+		return errors.New("its replication is stopped")
 	case !link.is("replica_sql_running"):
-		return "its replication has failed with error " + link["last_sql_errno"] + "; see SHOW REPLICA STATUS"
+		return fmt.Errorf("its replication has failed with error %s; %w", link["last_sql_errno"], advice.New("see SHOW REPLICA STATUS"))
 	case link.is("replica_io_running"):
-		return ""
+		return nil
 	case failedToConnect(link):
-		return "it is not connected to its source, after error " + link["last_io_errno"] + "; see SHOW REPLICA STATUS; " +
-			"it no longer tries to connect, until you run START REPLICA IO_THREAD"
+		return fmt.Errorf("it is not connected to its source, after error %s; it no longer tries to connect; %w", link["last_io_errno"],
+			advice.New("see SHOW REPLICA STATUS, and then run START REPLICA IO_THREAD"))
 	case link.number("last_io_errno") != 0:
-		return "it is not connected to its source, after error " + link["last_io_errno"] + "; see SHOW REPLICA STATUS" + refusedLogin(link.number("last_io_errno"))
+		return fmt.Errorf("it is not connected to its source, after error %s%s; %w", link["last_io_errno"], refusedLogin(link.number("last_io_errno")),
+			advice.New("see SHOW REPLICA STATUS"))
 	}
-	return "it is not connected to its source"
+	return errors.New("it is not connected to its source")
 }
 
 // refusedLogin returns an addition to the reason if the error number means that the replica cannot log in, and otherwise "".
@@ -239,8 +243,8 @@ func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, probl
 	const unmeasured = "its lag cannot be measured: "
 	delay := time.Duration(link.number("sql_delay")) * time.Second
 	switch fault := linkFault(link); {
-	case fault != "":
-		return nil, fault
+	case fault != nil:
+		return nil, fault.Error()
 	case h.Error != "":
 		return nil, unmeasured + h.Error
 	case !h.LogEnd.reaches(replicaPosition(link, delay > 0)):

@@ -124,7 +124,7 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 		{"the source still counts a dead sibling", "sibling-down", changes{setSource("rpl_semi_sync_source_clients", "2")}, want{UnsafeToStop: "waiting…3303"}},
 		{"a sibling has an unknown value", "replica", changes{setSiblingLink("replica_io_running", "NEW")}, want{UnsafeToStop: "waiting…3303…NEW"}},
 		{"the wrong sibling answers", "replica", changes{setSibling("server_id", "9")}, want{UnsafeToStop: "waiting…3303"}},
-		{"siblings cannot be listed", "replica", changes{func(a *answers) { a.ConnectedError = "denied" }}, want{UnsafeToStop: "listed: denied"}},
+		{"siblings cannot be listed", "replica", changes{func(a *answers) { a.ConnectedError = "denied" }}, want{UnsafeToStop: "other replicas: denied"}},
 
 		{"old MariaDB", "primary", changes{setOwn("version", "10.5.8-MariaDB")}, want{Unsupported: "has version 10.5.8"}},
 		{"old MySQL as the source", "replica", changes{setSource("version", "8.0.21")}, want{Unsupported: "its source…has version 8.0.21"}},

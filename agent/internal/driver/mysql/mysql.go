@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/x509"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,6 +15,7 @@ import (
 
 	gomysql "github.com/go-sql-driver/mysql"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -135,7 +135,8 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 			return err
 		})
 		if slices.Contains(own.galeraMembers(), noAddress) {
-			peers[noAddress] = errors.New("a Galera node does not report its client address; set wsrep_node_incoming_address in each node's file")
+			peers[noAddress] = fmt.Errorf("a Galera node does not report its client address; %w",
+				advice.New("set wsrep_node_incoming_address in each node's file"))
 		}
 		return peers, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -39,7 +40,7 @@ func (was savedState) judgeReceiver(own *server, connected []member, r reply) (s
 	case r.Refused, r.isAmong(connected):
 	case r.err() != nil:
 		if was.Time > 0 && time.Duration(own.number("now")-was.Time)*time.Second >= shortestRetries {
-			return false, "may have given up connecting, and cannot be asked"
+			return false, "may have given up connecting, and cannot be queried"
 		}
 	case !was.stillFollows(r, own):
 	case gaveUp(r.Server.link()):
@@ -68,7 +69,8 @@ func (was savedState) startReceivers(ctx context.Context, own *server, connected
 		if problem == "" {
 			continue
 		}
-		if err := driver.Warn(notes, "its replica %s %s; to resume replication, run START REPLICA IO_THREAD there", replicas[i], problem); err != nil {
+		if err := driver.Warn(notes, "its replica %s %s; %s", replicas[i], problem,
+			advice.New("to resume replication, run START REPLICA IO_THREAD there")); err != nil {
 			return err
 		}
 	}

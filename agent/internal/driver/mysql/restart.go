@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
@@ -55,7 +56,7 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 		return nil
 	}
 	if err := own.exec(ctx, "SET GLOBAL read_only = @@global.read_only"); err != nil {
-		return fmt.Errorf("read_only could not be restored after the start; see repliagent check: %w", err)
+		return fmt.Errorf("read_only could not be restored after the start: %w; %w", err, advice.New("see repliagent check"))
 	}
 	if earlier, err := notedState(notes); err != nil || earlier != nil && earlier.StartID != own.startID() {
 		return err
@@ -71,7 +72,7 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	}
 	was.Filters = filters.filtersFrom(fromSQL, fromUnknown)
 	if err := own.controlThreads(ctx, "START", was.Threads); err != nil {
-		return fmt.Errorf("replication could not be started after the start; see repliagent check: %w", err)
+		return fmt.Errorf("replication could not be started after the start: %w; %w", err, advice.New("see repliagent check"))
 	}
 	text, _ := json.Marshal(was) // encoding plain values cannot fail
 	return notes.Set(noteBefore, string(text))
@@ -122,10 +123,10 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 
 // startReplication starts the replication threads that were running, unless a filter is missing.
 func (was savedState) startReplication(ctx context.Context, own *server, notes driver.Notes) error {
-	switch problem, blocks := was.judgeFilters(own); {
+	switch blocks, problem := was.judgeFilters(own); {
 	case blocks:
-		return errors.New(problem)
-	case problem != "":
+		return problem
+	case problem != nil:
 		if err := driver.Warn(notes, "%s", problem); err != nil {
 			return err
 		}
@@ -151,7 +152,8 @@ func (s *server) turnOn(ctx context.Context, guard, value string, notes driver.N
 	at := slices.IndexFunc(s.names, func(name string) bool { return newWords.Replace(name) == guard })
 	switch {
 	case at < 0:
-		return driver.Warn(notes, "%s was on before the restart, and the server no longer knows it; load its plugin, and turn it on", guard)
+		return driver.Warn(notes, "%s was on before the restart, and the server no longer knows it; %s", guard,
+			advice.New("load its plugin, and turn it on"))
 	case value == "":
 		return nil
 	}
@@ -167,7 +169,7 @@ func (m *mysql) checkPromoted(ctx context.Context, own *server, address string, 
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	warning, err := judgePromotion(own, m.askServer(ctx, address))
-	if warning != "" {
+	if warning != nil {
 		return driver.Warn(notes, "%s", warning)
 	}
 	return err

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 )
 
 // guards are the settings that protect data. A restart must not silently turn them off.
@@ -118,17 +120,18 @@ func (was savedState) planThreads(own *server) (stop, start []string) {
 // judgePromotion judges a replica that has started without a source. The replica was either promoted, or has lost its settings. The
 // result is an error if the old source is still writable and does not replicate from this server. If the case is unclear, the result
 // is a warning.
-func judgePromotion(own *server, source reply) (warning string, err error) {
+func judgePromotion(own *server, source reply) (warning, err error) {
 	switch answered := source.err() == nil; {
 	case source.Server != nil && !answered:
-		return "", fmt.Errorf("it has started without its source %s, where %w", source.Address, source.err())
+		return nil, fmt.Errorf("it has started without its source %s, where %w", source.Address, source.err())
 	case answered && source.Server.follows(own.id()):
-		return "", nil
+		return nil, nil
 	case answered && !source.Server.isReadOnly():
-		return "", fmt.Errorf("it was a replica of %s, which is still writable, but this server restarted with no replication source; make one of the two a replica of the other",
-			source.Address)
+		return nil, fmt.Errorf("it was a replica of %s, which is still writable, but this server restarted with no replication source; %w", source.Address,
+			advice.New("make one of the two a replica of the other"))
 	}
-	return fmt.Sprintf("it was a replica of %s, and has started without a source; unless it was promoted, make it a replica again", source.Address), nil
+	return fmt.Errorf("it was a replica of %s, and has started without a source; %w", source.Address,
+		advice.New("unless it was promoted, make it a replica again")), nil
 }
 
 // checkStillPrimary returns an error if a former replica may have been promoted during the primary's restart. The primary may already
@@ -144,13 +147,14 @@ func (was savedState) checkStillPrimary(own *server, connected []member, formerR
 		case r.err() != nil:
 			doubt = fmt.Errorf("its replica %s has not reconnected, and cannot be queried (%w)", r, r.err())
 		case !r.Server.isReadOnly() && (slices.Contains(was.ReadOnly, r.ID) || !was.stillFollows(r, own)):
-			return fmt.Errorf("its replica %s has become writable; make one of the two a read-only replica of the other", r)
+			return fmt.Errorf("its replica %s has become writable; %w", r, advice.New("make one of the two a read-only replica of the other"))
 		case !was.stillFollows(r, own):
 			doubt = fmt.Errorf("its replica %s no longer replicates from this server", r)
 		}
 	}
 	if doubt != nil && own.isReadOnly() {
-		return fmt.Errorf("it stays read-only, because %w; if no other server is the primary, run SET GLOBAL read_only = OFF", doubt)
+		return fmt.Errorf("it stays read-only, because %w; %w", doubt,
+			advice.New("if no other server is the primary, run SET GLOBAL read_only = OFF"))
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func TestAPromotionIsConfirmedByTheOldSource(t *testing.T) {
 		runBoth(t, row.name, func(t *testing.T, folder string) {
 			a := load(t, folder, row.recording, row.changes...)
 			warning, err := judgePromotion(a.Own, a.Sources[0])
-			recorded.Text(t, "the warning", warning, row.warning)
+			recorded.Error(t, warning, row.warning)
 			recorded.Error(t, err, row.err)
 		})
 	}
@@ -162,8 +162,8 @@ func TestReplicationIsNotStartedWithoutItsFilter(t *testing.T) {
 		before := load(t, "mysql", "replica", setLink(name, "a,b")).Own
 		was := stateOf(before, nil)
 		was.Filters = before.filters(row.origins).filtersFrom(fromSQL, fromUnknown)
-		problem, blocks := was.judgeFilters(load(t, "mysql", row.recording, setLink(name, row.rules)).Own)
-		recorded.Text(t, "the problem", problem, row.problem)
+		blocks, problem := was.judgeFilters(load(t, "mysql", row.recording, setLink(name, row.rules)).Own)
+		recorded.Error(t, problem, row.problem)
 		if blocks != row.blocks {
 			t.Errorf("%+v: got blocks %t", row, blocks)
 		}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 )
 
 // fields maps column or variable names to values. Names are in lower case, and use MySQL 8.4's terms "source" and "replica".
@@ -178,7 +180,8 @@ func (r reply) err() error {
 	case r.Server == nil:
 		return errors.New(r.Error)
 	case r.ID != "" && r.Server.id() != r.ID:
-		return fmt.Errorf("the server at that address has server_id %s, not %s; correct report_host and report_port", r.Server.id(), r.ID)
+		return fmt.Errorf("the server at that address has server_id %s, not %s; %w", r.Server.id(), r.ID,
+			advice.New("correct report_host and report_port"))
 	}
 	return r.Server.checkValues()
 }

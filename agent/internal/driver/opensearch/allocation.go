@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -120,7 +121,8 @@ func judgeAllocation(s *state, self string, f *driver.Facts) {
 	case l != nil && l.Owner != self:
 		f.Mark(driver.Unsafe, "%s is out of service, and allocation is limited until it returns or until %s", l.Name, l.Until.Format(time.RFC3339))
 	case value != "all" && (l == nil || value != limited || l.Layer != layerName):
-		f.Mark(driver.Unsafe, "somebody has set the %s %s to %s; set it to null when that work is done", layerName, enableKey, value)
+		f.Mark(driver.Unsafe, "somebody has set the %s %s to %s; %s", layerName, enableKey, value,
+			advice.New("set it to null when that work is done"))
 		f.NeedsPerson(driver.Unsafe, fmt.Sprintf("somebody has set the %s %s to %s", layerName, enableKey, value),
 			"When the work that needed this limit is done, send "+removal(layerName, enableKey)+".")
 	}
@@ -144,7 +146,7 @@ func (s settings) archived() (cause, request string) {
 // judgeArchived reports that Prepare would fail. OpenSearch refuses every change of the settings while one is archived.
 func judgeArchived(a *answers, f *driver.Facts) {
 	if cause, request := a.State.Settings.archived(); cause != "" && a.Own.storesShards() {
-		f.Mark(driver.Unsafe, "%s; remove it with %s", cause, request)
+		f.Mark(driver.Unsafe, "%s; %s", cause, advice.New("remove it with %s", request))
 		f.NeedsPerson(driver.Unsafe, "the setting "+cause, "OpenSearch no longer uses it. To remove all such settings, send "+request+".")
 	}
 }
@@ -161,7 +163,7 @@ func (o *opensearch) change(ctx context.Context, now settings, u update) error {
 	err := o.call(ctx, http.MethodPut, "/_cluster/settings?timeout=2s", u, new(struct{}))
 	if refused, is := errors.AsType[*refusal](err); is && refused.code == http.StatusBadRequest {
 		if cause, request := now.archived(); cause != "" {
-			return fmt.Errorf("%w; %s; remove it with %s", err, cause, request)
+			return fmt.Errorf("%w; %s; %w", err, cause, advice.New("remove it with %s", request))
 		}
 	}
 	return err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -44,7 +45,7 @@ func judge(a answers) (f driver.Facts) {
 	judgeArchived(&a, &f)
 	if a.AboveWatermark {
 		const cause = "its disk is above the low watermark, so it would not get its replicas back"
-		f.Mark(driver.Unsafe, cause+"; make room, or raise "+lowWatermark)
+		f.Mark(driver.Unsafe, "%s; %s", cause, advice.New("make room, or raise %s", lowWatermark))
 		f.NeedsPerson(driver.Unsafe, cause, makeRoom)
 	}
 	shards := s.shards()

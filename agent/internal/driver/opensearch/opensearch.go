@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/duration"
@@ -107,10 +108,18 @@ type refusal struct {
 
 func (r *refusal) Error() string {
 	text := fmt.Sprintf("OpenSearch answers %d (%.80s)", r.code, cmp.Or(r.kind, http.StatusText(r.code)))
-	if r.kind == "security_exception" {
-		text += "; repliagent check lists the required privileges"
+	if cure := r.Unwrap(); cure != nil {
+		text += "; " + cure.Error()
 	}
 	return text
+}
+
+// Unwrap returns the advice, or nil.
+func (r *refusal) Unwrap() error {
+	if r.kind != "security_exception" {
+		return nil
+	}
+	return advice.New("repliagent check lists the required privileges")
 }
 
 // call sends a request to this node's server, and decodes the response. The body may be nil.

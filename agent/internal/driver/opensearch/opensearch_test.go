@@ -132,7 +132,7 @@ func TestAllocationIsRestoredIfANodeNeverReturnsUnlessAPersonHasChangedIt(t *tes
 	l.set("persistent", enableKey, `"none"`)
 	f.Do("node", "release", "os-2")
 	awaitObjection(f, l.Servers[2], "somebody has set the persistent "+enableKey+" to none")
-	f.Follow(drivertest.Advice{Pattern: `somebody has set the (\w+) (\S+) to none; set it to (\w+)`,
+	f.Follow(drivertest.Advice{Pattern: `somebody has set the (\w+) (\S+) to none[;.]? [Ss]et it to (\w+)`,
 		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) { l.set(parts[0], parts[1], parts[2]) }}, nil, "node", "get", "os-3")
 	f.AwaitNode(l.Servers[2], "is safe to stop", func(n record.Node) bool { return n.UnsafeToStop == "" })
 	l.set("persistent", enableKey, `"none"`)

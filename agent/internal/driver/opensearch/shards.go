@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -149,7 +150,8 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 	if len(last) > 0 {
 		f.Mark(driver.Unsafe, "it has the last started copy of %s", machine.Some(last))
 	} else if len(incomplete) > 0 {
-		f.Mark(driver.Unsafe, "the cluster is waiting for copies of %s; see _cluster/allocation/explain", machine.Some(incomplete))
+		f.Mark(driver.Unsafe, "the cluster is waiting for copies of %s; %s", machine.Some(incomplete),
+			advice.New("see _cluster/allocation/explain"))
 	}
 	if len(offline) > 0 {
 		f.Mark(driver.Offline, "these indices would be offline, because they have no replica: %s", machine.Some(slices.Compact(offline)))

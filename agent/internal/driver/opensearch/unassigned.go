@@ -3,6 +3,7 @@ package opensearch
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/record"
@@ -37,8 +38,8 @@ func judgeUnassigned(a *answers, shards []shard, f *driver.Facts) {
 		}
 	}
 	if len(unplaced) > 0 {
-		f.Mark(record.ObstacleRisk, "the cluster stays %s, because no node can take some copies of these indices: %s; "+
-			"add a node, lower number_of_replicas, or loosen the allocation rules", colour, machine.Some(slices.Compact(unplaced)))
+		f.Mark(record.ObstacleRisk, "the cluster stays %s, because no node can take some copies of these indices: %s; %s", colour, machine.Some(slices.Compact(unplaced)),
+			advice.New("add a node, lower number_of_replicas, or loosen the allocation rules"))
 	}
 	if len(last) > 0 {
 		f.NeedsPerson(driver.Unsafe, "it has the last started copy of "+machine.Some(slices.Compact(last))+", and no other node may take a replica",

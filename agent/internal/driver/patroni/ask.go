@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -207,7 +208,8 @@ func (p *patroni) checkLogin(ctx context.Context) error {
 // PostgreSQL keeps running after its Patroni has died, even as the primary.
 func (p *patroni) confirmDown(ctx context.Context, why string) (*answers, error) {
 	if p.listens == "" {
-		return nil, fmt.Errorf("%s, and PostgreSQL may still be serving clients; to let the driver find out, set datastore.options.postgresql", why)
+		return nil, fmt.Errorf("%s, and PostgreSQL may still be serving clients; %w", why,
+			advice.New("to let the driver find out, set datastore.options.postgresql"))
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, driver.Network(p.listens), p.listens)
 	switch {

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 )
 
 // status is a member's response to GET /patroni.
@@ -183,7 +185,7 @@ func (c *cluster) link(own *status) error {
 		}
 	}
 	if c.self == nil {
-		return errors.New("its Patroni does not list this node as a cluster member; see restapi.connect_address")
+		return fmt.Errorf("its Patroni does not list this node as a cluster member; %w", advice.New("see restapi.connect_address"))
 	}
 	c.self.status = own
 	return nil
@@ -261,7 +263,8 @@ func (c *cluster) detached(m *member) error {
 	case !isOn(m.Tags["nostream"]):
 		return fmt.Errorf("%s does not stream", m.Name)
 	case m.status.Source != "in archive recovery":
-		return fmt.Errorf("%s has the tag nostream, but its replication_state is %.64q; check that it has a restore_command", m.Name, m.status.Source)
+		return fmt.Errorf("%s has the tag nostream, but its replication_state is %.64q; %w", m.Name, m.status.Source,
+			advice.New("check that it has a restore_command"))
 	}
 	return nil
 }
@@ -288,13 +291,14 @@ func (c *cluster) ineligible(m *member) error {
 	return nil
 }
 
-const paused = "somebody has paused Patroni, so nothing would fail over; run patronictl resume when that work is done"
+var errPaused = fmt.Errorf("somebody has paused Patroni, so nothing would fail over; %w",
+	advice.New("run patronictl resume when that work is done"))
 
 // busy returns an error if a switchover would interfere with a pause or a scheduled switchover.
 func (c *cluster) busy() error {
 	switch {
 	case c.Pause:
-		return errors.New(paused)
+		return errPaused
 	case c.Scheduled != nil:
 		return fmt.Errorf("somebody has scheduled a switchover for %s, and a new switchover would cancel the scheduled one", c.Scheduled.At)
 	}

@@ -159,7 +159,7 @@ func judgeNotRunning(own *status) (f driver.Facts) {
 		f.Degrade(wire.StatusUnavailable, "Patroni reports PostgreSQL as %s", own.State)
 	}
 	if own.Pause {
-		f.Mark(driver.Unsafe, paused)
+		f.Mark(driver.Unsafe, "%s", errPaused)
 	}
 	return f
 }
@@ -261,7 +261,7 @@ func (c *cluster) fallbacks() []*member {
 func judgeReplica(a *answers, f *driver.Facts) {
 	c := a.Cluster
 	if c.Pause {
-		f.Mark(driver.Unsafe, paused)
+		f.Mark(driver.Unsafe, "%s", errPaused)
 	}
 	if a.Work.Delay != "" && !c.fromArchive(c.self) {
 		pg.AddDelayRisk(f, a.Work.Delay)

@@ -202,7 +202,7 @@ func TestOnlyAnEligibleReplicaMayTakeOver(t *testing.T) {
 			r.member("pg-2").Tags = map[string]any{"failover_priority": 0.0, "nofailover": false}
 		}, ""},
 		{func(r *recording) { r.Statuses["pg-2"].State = "starting" }, "does not run as a replica"},
-		{func(r *recording) { r.Statuses["pg-2"].Log.Paused = true }, "replay is paused"},
+		{func(r *recording) { r.Statuses["pg-2"].Log.Paused = true }, "paused its replay"},
 		{func(r *recording) { r.Statuses["pg-2"].NoWatchdog = true }, "watchdog"},
 		{func(r *recording) { r.Settings.Synchronous = "quorum" }, "not a synchronous standby"},
 		{func(r *recording) {

@@ -2,12 +2,12 @@ package pg
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -78,7 +78,8 @@ func AwaitReplay(ctx context.Context, replayed func(context.Context) bool) error
 		if replayed(ctx) {
 			return nil
 		}
-		return errors.New("the standby cannot start with a lower limit until it replays the WAL in which the primary lowered that limit; retry when it has caught up")
+		return fmt.Errorf("the standby cannot start with a lower limit until it replays the WAL in which the primary lowered that limit; %w",
+			advice.New("retry when it has caught up"))
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/record"
@@ -37,7 +38,7 @@ func LeftBehind(slots []Slot, kept func(Slot) bool) (names []string) {
 // AddLostSlots adds the caveat for the result of LeftBehind, unless that result is empty.
 func AddLostSlots(f *driver.Facts, names []string, cure string) {
 	if len(names) > 0 {
-		f.Mark(record.ObstacleLostSlot, "consumers would miss changes, because the next primary lacks these logical slots: %s; %s", machine.Some(names), cure)
+		f.Mark(record.ObstacleLostSlot, "consumers would miss changes, because the next primary lacks these logical slots: %s; %s", machine.Some(names), advice.New("%s", cure))
 	}
 }
 

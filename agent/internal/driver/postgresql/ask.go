@@ -25,7 +25,7 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 		return nil, err
 	}
 	a := &answers{Own: own}
-	if own.unsupported() != "" {
+	if own.unsupported() != nil {
 		return a, nil
 	}
 	if a.Activity, err = p.own().Activity(ctx); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -46,7 +47,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 		return f
 	}
 	own := a.Own
-	if why := own.unsupported(); why != "" {
+	if why := own.unsupported(); why != nil {
 		return driver.NotSupported("%s", why)
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: c.Address, StoreVersion: own.Version,
@@ -104,7 +105,7 @@ func judgeRejection(message, detail string) (f driver.Facts) {
 	case strings.Contains(message, "shutting down"):
 		f.Degrade(wire.StatusUnavailable, "%s", message)
 	case strings.Contains(detail, "Hot standby mode is disabled"):
-		f.Mark(driver.Unsupported, "this standby does not accept connections; set hot_standby = on")
+		f.Mark(driver.Unsupported, "this standby does not accept connections; %s", advice.New("set hot_standby = on"))
 	default:
 		f.Degrade(wire.StatusJoining, "%s", message)
 		f.Mark(driver.Unsafe, "it is starting or recovering, and its role is not known")
@@ -156,8 +157,8 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	f.Attributes["primary"], f.Attributes["upstream"] = primary.Address, upstream.Address
 	f.MemberID, f.Members = own.idAt(upstream), append(upstream.family(), own.family()[1:]...)
 	if own.Receiver != nil && own.Receiver.Slot == "" && !own.Restores && upstream.KeepsNoWAL {
-		f.Mark(record.ObstacleRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; "+
-			"set wal_keep_size on that server, or create a slot there and name it in primary_slot_name", upstream.Address)
+		f.Mark(record.ObstacleRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; %s", upstream.Address,
+			advice.New("set wal_keep_size on that server, or create a slot there and name it in primary_slot_name"))
 	}
 	switch {
 	case own.Receiver == nil && own.Waits == waitsForDelay:
@@ -165,8 +166,8 @@ func judgeStandby(a *answers, f *driver.Facts) {
 		f.Shards[0].Lag = driver.Seconds(own.delay())
 		return
 	case own.Receiver == nil && own.Flushed < a.OldestWAL:
-		f.Degrade(wire.StatusUnhealthy, "it cannot stream, because %s no longer has the WAL that it needs; "+
-			"give it a restore_command if you have an archive, or else a new base backup", upstream.Address)
+		f.Degrade(wire.StatusUnhealthy, "it cannot stream, because %s no longer has the WAL that it needs; %s", upstream.Address,
+			advice.New("give it a restore_command if you have an archive, or else a new base backup"))
 		f.Explained = true
 		return
 	case own.Receiver == nil:
@@ -268,24 +269,25 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 //
 // A standby that streams from this server again is not a primary, even if it cannot be queried. A standby that neither streams nor
 // answers may be dead, so after a timeout the result is only a warning.
-func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had int) (warning string, err error) {
+func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had int) (warning, err error) {
 	const timeout = 30 * time.Second
 	var unknown error
 	for _, a := range members {
 		if a.err != nil {
 			unknown = fmt.Errorf("%s cannot be queried: %w", a.address, a.err)
 		} else if a.rivals(own) {
-			return "", fmt.Errorf("%s is a primary too; stop one of the two, and make it a standby of the other", a.address)
+			return nil, fmt.Errorf("%s is a primary too; %w", a.address, advice.New("stop one of the two, and make it a standby of the other"))
 		}
 	}
 	switch back := len(own.standbys()); {
 	case wasStandby && unknown != nil && back == 0: // if the server has standbys, somebody promoted it on purpose
-		return "", fmt.Errorf("it was a standby and has started as a primary, and %w", unknown)
+		return nil, fmt.Errorf("it was a standby and has started as a primary, and %w", unknown)
 	case back >= had:
-		return "", nil
+		return nil, nil
 	case own.Uptime < timeout.Seconds():
-		return "", fmt.Errorf("%d of its %d standbys have connected again", back, had)
+		return nil, fmt.Errorf("%d of its %d standbys have connected again", back, had)
 	default:
-		return fmt.Sprintf("only %d of its %d standbys have connected again; check that the others are neither down nor promoted", back, had), nil
+		return fmt.Errorf("only %d of its %d standbys have connected again; %w", back, had,
+			advice.New("check that the others are neither down nor promoted")), nil
 	}
 }

@@ -197,7 +197,7 @@ func TestARestartedPrimaryMustBeTheOnlyPrimary(t *testing.T) {
 			own := load(t, row.recording).Own
 			own.Uptime = row.uptime
 			warning, err := judgeOnlyPrimary(own, []peerAnswer{row.member}, row.wasStandby, row.had)
-			recorded.Text(t, "the warning", warning, row.warning)
+			recorded.Error(t, warning, row.warning)
 			recorded.Error(t, err, row.err)
 		})
 	}

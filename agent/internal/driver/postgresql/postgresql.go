@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/record"
@@ -158,7 +159,7 @@ func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
 	defer cancel()
 	wasStandby := notes.Get(noteStandbys) == ""
 	warning, err := judgeOnlyPrimary(own, p.askAll(ctx, members), wasStandby, had)
-	if warning != "" {
+	if warning != nil {
 		return driver.Warn(notes, "%s", warning)
 	}
 	return err
@@ -182,7 +183,7 @@ func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {
 			continue
 		}
 		if a.err != nil && guessed {
-			a.err = fmt.Errorf("%w; if the standby has another address, list the members in datastore.options.peers", a.err)
+			a.err = fmt.Errorf("%w; %w", a.err, advice.New("if the standby has another address, list the members in datastore.options.peers"))
 		}
 		peers[a.address] = a.err
 	}

@@ -2,12 +2,14 @@ package postgresql
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/record"
@@ -119,28 +121,28 @@ type slot struct {
 	PID  int // 0 if no client is connected to the slot
 }
 
-// unsupported returns why the driver must leave the server alone, or "".
-func (s *server) unsupported() string {
-	const byHand = "; use the driver service, with a probe and the commands of that tool in datastore.replace"
+// unsupported returns why the driver must leave the server alone, or nil.
+func (s *server) unsupported() error {
+	byHand := advice.New("use the driver service, with a probe and the commands of that tool in datastore.replace")
 	libraries := strings.FieldsFunc(s.Settings["shared_preload_libraries"], func(r rune) bool { return strings.ContainsRune(`, "/.`, r) })
 	switch {
 	case s.Patroni:
-		return "Patroni runs this server; use the driver patroni, with the address of its REST API"
+		return fmt.Errorf("Patroni runs this server; %w", advice.New("use the driver patroni, with the address of its REST API"))
 	case slices.Contains(libraries, "repmgr"):
-		return "the server has loaded repmgr, whose daemon may mistake a restart for a failure" + byHand
+		return fmt.Errorf("the server has loaded repmgr, whose daemon may mistake a restart for a failure; %w", byHand)
 	case s.AutoFailover:
-		return "pg_auto_failover runs this server" + byHand
+		return fmt.Errorf("pg_auto_failover runs this server; %w", byHand)
 	case s.Major < oldest:
-		return fmt.Sprintf("this is PostgreSQL %s, and the driver needs %d or newer; use postgresql-probe", s.Version, oldest)
+		return fmt.Errorf("this is PostgreSQL %s, and the driver needs %d or newer; %w", s.Version, oldest, advice.New("use postgresql-probe"))
 	case s.Standby && s.Settings["primary_conninfo"] == "":
-		return "it is in recovery without primary_conninfo, and the driver supports only streaming replication"
+		return errors.New("it is in recovery without primary_conninfo, and the driver supports only streaming replication")
 	}
 	for _, name := range []string{"citus", "bdr", "spock"} {
 		if slices.Contains(libraries, name) {
-			return "the server has loaded " + name + ", and the driver supports only one primary with its standbys"
+			return errors.New("the server has loaded " + name + ", and the driver supports only one primary with its standbys")
 		}
 	}
-	return ""
+	return nil
 }
 
 // upstreams returns the address that a standby streams from. If it is not streaming, upstreams returns the addresses in primary_conninfo.

@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Want describes the facts that a table row expects. The zero value is a HEALTHY server that needs no hand-over and is safe to stop.
@@ -29,6 +32,31 @@ func (w Want) Check(t testing.TB, f driver.Facts) {
 	t.Helper()
 	if err := w.Compare(f); err != nil {
 		t.Error(err)
+	}
+	adviceFits(t, f)
+}
+
+// adviceFits fails the test if the control plane would shorten some advice in the facts, or would get it as part of a cause.
+func adviceFits(t testing.TB, f driver.Facts) {
+	t.Helper()
+	var all []string
+	if f.Writes != nil {
+		all = append(all, f.Writes.Advice)
+	}
+	messages := []string{f.Reason, f.UnsafeToStop()}
+	for _, o := range slices.Concat(f.Obstacles, f.Lasting) {
+		all, messages = append(all, o.Advice), append(messages, o.Cause)
+	}
+	for _, text := range all {
+		if len(text) > record.MaxAdvice {
+			t.Errorf("want advice of at most %d bytes; got %d: %s", record.MaxAdvice, len(text), text)
+		}
+	}
+	for _, message := range messages {
+		cause := advice.Split(message, f.Advice).Cause
+		if slices.ContainsFunc(f.Advice, func(clause string) bool { return strings.Contains(cause, clause) }) {
+			t.Errorf("want a cause without advice; got %q", cause)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
@@ -181,7 +182,7 @@ func isRefusal(err error) bool {
 // withKeys extends an authentication error with the config keys that the operator should check. Other errors pass unchanged.
 func withKeys(err error, below string) error {
 	if goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") {
-		return fmt.Errorf("%w; check %s.user and %[2]s.password", err, below)
+		return fmt.Errorf("%w; %w", err, advice.New("check %s.user and %s.password", below, below))
 	}
 	return err
 }

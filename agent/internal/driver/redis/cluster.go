@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -182,7 +183,7 @@ func (c *cluster) absentees(owner string) absentees {
 	if len(down) == 0 {
 		return absentees{}
 	}
-	return absentees{len(down), fmt.Sprintf("if replica %s is gone for good, %s", down[0].address, down[0].forget())}
+	return absentees{len(down), advice.New("if replica %s is gone for good, %s", down[0].address, down[0].forget())}
 }
 
 // judgeOwner judges a primary that owns hash slots.

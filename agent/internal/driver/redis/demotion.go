@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/record"
@@ -41,30 +42,31 @@ func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Not
 	if !isRefusal(err) {
 		return err
 	}
-	if r.secondPrimary(ctx, own, false) == "" {
+	if r.secondPrimary(ctx, own, false) == nil {
 		return nil
 	}
-	return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; "+
-		"add replicaof to its configuration file", err)
+	return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; %s", err,
+		advice.New("add replicaof to its configuration file"))
 }
 
-// secondPrimary returns why the server would start as a primary, or "". Any replicaof will do, because a replica takes no writes, and
+// secondPrimary returns why the server would start as a primary, or nil. Any replicaof will do, because a replica takes no writes, and
 // Sentinel corrects its source. The argument saved decides if the agent cannot read the server's file.
-func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) string {
+func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) error {
 	title := r.own().ConfigGet(ctx, "set-proc-title").Val() // after an error, the arguments count as hidden
 	if launch, err := r.findLaunch(ctx, &server{Info: own.Info, Settings: title}); err == nil {
 		files := conf.Read(launch.Start)
 		source := files.FirstWord("replicaof", "slaveof")
 		saved = source != "" && source != "no" || saved && len(files.Paths) == 0
 	}
-	const harm = "it would start as a second primary after the hand-over, and lose the writes of clients that do not ask Sentinel; "
+	const harm = "it would start as a second primary after the hand-over, and lose the writes of clients that do not ask Sentinel"
 	switch file := own.Info.text("config_file"); {
 	case saved:
-		return ""
+		return nil
 	case file == "":
-		return harm + "it has no configuration file in which to save replicaof"
+		return errors.New(harm + "; it has no configuration file in which to save replicaof")
 	default:
-		return fmt.Sprintf("%sadd replicaof %s %s to %s", harm, own.Info.text("master_host"), own.Info.text("master_port"), file)
+		return fmt.Errorf("%s; %w", harm,
+			advice.New("add replicaof %s %s to %s", own.Info.text("master_host"), own.Info.text("master_port"), file))
 	}
 }
 
@@ -78,14 +80,15 @@ func (r *redis) demoted(own *server) *demotion {
 
 // addReturnCaveat reports a server that would start as a second primary. The hand-over itself is harmless, so only stops are refused.
 func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Facts) {
-	why := ""
+	var why error
 	if d := r.demoted(own); d != nil {
 		why = r.secondPrimary(ctx, own, d.Saved)
 	} else if r.handsOver(f) && own.Info.text("config_file") == "" {
 		why = r.secondPrimary(ctx, own, false)
 	}
-	if why != "" {
-		f.Add(record.Obstacle{Kind: record.ObstacleDataLoss, Cause: why, Actions: record.StopActions})
+	if why != nil {
+		f.NoteAdvice(why)
+		f.Add(record.Obstacle{Kind: record.ObstacleDataLoss, Cause: why.Error(), Actions: record.StopActions})
 	}
 }
 
@@ -93,7 +96,7 @@ func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Fact
 func (r *redis) prepareReturn(ctx context.Context, own *server, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if d := r.demoted(own); d == nil || r.secondPrimary(ctx, own, d.Saved) == "" {
+	if d := r.demoted(own); d == nil || r.secondPrimary(ctx, own, d.Saved) == nil {
 		return nil
 	}
 	return notes.Set(noteDemoted, "yes")

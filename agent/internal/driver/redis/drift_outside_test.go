@@ -41,7 +41,7 @@ func (l *lab) outgrow() {
 var (
 	removeLine = drivertest.Advice{Pattern: `Correct (?:or remove \w+ in )?line (\d+) of (/\S+\.conf)`,
 		Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) { f.RemoveLine(parts[1], parts[0]) }}
-	writeSetting = drivertest.Advice{Pattern: `Write (\S+ \S+) into line (\d+) of (/\S+\.conf)`,
+	writeSetting = drivertest.Advice{Pattern: `Write "(\S+ \S+)" in line (\d+) of (/\S+\.conf)`,
 		Follow: func(f *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
 			f.EditFile(parts[2], func(lines []string) []string {
 				lines[number(parts[1])-1] = parts[0]
@@ -70,7 +70,7 @@ func TestDriftedServersAreRefusedOnlyForRealHarms(t *testing.T) {
 	sharded := func(l *drivertest.Lab) drivertest.Copies { return clustered(l, testenv.Redis(l), "", "", "") }
 	dataLoss := []record.Rule{record.CodeDataLoss}
 	typo := drift{Name: "a typo on a primary", Start: pair(""), Apply: edit("requirepas "+drivertest.Password, 0), Harm: record.HarmFileError, Names: []string{"line 14 of"}}
-	evicting := drift{Name: "maxmemory on a primary", Start: pair(smallCache), Apply: inLab((*lab).outgrow), Harm: record.HarmLosesData, Names: []string{"Write maxmemory 200mb"}}
+	evicting := drift{Name: "maxmemory on a primary", Start: pair(smallCache), Apply: inLab((*lab).outgrow), Harm: record.HarmLosesData, Names: []string{`Write "maxmemory 200mb" in line`}}
 	full := drift{Name: "maxmemory without eviction", Start: pair("maxmemory 4mb"), Apply: inLab((*lab).outgrow), Harm: record.HarmStopsWrites, Names: []string{"OOM"}}
 	swallowed := drift{Name: "a comment without a line end", Harm: record.HarmLosesData,
 		Start: func(l *drivertest.Lab) drivertest.Copies {
@@ -295,7 +295,7 @@ func TestAHoldOfThePrimaryWarnsThatSentinelUndoesAnEditOfAReplica(t *testing.T) 
 	l.appendToFile(0, "databases 32")
 	l.appendToFile(2, "databases 32")
 	says(f, 0, "node hold redis-1")
-	says(f, 0, "run get last", "replica "+l.clients[2].Options().Addr, "repeat the edit")
+	says(f, 0, "run get last", "replica "+l.servers[2].Name, "repeat the edit")
 	f.Timeout.Until(t, "Sentinel has undone the edit", func() bool { return !strings.Contains(l.file(2), "databases 32") })
 }
 

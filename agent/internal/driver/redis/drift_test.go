@@ -116,7 +116,7 @@ func TestARestartDoesWhatItsPlanSays(t *testing.T) {
 	t.Parallel()
 	var checkFile func()
 	drivertest.RunDrifts(t,
-		drivertest.Drift{Name: "appendonly only at run time", Start: pair(`save ""`), Harm: record.HarmLosesData, Names: []string{"Write appendonly yes into"},
+		drivertest.Drift{Name: "appendonly only at run time", Start: pair(`save ""`), Harm: record.HarmLosesData, Names: []string{`Write "appendonly yes" in`},
 			Apply: func(f *drivertest.Fleet, c drivertest.Copies) {
 				c.(*lab).set("appendonly", "yes")
 				f.AwaitNode(f.Lab.Servers[0], "keeps its data", func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) == 1 })

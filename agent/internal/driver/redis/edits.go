@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
@@ -234,8 +235,8 @@ func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *predi
 		}
 		theirs := replica.values()
 		if pending := slices.DeleteFunc(slices.Clone(edited), func(name string) bool { return theirs[name].Text != p.now[name].Text }); len(pending) > 0 {
-			errs = append(errs, driver.Warn(notes, "Sentinel rewrites the file of replica %s, which still has the old value of %s; "+
-				"if you have edited that file too, repeat the edit", address, machine.Some(pending)))
+			errs = append(errs, driver.Warn(notes, "Sentinel rewrites the file of replica %s, which still has the old value of %s; %s", address, machine.Some(pending),
+				advice.New("if you have edited that file too, repeat the edit")))
 		}
 	}
 	return errors.Join(errs...)
@@ -319,8 +320,8 @@ func (r *redis) leaveFile(f *savedFile, why error, notes driver.Notes) error {
 	if err := atomicfile.Write(kept, f.Text, 0o600); err != nil {
 		return fmt.Errorf("keep the saved copy of %s: %w", f.Path, err)
 	}
-	return driver.Warn(notes, "the driver has not put %s back after the failover (%s), and has kept its copy as %s; check %s in both files",
-		f.Path, why, kept, cmp.Or(machine.Some(f.Edited), "your edits"))
+	return driver.Warn(notes, "the driver has not put %s back after the failover (%s), and has kept its copy as %s; %s", f.Path, why, kept,
+		advice.New("check %s in both files", cmp.Or(machine.Some(f.Edited), "your edits")))
 }
 
 // restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. It forgets the saved text only after

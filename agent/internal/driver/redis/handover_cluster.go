@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
@@ -78,7 +79,7 @@ func (r *redis) handOverInCluster(ctx context.Context, own *server, notes driver
 		return err
 	})
 	if err == nil && last.own.isPrimary() {
-		return fmt.Errorf("%s has not taken over; see its log; %s", e.Successor, last.whyLost(e))
+		return fmt.Errorf("%s has not taken over; %s; %w", e.Successor, last.whyLost(e), advice.New("see its log"))
 	}
 	return err
 }

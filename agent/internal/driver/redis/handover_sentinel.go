@@ -10,6 +10,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -102,7 +103,8 @@ func (r *redis) preparePause(ctx context.Context, own *server, notes driver.Note
 	defer cancel()
 	// Without ACL DRYRUN, only the command itself shows whether the driver may send it.
 	if err := r.own().Do(ctx, "CLIENT", "UNPAUSE").Err(); err != nil {
-		return nil, fmt.Errorf("the driver did not pause writes, because it would be unable to resume them; repliagent check lists the required privileges: %w", err)
+		return nil, fmt.Errorf("the driver did not pause writes, because it would be unable to resume them: %w; %w", err,
+			advice.New("repliagent check lists the required privileges"))
 	}
 	r.stall.Store(nil)
 	r.quietSince = time.Time{}
@@ -170,5 +172,5 @@ func (r *redis) awaitSuccessor(ctx context.Context, p *pause) error {
 	if last.successor != "" {
 		return nil
 	}
-	return cmp.Or(ctx.Err(), errors.New("the Sentinel has promoted no replica; see its log"+cause))
+	return cmp.Or(ctx.Err(), fmt.Errorf("the Sentinel has promoted no replica%s; %w", cause, advice.New("see its log")))
 }

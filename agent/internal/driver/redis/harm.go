@@ -205,7 +205,7 @@ func (p *prediction) keep(name string) string {
 		return fmt.Sprintf("Add a line end to %s. Without it, the last comment of that file hides %s in the next included file.", comment.File, name)
 	}
 	if now := p.now[name]; now.Public {
-		return fmt.Sprintf("Write %s %s into %s.", name, now.Text, p.place(name))
+		return fmt.Sprintf(`Write "%s %s" in %s.`, name, now.Text, p.place(name))
 	}
 	return fmt.Sprintf("Write the value of CONFIG GET %s into %s.", name, p.place(name))
 }

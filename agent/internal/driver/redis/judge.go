@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -49,7 +50,8 @@ func (a *answers) chained() bool { return a.Primary != nil && a.Primary.Address 
 func judge(c driver.Config, a *answers) driver.Facts {
 	own := a.Own
 	if own.isSentinel() {
-		return driver.NotSupported("this is a Sentinel; write the Redis server's address into datastore.address, and the Sentinel's into datastore.sentinel")
+		return driver.NotSupported("this is a Sentinel; %s",
+			advice.New("write the Redis server's address into datastore.address, and the Sentinel's into datastore.sentinel"))
 	}
 	var f driver.Facts
 	own.checkRole(&f)
@@ -65,9 +67,10 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	case a.Sentinel != nil:
 		missing = judgeSentinel(a, &f)
 	case own.Watched:
-		f.Mark(driver.Unsupported, NoSentinel)
+		f.Mark(driver.Unsupported, "%s", errWatched)
 	case own.WatchedError != "" && f.Duty == driver.CannotHandOver:
-		f.Mark(driver.Loss, "the agent cannot tell whether a Sentinel would replace this primary (%s); allow PUBSUB NUMSUB for the driver", own.WatchedError)
+		f.Mark(driver.Loss, "the agent cannot tell whether a Sentinel would replace this primary (%s); %s", own.WatchedError,
+			advice.New("allow PUBSUB NUMSUB for the driver"))
 	}
 	if own.Info.is("cluster_enabled") {
 		judgeClusterWrites(a, &f)
@@ -111,7 +114,9 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 // Sentinel and Cluster also report replicas that are down.
 func (s *server) judgePrimary(file fields, f *driver.Facts) {
 	f.Duty = driver.Alone
-	f.Mark(driver.Loss, "%s", s.loss(file))
+	if loss := s.loss(file); loss != nil {
+		f.Mark(driver.Loss, "%s", loss)
+	}
 	if len(s.replicas()) > 0 || s.Info.is("repl_backlog_active") { // Redis keeps the backlog after the last replica disconnects, by default for an hour
 		f.Duty = driver.CannotHandOver
 	}
@@ -151,15 +156,15 @@ func judgeReplica(a *answers, f *driver.Facts) {
 // absentees are the replicas that Sentinel or Cluster reports as down. Both keep a retired replica until they are told to forget it.
 type absentees struct {
 	count  int
-	advice string // names the first replica, and the command that removes its entry
+	advice error // names the first replica, and the command that removes its entry
 }
 
 // explain adds the advice to an error. It returns nil for nil.
 func (a absentees) explain(err error) error {
-	if err == nil || a.advice == "" {
+	if err == nil || a.advice == nil {
 		return err
 	}
-	return fmt.Errorf("%w; %s", err, a.advice)
+	return fmt.Errorf("%w; %w", err, a.advice)
 }
 
 // judgeSpare judges whether the primary s can do without one of its healthy, direct replicas. It reports whether the stop has to wait.
@@ -176,8 +181,7 @@ func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duratio
 	needed := int(s.Settings.number("min-replicas-to-write"))
 	switch {
 	case missing > 0 && others < max(needed, 1):
-		f.Mark(driver.Unsafe, "the primary needs this replica: of the other replicas, %d are healthy, and %d are down or behind", others, missing)
-		f.Mark(driver.Unsafe, "%s", down.advice)
+		f.Mark(driver.Unsafe, "%s", down.explain(fmt.Errorf("the primary needs this replica (other replicas: %d healthy, %d down or behind)", others, missing)))
 		return true
 	case others < needed:
 		f.Mark(driver.Downtime, "its primary has min-replicas-to-write %d, and refuses writes without it", needed)
@@ -206,7 +210,8 @@ func judgeCandidate(primary, replica *server, address string) candidate {
 	case c.offset < primary.Info.number("master_repl_offset"):
 		c.err = fmt.Errorf("replica %s is behind", address)
 	case replica.outOfMemory() && !primary.outOfMemory():
-		c.err = fmt.Errorf("replica %s holds more than its maxmemory, and would refuse writes as the primary; raise maxmemory there with CONFIG SET, and in its file", address)
+		c.err = fmt.Errorf("replica %s holds more than its maxmemory, and would refuse writes as the primary; %w", address,
+			advice.New("raise maxmemory there with CONFIG SET, and in its file"))
 	}
 	return c
 }

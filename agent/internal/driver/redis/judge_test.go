@@ -30,7 +30,7 @@ var states = map[string]recorded.Want{
 
 	"sentinel-primary":        {Role: "PRIMARY", Duty: driver.CanHandOver},
 	"sentinel-replica":        {Role: "SECONDARY"},
-	"sentinel-last-replica":   {UnsafeToStop: "the primary needs this replica…1 are down…replica 127.0.0.1:…SENTINEL RESET orders"},
+	"sentinel-last-replica":   {UnsafeToStop: "the primary needs this replica…1 down…replica 127.0.0.1:…SENTINEL RESET orders"},
 	"sentinel-one-down":       {Duty: driver.CanHandOver, UnsafeToStop: "too few Sentinels would remain…SENTINEL RESET orders"},
 	"sentinel-no-quorum":      {Duty: driver.CanHandOver, UnsafeToStop: "could not fail over: NOQUORUM"},
 	"sentinel-second-primary": {Status: wire.StatusUnhealthy, Role: "RECOVERING", Reason: "but Sentinel names", UnsafeToStop: "disagree about its role"},
@@ -42,7 +42,7 @@ var states = map[string]recorded.Want{
 	"cluster-priority-0":    {Duty: driver.CannotHandOver, Loss: noPersistence},
 	"cluster-no-replica-up": {Duty: driver.CanHandOver, Loss: noPersistence},
 	"cluster-moving-slot":   {Duty: driver.CanHandOver, Loss: noPersistence},
-	"cluster-last-replica":  {UnsafeToStop: "the primary needs this replica…1 are down…replica 127.0.0.1:…CLUSTER FORGET"},
+	"cluster-last-replica":  {UnsafeToStop: "the primary needs this replica…1 down…replica 127.0.0.1:…CLUSTER FORGET"},
 	"cluster-new-server":    {Status: wire.StatusNotInCluster, Reason: "has not joined a Redis Cluster"},
 	"cluster-shard-dead": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Loss: noPersistence, Reason: "CLUSTERDOWN",
 		UnsafeToStop: "its failover needs the votes"},

@@ -122,7 +122,7 @@ func TestAHandOverWaitsForASuccessorThatWouldRefuseWrites(t *testing.T) {
 	run := f.StartRun(record.RunRequest{Playbook: "once", Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
 	f.Follow(drivertest.Advice{Pattern: `replica (\S+) holds more than its maxmemory.*? [Rr]aise (\w+) there with (CONFIG SET)`,
 		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) {
-			l.do(l.indexOf(parts[0]), parts[2]+" "+parts[1]+" 200mb")
+			l.do(slices.IndexFunc(l.servers, func(s *drivertest.Server) bool { return s.Name == parts[0] }), parts[2]+" "+parts[1]+" 200mb")
 		}}, l, "run", "get", "last")
 	f.AwaitDone(run.ID)
 	l.Must(l.WriteOn(t.Context(), l.servers[1], 1))

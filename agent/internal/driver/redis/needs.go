@@ -3,7 +3,6 @@ package redis
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -53,16 +53,17 @@ var (
 
 const noSuchName = "replicante-only-checks-its-rights"
 
-// judge returns what a server's answer says against the command, or "". The answer is from ACL DRYRUN, or from the command itself.
-func (n need) judge(answer string) string {
+// judge returns what a server's answer says against the command, or nil. The answer is from ACL DRYRUN, or from the command itself.
+func (n need) judge(answer string) error {
 	switch name, _, _ := strings.Cut(n.command, " "); {
 	case strings.HasPrefix(answer, "ERR unknown command"), strings.HasPrefix(answer, "ERR Command '"):
-		return "has no command " + name + ", which a hand-over needs; write its new name into datastore.renamed_commands, or enable the command"
+		return fmt.Errorf("has no command %s, which a hand-over needs; %w", name,
+			advice.New("write its new name into datastore.renamed_commands, or enable the command"))
 	case strings.Contains(answer, "no permissions") && !n.bySentinel:
-		return fmt.Sprintf("refuses %s (NOPERM), which a hand-over needs; give the driver's user the right +%s", n.command,
-			strings.ToLower(strings.ReplaceAll(n.command, " ", "|")))
+		return fmt.Errorf("refuses %s (NOPERM), which a hand-over needs; %w", n.command,
+			advice.New("give the driver's user the right +%s", strings.ToLower(strings.ReplaceAll(n.command, " ", "|"))))
 	}
-	return ""
+	return nil
 }
 
 // demand is what a hand-over needs from one process.
@@ -75,7 +76,7 @@ type demand struct {
 
 // finding is the result of checking a demand.
 type finding struct {
-	lack  string // empty if nothing is known to be lacking
+	lack  error // nil if nothing is known to be lacking
 	until time.Time
 }
 
@@ -102,8 +103,8 @@ func (d demand) check(ctx context.Context) finding {
 		} else if err != nil {
 			break
 		}
-		if lack := n.judge(answer); lack != "" {
-			return finding{d.who + " " + lack, time.Now().Add(whileLacking)}
+		if lack := n.judge(answer); lack != nil {
+			return finding{fmt.Errorf("%s %w", d.who, lack), time.Now().Add(whileLacking)}
 		}
 	}
 	return finding{until: time.Now().Add(validFor)}
@@ -127,7 +128,7 @@ func (f *findings) lack(ctx context.Context, demands []demand) error {
 	f.mu.Lock()
 	cached := f.latest
 	f.mu.Unlock()
-	latest, lack := map[string]finding{}, ""
+	latest, lack := map[string]finding{}, error(nil)
 	for i, found := range driver.Each(demands, func(d demand) finding {
 		if known := cached[d.who]; time.Now().Before(known.until) {
 			return known
@@ -137,10 +138,7 @@ func (f *findings) lack(ctx context.Context, demands []demand) error {
 		latest[demands[i].who], lack = found, cmp.Or(lack, found.lack)
 	}
 	f.replace(latest)
-	if lack == "" {
-		return nil
-	}
-	return errors.New(lack)
+	return lack
 }
 
 func (f *findings) replace(latest map[string]finding) {
@@ -152,7 +150,8 @@ func (f *findings) replace(latest map[string]finding) {
 // lackUnderSentinel returns what this primary, its Sentinel or a possible successor lacks for a hand-over, or nil.
 func (r *redis) lackUnderSentinel(ctx context.Context, own *server, g *group) error {
 	if v := own.version(); v.Major > 0 && v.Major < 7 {
-		return fmt.Errorf("a hand-over under Sentinel needs Redis 7.0 or newer, and this server has %d.%d; name an action in replace.hand_over", v.Major, v.Minor)
+		return fmt.Errorf("a hand-over under Sentinel needs Redis 7.0 or newer, and this server has %d.%d; %w", v.Major, v.Minor,
+			advice.New("name an action in replace.hand_over"))
 	}
 	demands := []demand{{"this server", r.own(), r.names, primaryNeeds}, {"the Sentinel at " + r.sentinel.address, r.sentinel.client, nil, sentinelNeeds}}
 	for _, replica := range slices.DeleteFunc(g.promotable(), isDown) {

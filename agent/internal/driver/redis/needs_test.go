@@ -25,9 +25,9 @@ func TestOnlyAMissingOrDeniedCommandCountsAgainstAHandOver(t *testing.T) {
 		"ERR unknown command 'client'":     "no command CLIENT",
 		"NOPERM User u has no permissions": "+client|pause",
 	} {
-		recorded.Text(t, answer, need{command: "CLIENT PAUSE"}.judge(answer), want)
+		recorded.Error(t, need{command: "CLIENT PAUSE"}.judge(answer), want)
 	}
-	recorded.Text(t, "Sentinel's command", need{bySentinel: true}.judge("no permissions"), "")
+	recorded.Error(t, need{bySentinel: true}.judge("no permissions"), "")
 	recorded.Error(t, new(redis).lackUnderSentinel(t.Context(), &server{Info: fields{"redis_version": "6.2.6"}}, nil), "7.0 or newer…6.2")
 }
 

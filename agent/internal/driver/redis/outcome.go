@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 )
 
 // This file decides whether the pause of a hand-over under Sentinel may end. It sends no requests.
@@ -42,7 +44,7 @@ type survey struct {
 type outcome struct {
 	stall     *stall
 	successor string
-	warning   string
+	warning   error
 	answered  []string // the Sentinels that have answered
 }
 
@@ -113,7 +115,7 @@ func (p *pause) judge(s survey) outcome {
 		o.stall = &stall{doubt, fmt.Sprintf("Check that process. Unless a failover begins, the agent resumes writes at %s UTC at the latest. %s",
 			limit.UTC().Format(time.TimeOnly), unpauseLoses)}
 	default:
-		o.warning = "writes have resumed after Sentinel's failover-timeout, although " + doubt + "; check that there is only one primary"
+		o.warning = fmt.Errorf("writes have resumed after Sentinel's failover-timeout, although %s; %w", doubt, advice.New("check that there is only one primary"))
 	}
 	return o
 }

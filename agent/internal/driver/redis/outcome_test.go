@@ -58,7 +58,10 @@ func TestAPauseEndsAsEarlyAsIsSafe(t *testing.T) {
 		}
 		row.server.address = "new:1"
 		o := p.judge(survey{p.Since.Add(row.seconds * time.Second), row.sentinels, []roleView{row.server}, renames{"CONFIG": "secret"}})
-		got := "resume" + o.warning + "."
+		got := "resume."
+		if o.warning != nil {
+			got = "resume" + o.warning.Error()
+		}
 		if o.stall != nil {
 			got = fmt.Sprint("keep ", o.stall.cause, o.stall.advice)
 		} else if o.successor != "" {

@@ -142,7 +142,7 @@ func (r *redis) resumeAsPrimary(ctx context.Context, p *pause, o outcome, notes 
 			return r.keepPause(ctx, failingOver)
 		}
 	}
-	if o.warning != "" {
+	if o.warning != nil {
 		return driver.Warn(notes, "%s", o.warning)
 	}
 	return nil

@@ -21,6 +21,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -242,7 +243,7 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 			return driver.Warn(notes, "it was a replica of %s, but somebody has made it a primary since its start, so the driver has left it so", primary)
 		}
 		if err := r.followAgain(ctx, primary); err != nil {
-			return fmt.Errorf("it has started as a primary; add replicaof to its configuration file: %w", err)
+			return fmt.Errorf("it has started as a primary: %w; %w", err, advice.New("add replicaof to its configuration file"))
 		}
 		return nil
 	}
@@ -269,7 +270,7 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	addresses := strings.Fields(notes.Get(noteReplicas))
-	twoPrimaries := errors.New("make one of the two a replica of the other")
+	twoPrimaries := advice.New("make one of the two a replica of the other")
 	for i, err := range driver.Each(addresses, func(address string) error {
 		theirs, err := readInfo(ctx, r.servers.Get(address))
 		if err == nil && theirs.isPrimary() {
@@ -286,7 +287,8 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 		if time.Since(r.promoted[addresses[i]]) < promotedLasts {
 			return fmt.Errorf("its replica %s has become a primary too; %w", addresses[i], twoPrimaries)
 		}
-		if err := driver.Warn(notes, "its replica %s cannot be queried (%s); check that it has not become a primary", addresses[i], err); err != nil {
+		if err := driver.Warn(notes, "its replica %s cannot be queried (%s); %s", addresses[i], err,
+			advice.New("check that it has not become a primary")); err != nil {
 			return err
 		}
 	}

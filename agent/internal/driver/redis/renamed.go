@@ -8,6 +8,7 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -81,8 +82,10 @@ func (n renames) hide(usual string, err error) error {
 type unknownCommandError string
 
 func (e unknownCommandError) Error() string {
-	return fmt.Sprintf("ERR unknown command '%s'; see datastore.renamed_commands", string(e))
+	return fmt.Sprintf("ERR unknown command '%s'; %s", string(e), e.Unwrap())
 }
+
+func (unknownCommandError) Unwrap() error { return advice.New("see datastore.renamed_commands") }
 
 // RedisError marks the error as a server's answer.
 func (unknownCommandError) RedisError() {}

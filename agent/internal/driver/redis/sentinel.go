@@ -8,19 +8,22 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // NoSentinel is the cause of driver.Unsupported if a Sentinel monitors the server, but the config file names no Sentinel.
-const NoSentinel = "Sentinel watches this server, and the driver has to ask it; set datastore.sentinel"
+var NoSentinel = errWatched.Error()
+
+var errWatched = fmt.Errorf("Sentinel watches this server, and the driver has to ask it; %w", advice.New("set datastore.sentinel")) //nolint:staticcheck // Sentinel is a name
 
 // These errors tell repliagent join to ask the operator for the Sentinel's address, its login or the primary's name.
 var (
 	ErrNoSentinel   = errors.New("a " + NoSentinel)
-	ErrSentinel     = errors.New("its Sentinel cannot be asked")
-	ErrSentinelName = errors.New("set datastore.sentinel.name to the master name of this server")
+	ErrSentinel     = errors.New("its Sentinel cannot be queried")
+	ErrSentinelName = advice.New("set datastore.sentinel.name to the master name of this server")
 )
 
 // sentinelLogin returns the login in datastore.sentinel. The address is empty if the config file names no Sentinel.
@@ -59,8 +62,8 @@ func (g *group) absentees() absentees {
 	return missing
 }
 
-func (g *group) resetAdvice(entry string) string {
-	return fmt.Sprintf("if %s is gone for good, %s", entry, g.reset())
+func (g *group) resetAdvice(entry string) error {
+	return advice.New("if %s is gone for good, %s", entry, g.reset())
 }
 
 func (g *group) reset() string {
@@ -101,7 +104,7 @@ func (g *group) obstacle() error {
 	case g.QuorumError != "":
 		return fmt.Errorf("the Sentinels could not fail over: %s", g.QuorumError)
 	case len(down) > 0 && othersUp < max(g.Primary.number("quorum"), majority):
-		return fmt.Errorf("the Sentinel at %s is down, so too few Sentinels would remain for a failover; %s", down[0].address(), g.resetAdvice("that Sentinel"))
+		return fmt.Errorf("the Sentinel at %s is down, so too few Sentinels would remain for a failover; %w", down[0].address(), g.resetAdvice("that Sentinel"))
 	}
 	return nil
 }

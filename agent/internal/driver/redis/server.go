@@ -2,11 +2,13 @@ package redis
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -126,7 +128,7 @@ func (s *server) judgePersistence(f *driver.Facts) {
 		failure = "the last background save failed (rdb_last_bgsave_status)"
 	}
 	if failure != "" {
-		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; see its log; %s", failure)
+		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; %s; %s", failure, advice.New("see its log"))
 		f.Mark(driver.Unsafe, "the last write to disk failed, so a stop could lose data")
 	}
 	if err := s.refusesToExit(); err != nil {
@@ -143,19 +145,22 @@ func (s *server) refusesToExit() error {
 	return nil
 }
 
-// loss returns why a primary would lose data in a restart, or "". The argument holds the settings from the server's redis.conf.
-func (s *server) loss(stored fields) string {
+// loss returns why a primary would lose data in a restart, or nil. The argument holds the settings from the server's redis.conf.
+func (s *server) loss(stored fields) error {
 	switch kept := s.persistence(); {
 	case kept == "none":
-		return "it is a primary without persistence, and would come back empty or with old data; turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them"
+		return fmt.Errorf("it is a primary without persistence, and would come back empty or with old data; %w",
+			advice.New("turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them"))
 	case kept == "unknown":
-		return "the agent cannot tell whether this primary has persistence; allow CONFIG GET for the driver"
+		return fmt.Errorf("the agent cannot tell whether this primary has persistence; %w", advice.New("allow CONFIG GET for the driver"))
 	case kept != "aof" && stored["appendonly"] == "yes":
-		return "its configuration file has appendonly yes, so it would start from an empty or old append-only file; first run CONFIG SET appendonly yes"
+		return fmt.Errorf("its configuration file has appendonly yes, so it would start from an empty or old append-only file; %w",
+			advice.New("first run CONFIG SET appendonly yes"))
 	case stored["replicaof"] != "" && stored["replicaof"] != "no":
-		return "its configuration file makes it a replica, so it would drop its data; remove replicaof from " + stored["replicaof_in"]
+		return fmt.Errorf("its configuration file makes it a replica, so it would drop its data; %w",
+			advice.New("remove replicaof from %s", stored["replicaof_in"]))
 	}
-	return ""
+	return nil
 }
 
 // awaitedAtStop names the replica for which a server delays its shutdown, or returns "".

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -46,7 +47,7 @@ func judge(name string, unit units.Unit) (f driver.Facts) {
 	case unit.Died:
 		f.Status, f.Reason = wire.StatusUnavailable, "the processes of unit "+name+" have exited"
 	case unit.Sub == "exited":
-		f.Mark(driver.Unsupported, "unit %s has no process; name the unit that contains the server", name)
+		f.Mark(driver.Unsupported, "unit %s has no process; %s", name, advice.New("name the unit that contains the server"))
 	case unit.IsActive():
 		f.Status, f.StartID, f.PID = wire.StatusHealthy, unit.InvocationID, unit.PID
 	case unit.Active == "activating" && !unit.AwaitsRestart():

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
 
@@ -40,7 +41,7 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 		case target == now.version:
 			continue
 		case now.held:
-			return installer.Plan{}, fmt.Errorf("package %s is held at %s; to get %s, run apt-mark unhold %[1]s", name, now.version, target)
+			return installer.Plan{}, fmt.Errorf("package %s is held at %s; %w", name, now.version, advice.New("to get %s, run apt-mark unhold %s", target, name))
 		}
 		plan.Args, differs = append(plan.Args, name+"="+target), true
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
 
@@ -66,7 +67,8 @@ func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (st
 	}
 	target := p.choose(now, version)
 	if version == "" && len(p.phased) > 0 && slices.Index(p.available, p.phased[0]) < slices.Index(p.available, target) {
-		a.Action.Warn(fmt.Sprintf("%s %s is a phased update that has not reached this machine; to install it now, give -p version=%[2]s", name, p.phased[0]))
+		a.Action.WarnOf(fmt.Errorf("%s %s is a phased update that has not reached this machine; %w", name, p.phased[0],
+			advice.New("to install it now, give -p version=%s", p.phased[0])))
 	}
 	return target, nil
 }

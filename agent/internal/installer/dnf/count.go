@@ -25,8 +25,8 @@ func (d *Dnf) CountPatch(ctx context.Context, packages []string, unit string) (i
 	if err := cmp.Or(err, linkCache(dir)); err != nil {
 		return 0, err
 	}
-	if locked := have.lockedRelease(releaseFile); locked != "" {
-		return 0, installer.PartialError(locked)
+	if locked := have.lockedRelease(releaseFile); locked != nil {
+		return 0, installer.PartialError(locked.Error())
 	}
 	options := slices.Concat(strictly, []string{"--cacheonly", "--setopt=cachedir=" + dir, "--setopt=system_cachedir=" + dir, "--setopt=logdir=" + dir})
 	plan, err := planner{d, have, options}.planPatch(ctx, packages, unit)

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -45,14 +46,14 @@ var failedSource = regexp.MustCompile(`(?m)^Error: Failed to download metadata f
 // Update implements installer.Installer. dnf stops at the first source that fails, so skipping takes one more try for each such source.
 func (d *Dnf) Update(ctx context.Context) (skipped []string, err error) {
 	if program, _ := exec.LookPath(d.Program); isDnf5(program) {
-		return nil, errors.New("this machine has dnf 5, and the agent knows only dnf 4; name commands in datastore.replace")
+		return nil, fmt.Errorf("this machine has dnf 5, and the agent knows only dnf 4; %w", advice.New("name commands in datastore.replace"))
 	}
 	have, err := d.soundPackages(ctx) // the next command replaces the log, which may tell of a failed script
 	if err != nil {
 		return nil, err
 	}
-	if locked := have.lockedRelease(releaseFile); locked != "" {
-		d.Action.Warn(locked)
+	if locked := have.lockedRelease(releaseFile); locked != nil {
+		d.Action.WarnOf(locked)
 	}
 	for {
 		printed, err := d.Change(ctx, slices.Concat(changing, strictly, without(skipped), []string{"--refresh", "makecache"})...)
@@ -81,16 +82,16 @@ const releaseFile = "/etc/dnf/vars/releasever"
 
 var amazonRelease = regexp.MustCompile(`^(\d{4}\.\d+\.\d{8})-.*\.amzn\d{4}`)
 
-// lockedRelease says why the system's repositories can have no updates, or returns "". Amazon Linux never changes the repositories of a
+// lockedRelease says why the system's repositories can have no updates, or returns nil. Amazon Linux never changes the repositories of a
 // release, and publishes its updates as a new release.
-func (all database) lockedRelease(file string) string {
+func (all database) lockedRelease(file string) error {
 	installed := amazonRelease.FindStringSubmatch(all.latest("system-release").version)
 	text, _ := os.ReadFile(file) // the file is missing by default
 	if chosen := strings.TrimSpace(string(text)); installed == nil || chosen != "" && chosen != installed[1] {
-		return ""
+		return nil
 	}
-	return "Amazon Linux is locked to its installed release " + installed[1] + ", so dnf sees no updates of the system; " +
-		"to get them, write a newer release, or latest, into " + file
+	return fmt.Errorf("this Amazon Linux is locked to its installed release %s, so dnf sees no updates of the system; %w", installed[1],
+		advice.New("to get them, write a newer release, or latest, into %s", file))
 }
 
 func isDnf5(program string) bool {

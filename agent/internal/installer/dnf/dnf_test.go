@@ -51,7 +51,7 @@ func TestAmazonLinuxIsLockedUnlessAnotherReleaseIsChosen(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := readPackages([]string{"system-release 0:" + c.installed + " noarch (none) 1"}).lockedRelease(file); (got != "") != c.locked {
+		if got := readPackages([]string{"system-release 0:" + c.installed + " noarch (none) 1"}).lockedRelease(file); (got != nil) != c.locked {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 )
 
@@ -55,8 +56,8 @@ func (d *Dnf) PlanUpgrade(ctx context.Context, packages []string, version string
 	}
 	for _, name := range packages {
 		if target := plan.Versions[name]; printedError(err, "filtered out by exclude filtering for argument: "+name+"-"+target) {
-			return plan, fmt.Errorf("package %s is held at %s; to get %s, remove it from dnf's versionlock, or from exclude or excludepkgs in dnf.conf or a source's file",
-				name, p.have.latest(name).version, target)
+			return plan, fmt.Errorf("package %s is held at %s; %w", name, p.have.latest(name).version,
+				advice.New("to get %s, remove it from dnf's versionlock, or from exclude or excludepkgs in dnf.conf or a source's file", target))
 		}
 	}
 	return plan, cmp.Or(err, d.CheckUpgrade(plan, packages, version, func(path string) (string, error) { return d.ownerOf(ctx, path) }))
@@ -218,7 +219,8 @@ func (p planner) sparing(ctx context.Context, removal *removalError, args []stri
 	for _, name := range names {
 		args = append(args, "--exclude="+name)
 		if p.Action != nil { // a count has no action
-			p.Action.Warn(fmt.Sprintf("the update of %s is left out, because it would remove %s; to accept that, install it by hand", name, removal.name))
+			p.Action.WarnOf(fmt.Errorf("the update of %s is left out, because it would remove %s; %w", name, removal.name,
+				advice.New("to accept that, install it by hand")))
 		}
 	}
 	return args, nil
@@ -246,7 +248,8 @@ func (p planner) simulate(ctx context.Context, args []string) ([]step, error) {
 	case !printedError(err, aborted):
 		return steps, err
 	case len(steps) == 0:
-		return nil, errors.New("dnf has something to install, but the agent cannot read its plan; name commands in datastore.replace")
+		return nil, fmt.Errorf("dnf has something to install, but the agent cannot read its plan; %w",
+			advice.New("name commands in datastore.replace"))
 	}
 	return steps, nil
 }

@@ -174,7 +174,7 @@ func (j *joiner) withExistingFile(ctx context.Context) error {
 	case err != nil:
 		return err
 	case !slices.ContainsFunc(c.Replicas, func(url string) bool { return slices.Contains(j.plane.Servers, strings.TrimRight(url, "/")) }):
-		j.say("warning: %s lists none of the given URLs under replicas", path)
+		j.say("warning: %s lists none of the given URLs in the setting \"replicas\"", path)
 	}
 	if c.Datastore != nil {
 		trial, _, _ := try(ctx, *c.Datastore, j.Secret) // a node whose datastore is down still needs its certificate

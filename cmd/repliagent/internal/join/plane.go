@@ -130,7 +130,7 @@ func replicaURLs(args []string) (urls []string, err error) {
 		}
 		u, err := url.Parse(strings.TrimRight(text, "/"))
 		if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.Path != "" || u.User != nil {
-			return nil, fmt.Errorf("%q is not the URL of a replica with TLS\n  Use a URL such as https://core.example:16016", text)
+			return nil, fmt.Errorf("%q is not the URL of a replicore process with TLS\n  Use a URL such as https://core.example:16016", text)
 		}
 		if bare && u.Port() == "" {
 			u.Host = net.JoinHostPort(u.Hostname(), "16016")
