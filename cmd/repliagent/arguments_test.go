@@ -18,7 +18,7 @@ func argumentsAreCheckedBeforeAStart(t *testing.T, p *plane) {
 	})
 	const stage = "{name: work, health: none, %s steps: [{name: first, action: act}, {name: make, action: make, %s}]}"
 	for _, test := range []struct{ stage, step, want string }{
-		{"", "args: {mode: '${params.mode}'}", `the agent of node n2 would refuse step make (stage work): argument mode is "slow", but must be one of fast`},
+		{"", "args: {mode: '${params.mode}'}", `the agent of node n2 would refuse step make of stage work. Reason: argument mode is "slow", but must be one of fast`},
 		{"", "", "argument mode is missing"},
 		{"", `args: {mode: "${secret('admin')}"}`, "cannot contain a secret"},
 		{"rollback: [{name: undo, action: make, args: {mode: back}}], on_failure: rollback,", "args: {mode: fast}", "step undo"},

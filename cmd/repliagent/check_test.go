@@ -16,7 +16,7 @@ func TestCheckReportsWhatIsWrongWithAConfiguration(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{valid, "no problems"},
 		{"node: {id: n1, cluster: c}\napi: {listen: none}\nreplicas: ['http://127.0.0.1:1']\n", "no problems"},
-		{valid + "api: {listen: none}\n", file + ":3:7: api.listen: is none, so the agent needs replicas"},
+		{valid + "api: {listen: none}\n", file + ":3:7: api.listen: is none, so the agent needs replicore processes"},
 		{valid + "tls: {cert_file: /absent.crt, key_file: /absent.key, ca_file: /ca.crt}\n", "would not start with its TLS files"},
 		{valid + "action: {}\n", file + ":3:1: "},
 		{valid + "actions: {a: {command: [/a, \"x\u200b\"]}}\n", file + ":3:31: actions.a.command[1]: has a zero-width space"},

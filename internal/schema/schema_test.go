@@ -72,9 +72,9 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`\b(choices(\[\d+\])?|pattern|min|max): (must|is) `, `default: must (have|match)`, // the rules of a param depend on its type
 	`is not a valid (address|URL|id|name|prefix|host name)`, `is not a host name`, `(etcd\.endpoints|store\.url|node\.id|node\.cluster|store\.database|data_dir|api\.advertise)\b.* is missing`,
 	`can be reached from other machines`, `nobody can reach`, `no other machine can reach`, `a user name`, `are mixed`, `is not the URL of`,
-	`is not a valid (issuer|etcd|replica) URL`, `is not a valid (action|secret|reading|header) name`, `may contain at most \d+ readings`, `absolute path`,
+	`is not a valid (issuer|etcd|replicore) URL`, `is not a valid (action|secret|reading|header) name`, `may contain at most \d+ readings`, `absolute path`,
 	`is set, but etcd`, `read etcd.password_file`, `etcd.password_file is missing`, `must be whole seconds`, `must be at least \d+(m|h)`, `must be greater than`, `must not be (shorter|negative|more than)`,
-	`is not a valid time`, `never comes`, `time_zone: `, `cron: `, `cannot be given together`, `must be later than from`, `is not a valid cluster`,
+	`is not a valid time`, `never matches`, `time_zone: `, `cron: `, `cannot be given together`, `must be later than from`, `is not a valid cluster`,
 	`name 1 to \d+ patterns`, `tokens issued for other services`, `claims: is empty`, `logging in requires TLS`, `auth\.oidc\.(issuer|client_id) is missing`,
 	`has no command`, `: (name|data_dir) is missing`, `needs exactly one of the keys file, env and credential`, `is not a valid credential name`,
 	`must be exclusive with maintenance`, `must both have pick`, `remove groups\.at_once`, `has no meaning in maintenance`, `in maintenance, be an expression`,

@@ -75,7 +75,7 @@ func TestACommandIsNamedAsInTheConfigurationAndKnowsItsRun(t *testing.T) {
 			t.Errorf("it printed %q, not %q; %v", node.Actions[0].StdoutTail, want, err)
 		}
 		_, err = startOwn(t, plane, "typo", "    - {name: one, health: none, steps: [{name: restart, action: restrat-redis}]}\n")
-		if err == nil || !strings.Contains(err.Error(), "no node knows action restrat-redis of step restart (stage one; did you mean restart-redis?)") {
+		if err == nil || !strings.Contains(err.Error(), "No node knows action restrat-redis of step restart (stage one). Did you mean restart-redis?") {
 			t.Errorf("a typo: %v", err)
 		}
 	})
