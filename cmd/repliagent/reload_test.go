@@ -69,15 +69,25 @@ func actionsAreReloaded(t *testing.T, p *plane) {
 		t.Fatal(err)
 	}
 	old, changed := records[0].Actions[0].Digest.Program, records[1].Actions[0].Digest.Program
-	want := fmt.Sprintf("step one of stage work ran different programs: %s on n1, %s on n2", old, changed)
-	if got := messagesOf(c.read(run.ID).Warnings, record.CodeRanDifferently); got != want {
-		t.Errorf("want the run to warn %q; got %q", want, got)
+	wantWarning := func(warnings []record.Error, code, message string, data ...string) {
+		t.Helper()
+		if got := messagesOf(warnings, code); !strings.HasPrefix(got, message) || strings.Count(got, "different programs") != 1 {
+			t.Errorf("want one warning that begins with %q; got %q", message, got)
+		}
+		for _, want := range data {
+			if got := fmt.Sprint(warnings); !strings.Contains(got, want) {
+				t.Errorf("want %q in the data; got %s", want, got)
+			}
+		}
 	}
+	wantWarning(c.read(run.ID).Warnings, record.CodeRanDifferently, "step one of stage work ran different programs. Node n1 differs from node n2.",
+		"digest:"+old+" node:n1", "other_digest:"+changed+" other_node:n2")
 	plan, err := p.api.Plan(t.Context(), record.RunRequest{Playbook: c.cluster, Cluster: c.cluster})
-	want = fmt.Sprintf("nodes have different programs for action put: %s on n1; %s on n2", old, changed)
-	if got := messagesOf(plan.Warnings, record.CodeNodesDiffer); err != nil || got != want {
-		t.Errorf("want the plan to warn %q; got %q, %v", want, got, err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	wantWarning(plan.Warnings, record.CodeNodesDiffer, "nodes have different programs for action put. One variant is on n1. Another is on n2.",
+		"digest:"+old+" nodes:[n1]", "digest:"+changed+" nodes:[n2]")
 
 	c.save(1, "put.yaml", "effect: restart\n")
 	c.reload(1, "actions_dir: actions-1\n"+probe("echo '"+healthy("PRIMARY")+"'"), "the node has the new effect and probe", func(n record.Node) bool {
