@@ -55,7 +55,9 @@ func TestAGaleraNodeStopsOnlyIfTheClusterCanSpareIt(t *testing.T) {
 	l.Command("sh", "-c", "rm -r db-3/data/*")
 	gate := l.WriteFile("gate", "")
 	l.Must(third.Start())
-	fleet.AwaitNode(third.Server, "joins", func(n record.Node) bool { return n.Status == record.StatusJoining && n.UnsafeToStop != "" })
+	fleet.AwaitNode(third.Server, "joins", func(n record.Node) bool {
+		return n.Status == record.StatusJoining && strings.Contains(n.UnsafeToStop, "is receiving a state transfer from db-")
+	})
 	donor, bystander := w, other
 	if first.status(t.Context(), "wsrep_local_state_comment") == "Synced" {
 		donor, bystander = other, w
