@@ -49,9 +49,10 @@ func (e *stepper) onSilent(in AgentSilent) {
 
 func (e *stepper) onActionWaits(in ActionWaits) {
 	if n := e.nodeOfAction(in.Node, in.ActionID); n != nil && n.Acts() && in.Why != "" {
-		e.view.Blocked[n] = record.Document{}.WithReason("why", in.Why, in.Reason)
+		e.view.Blocked[n], e.view.BlockedParts[n] = in.Why, in.Reason
 	} else {
 		delete(e.view.Blocked, n)
+		delete(e.view.BlockedParts, n)
 	}
 }
 
@@ -153,6 +154,7 @@ func (e *stepper) cancelled(n *ledger.Node) bool {
 
 func (e *stepper) recordEnd(n *ledger.Node, end Ended) {
 	delete(e.view.Blocked, n)
+	delete(e.view.BlockedParts, n)
 	e.ledger.EndAction(n, ledger.ActionEnd(e.expect(n, end)), e.refusal(n))
 }
 

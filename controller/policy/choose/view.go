@@ -73,10 +73,12 @@ type View struct {
 	Simulated bool
 	// Unstorable is true if the store rejects the run's record. The run then ends without rollback or cleanup.
 	Unstorable bool
-	Locked     map[*ledger.Node]bool            // nodes that this run has locked
-	Holders    map[string]reservation.Holder    // locks of other runs, by node ID
-	Silent     map[*ledger.Node]Silence         // nodes whose agents stopped answering during an action
-	Blocked    map[*ledger.Node]record.Document // what each running action is waiting for, according to its agent
+	Locked     map[*ledger.Node]bool         // nodes that this run has locked
+	Holders    map[string]reservation.Holder // locks of other runs, by node ID
+	Silent     map[*ledger.Node]Silence      // nodes whose agents stopped answering during an action
+	Blocked    map[*ledger.Node]string       // what each running action is waiting for, according to its agent
+	// BlockedParts has the cause and the advice of each entry of Blocked. Older agents send none.
+	BlockedParts map[*ledger.Node]*record.Reason
 	// BlockedRollback is the ID of a run whose rollback waits for this run's hold, or "".
 	BlockedRollback string
 	// LookedAfter is the number of batches that had opened at the last status check of all nodes, or NotChecked.
@@ -105,8 +107,8 @@ type Silence struct {
 func NewView(r *ledger.Records) *View {
 	v := &View{
 		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]Silence{},
-		Blocked: map[*ledger.Node]record.Document{},
-		runVar:  map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
+		Blocked: map[*ledger.Node]string{}, BlockedParts: map[*ledger.Node]*record.Reason{},
+		runVar: map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
 	v.LookedAfter = NotChecked
 	v.SetCluster(nil)

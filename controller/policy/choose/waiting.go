@@ -55,8 +55,7 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return v.Run.FinalCheck
 	case len(v.Blocked) > 0:
 		n := nodeToName(v.Records, record.WaitStep, maps.Keys(v.Blocked))
-		data := maps.Clone(v.Blocked[n])
-		data["nodes"] = int64(len(v.Blocked))
+		data := record.Document{"nodes": int64(len(v.Blocked))}.WithReason("why", v.Blocked[n], v.BlockedParts[n])
 		return &record.Wait{For: record.WaitStep, Since: v.Now, Node: n.ID(),
 			Data: record.WaitData(data, record.KeyStep.Is(n.LastAction().Step))}
 	}

@@ -137,7 +137,7 @@ func TestTheReasonForARetryStaysUntilTheNextResult(t *testing.T) {
 	}{
 		{record.NodeStageReady, []record.Action{ended("s", record.CodePostponed)}, "the last attempt could not begin: it lags"},
 		{record.NodeStageActing, []record.Action{ended("s", record.CodePostponed), next}, "the last attempt could not begin: it lags"},
-		{record.NodeStageReady, []record.Action{ended("s", record.CodeHandOverFailed)}, "attempt 1 failed: the hand-over is not repeated until a person retries the run: it lags"},
+		{record.NodeStageReady, []record.Action{ended("s", record.CodeHandOverFailed)}, "attempt 1 failed: the hand-over failed. The agent reports: it lags. The agent does not repeat the hand-over, because each attempt can stop writes"},
 		{record.NodeStageReady, []record.Action{ended("earlier", record.CodePostponed)}, ""},
 	} {
 		node := text.ForNode(record.RunNode{Actions: c.actions, Stages: []record.NodeStage{{Name: "s", State: c.state}}})
