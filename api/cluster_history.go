@@ -1,10 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/api/internal/recap"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -13,26 +15,117 @@ import (
 // maxEarlierRuns is how many runs from before a period are read, to find those that lasted into the period.
 const maxEarlierRuns = 100
 
-// readHistory returns a page of a cluster's history, newest first: its stored entries, the gaps of the control plane, and its runs. The
-// filter gives the cluster, the period and the caller's bindings. The function sees() matches the playbooks that the caller may read.
-func readHistory(ctx context.Context, from store.Store, filter store.RunFilter, sees func(playbook string) bool, page store.Page) ([]record.HistoryEntry, string, error) {
-	before, continued, err := store.ParseCursor(store.HistoryList, page.Cursor)
+// maxOpenRuns is how many open runs are listed however old they are.
+const maxOpenRuns = 1000
+
+// historyReader reads the history of a cluster for one request.
+type historyReader struct {
+	store  store.Store
+	filter store.RunFilter            // the cluster, the period and the caller's bindings
+	sees   func(playbook string) bool // matches the playbooks that the caller may read
+	before store.Position             // where the page begins
+	now    time.Time
+	runs   map[string]*record.Run // the runs for which entries were made
+}
+
+func (r *fleetRoutes) historyReader(ctx context.Context, in *clusterHistoryInput) (*historyReader, error) {
+	filter, err := (&runsInput{Cluster: in.Cluster, Since: in.Since, Until: in.Until}).filter(record.Now())
+	if err != nil {
+		return nil, err
+	}
+	if err := r.checkHasHistory(ctx, in.Cluster); err != nil {
+		return nil, err
+	}
+	before, continued, err := store.ParseCursor(store.HistoryList, in.Cursor)
 	switch {
 	case err != nil:
-		return nil, "", err
+		return nil, err
 	case continued:
 	case filter.Until.IsZero():
 		before = store.HistoryEnd
 	default:
 		before.Time = filter.Until.UnixMilli()
 	}
-	query := store.HistoryQuery{Since: filter.Since, Before: before, Limit: page.Limit + 1}
-	all, err := runsInHistory(ctx, from, filter, sees, query)
+	filter.For = r.rights.Reader(ctx).For
+	sees := r.rights.Sees(ctx)
+	return &historyReader{store: r.Store, filter: filter, sees: func(playbook string) bool { return sees(in.Cluster, playbook) }, before: before,
+		now: record.Now(), runs: map[string]*record.Run{}}, nil
+}
+
+func (r *fleetRoutes) history(ctx context.Context, in *clusterHistoryInput) (*listOutput[record.HistoryEntry], error) {
+	h, err := r.historyReader(ctx, in)
+	if err != nil {
+		return list[record.HistoryEntry](nil, "", err)
+	}
+	return list(h.entries(ctx, h.filter.Since, h.before, in.Limit))
+}
+
+func (r *fleetRoutes) historyLines(ctx context.Context, in *clusterHistoryInput) (*listOutput[record.HistoryLine], error) {
+	h, err := r.historyReader(ctx, in)
+	if err != nil {
+		return list[record.HistoryLine](nil, "", err)
+	}
+	condition, err := r.clusters.Conditions.Explained(ctx, in.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	return list(h.lines(ctx, condition, in.page()))
+}
+
+// lines returns a page of lines. The first page also has all that still lasts.
+func (h *historyReader) lines(ctx context.Context, condition *record.Condition, page store.Page) ([]record.HistoryLine, string, error) {
+	const entriesPerLine, spareEntries = 4, 100
+	since := h.filter.Since
+	if !since.IsZero() {
+		since = since.Add(-24 * time.Hour) // a problem that lasted into the period has begun before it
+	}
+	entries, unread, err := h.entries(ctx, since, h.before, entriesPerLine*page.Limit+spareEntries)
 	if err != nil {
 		return nil, "", err
 	}
-	for _, query.Cluster = range []string{filter.Cluster, record.AllClusters} {
-		stored, err := from.History(ctx, query)
+	later, err := h.laterEntries(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	open := h.filter
+	open.States = slices.DeleteFunc(slices.Clone(record.RunStates), record.RunState.Final)
+	openRuns, err := h.runEntries(ctx, open, store.HistoryQuery{Before: store.HistoryEnd, Limit: maxOpenRuns})
+	if err != nil {
+		return nil, "", err
+	}
+	lasting, past := (&recap.History{Entries: slices.Concat(entries, later, openRuns), Runs: h.runs, Condition: condition, Now: h.now}).Lines()
+	outside := func(l record.HistoryLine) bool {
+		return l.LastTS.Before(h.filter.Since) || recap.LinePosition(&l).Compare(h.before) >= 0 || l.Lasts && page.Cursor != ""
+	}
+	past, next := store.Trim(slices.DeleteFunc(past, outside), page.Limit, recap.LinePosition)
+	return append(slices.DeleteFunc(lasting, outside), past...), cmp.Or(next, unread), nil
+}
+
+// laterEntries returns the entries after the page, in which its problems may end. If they are too many, it returns those of the next hour,
+// or none.
+func (h *historyReader) laterEntries(ctx context.Context) ([]record.HistoryEntry, error) {
+	const most = 1000
+	if h.before == store.HistoryEnd {
+		return nil, nil
+	}
+	for _, end := range []store.Position{store.HistoryEnd, {Time: h.before.Time + time.Hour.Milliseconds()}} {
+		later, unread, err := h.entries(ctx, time.UnixMilli(h.before.Time), end, most)
+		if unread == "" {
+			return slices.DeleteFunc(later, func(e record.HistoryEntry) bool { return store.HistoryPosition(&e).Compare(h.before) < 0 }), err
+		}
+	}
+	return nil, nil
+}
+
+// entries returns a page of entries, newest first: the cluster's stored entries, the gaps of the control plane, and the runs.
+func (h *historyReader) entries(ctx context.Context, since time.Time, before store.Position, limit int) ([]record.HistoryEntry, string, error) {
+	query := store.HistoryQuery{Since: since, Before: before, Limit: limit + 1}
+	all, err := h.runEntries(ctx, h.filter, query)
+	if err != nil {
+		return nil, "", err
+	}
+	for _, query.Cluster = range []string{h.filter.Cluster, record.AllClusters} {
+		stored, err := h.store.History(ctx, query)
 		if err != nil {
 			return nil, "", err
 		}
@@ -43,22 +136,22 @@ func readHistory(ctx context.Context, from store.Store, filter store.RunFilter, 
 	slices.SortFunc(all, func(a, b record.HistoryEntry) int {
 		return store.HistoryPosition(&b).Compare(store.HistoryPosition(&a))
 	})
-	all, next := store.Trim(all, page.Limit, store.HistoryPosition)
+	all, next := store.Trim(all, limit, store.HistoryPosition)
 	return all, next, nil
 }
 
-func runsInHistory(ctx context.Context, from store.Store, filter store.RunFilter, sees func(string) bool, query store.HistoryQuery) (found []record.HistoryEntry, _ error) {
+func (h *historyReader) runEntries(ctx context.Context, filter store.RunFilter, query store.HistoryQuery) (found []record.HistoryEntry, _ error) {
 	filter.Since, filter.Until = time.Time{}, time.UnixMilli(query.Before.Time+1)
-	now, earlier := record.Now(), 0
+	earlier := 0
 	for page := (store.Page{Limit: maxEarlierRuns}); ; {
-		runs, next, err := from.Runs(ctx, filter, page)
+		runs, next, err := h.store.Runs(ctx, filter, page)
 		for i := range runs {
-			e := text.RunInHistory(&runs[i], now)
+			e := text.RunInHistory(&runs[i], h.now)
 			if e.TS.Before(query.Since) {
 				earlier++
 			}
-			if sees(runs[i].Playbook.Name) && runs[i].Campaign == nil && !e.LastTS.Before(query.Since) && store.HistoryPosition(&e).Compare(query.Before) < 0 {
-				found = append(found, e)
+			if h.sees(runs[i].Playbook.Name) && runs[i].Campaign == nil && !e.LastTS.Before(query.Since) && store.HistoryPosition(&e).Compare(query.Before) < 0 {
+				found, h.runs[e.ID] = append(found, e), &runs[i]
 			}
 		}
 		if err != nil || next == "" || len(found) >= query.Limit || earlier >= maxEarlierRuns {

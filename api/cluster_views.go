@@ -20,7 +20,11 @@ func (r *fleetRoutes) registerClusterViews(s *server) {
 		Summary: "Get the findings of a cluster, the worst first"}, onKnown(access.Read, (*clusterInput).target), r.condition)
 	register(s, huma.Operation{OperationID: "get-cluster-history", Method: http.MethodGet, Path: "/clusters/{id}/history",
 		Summary: "List what has happened in a cluster, newest first: runs, holds, outages, changes of role, restarts and new versions"},
-		onKnown(access.Read, func(in *clusterHistoryInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.history)
+		onKnown(access.Read, (*clusterHistoryInput).target), r.history)
+	register(s, huma.Operation{OperationID: "get-cluster-history-lines", Method: http.MethodGet, Path: "/clusters/{id}/history/lines",
+		Summary:     "List what has happened in a cluster, with one line for each run, failover or outage",
+		Description: "The first page begins with all that still lasts, in addition to the limit. The other lines follow, newest first."},
+		onKnown(access.Read, (*clusterHistoryInput).target), r.historyLines)
 	register(s, onLeader(huma.Operation{OperationID: "compare-nodes", Method: http.MethodPost, Path: "/clusters/{id}/differences",
 		Summary: "Get the versions, attributes and settings in which the nodes of a cluster differ. Nothing is changed"}),
 		onKnown(access.Read, func(in *differencesInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.differences)
@@ -50,18 +54,7 @@ type clusterHistoryInput struct {
 	PageInput
 }
 
-func (r *fleetRoutes) history(ctx context.Context, in *clusterHistoryInput) (*listOutput[record.HistoryEntry], error) {
-	filter, err := (&runsInput{Cluster: in.Cluster, Since: in.Since, Until: in.Until}).filter(record.Now())
-	if err != nil {
-		return nil, err
-	}
-	if err := r.checkHasHistory(ctx, in.Cluster); err != nil {
-		return nil, err
-	}
-	filter.For = r.rights.Reader(ctx).For
-	sees := r.rights.Sees(ctx)
-	return list(readHistory(ctx, r.Store, filter, func(playbook string) bool { return sees(in.Cluster, playbook) }, in.page()))
-}
+func (in *clusterHistoryInput) target() access.Target { return access.Target{Cluster: in.Cluster} }
 
 // checkHasHistory refuses a misspelt cluster, which would seem to have had a quiet night. A history outlives the cluster's nodes.
 func (r *fleetRoutes) checkHasHistory(ctx context.Context, cluster string) error {

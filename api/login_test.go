@@ -106,7 +106,7 @@ var needs = map[string]access.Permission{
 	"approve-run": access.Approve, "reject-run": access.Reject, "confirm-run": access.Control, "list-run-commands": access.Read,
 	"checkup": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-behind": access.Read,
 	"get-cluster-condition": access.Read, "checkup-cluster": access.Read,
-	"get-cluster-history": access.Read, "compare-nodes": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,
+	"get-cluster-history": access.Read, "get-cluster-history-lines": access.Read, "compare-nodes": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,
 	"list-clusters": access.Read, "list-nodes": access.Read, "draw-cluster": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget, "replace-node": access.Forget,
 	"hold-node": access.Start, "renew-hold": access.Start, "release-node": access.Control, "leader": access.Known, "list-replicas": access.Known, "status": access.Known,
 	"create-login-code": access.Known, "whoami": access.Known, "can-i": access.Known, "create-own-token": access.Known, "revoke-own-token": access.Known, "list-audit": access.Audit,

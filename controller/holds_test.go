@@ -217,7 +217,7 @@ func TestOnlyItsHolderFreesAHoldThatIsNotOverdue(t *testing.T) {
 		h.want(one, record.HoldGranted, "The holder is gone")
 		one.dead = false
 		h.pass(2 * time.Second)
-		h.want(one, record.HoldGranted, "expires at")
+		h.want(one, record.HoldGranted, "becomes overdue at")
 		h.pass(time.Hour)
 		h.want(one, record.HoldGranted, "has expired")
 		h.wantRefusal(h.release("bo", one, record.ReleaseRequest{Own: true}), "this holder has no hold")
@@ -259,7 +259,7 @@ func TestTheSameHolderGetsTheSameHoldAndOneInsideItNone(t *testing.T) {
 		if again.run.ID != one.run.ID || inside.run.ID != one.run.ID || elsewhere.run.ID == one.run.ID {
 			t.Errorf("the hold is %s; again %s, inside %s, on another node %s", one.run.ID, again.run.ID, inside.run.ID, elsewhere.run.ID)
 		}
-		h.want(one, record.HoldGranted, "expires at")
+		h.want(one, record.HoldGranted, "becomes overdue at")
 		h.want(elsewhere, record.HoldWaiting)
 	})
 }

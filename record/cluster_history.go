@@ -34,7 +34,7 @@ const (
 	HistoryHold HistoryKind = "hold"
 )
 
-// HistoryEntry is one line of a cluster's history. It can stand for several changes of one kind.
+// HistoryEntry is one change in a cluster's history. It can stand for several changes of one kind.
 type HistoryEntry struct {
 	ID      string      `json:"id"`
 	Cluster string      `json:"cluster"`
@@ -68,4 +68,61 @@ type HistoryDetails struct {
 	Unplanned bool   `json:"unplanned,omitempty"`
 	// Late is true if the change may have happened earlier, while the leader could not see the node.
 	Late bool `json:"late,omitempty"`
+}
+
+// IsFailover reports whether a node has taken over from a primary, although no run or hold was working on either.
+func (e *HistoryEntry) IsFailover() bool {
+	return e.Kind == HistoryPrimary && e.Unplanned && e.From != ""
+}
+
+// HistoryBurst is how long an entry takes equal changes of other nodes or shards.
+const HistoryBurst = 15 * time.Second
+
+// Repeats reports whether the entry counts several occurrences, because they were too many to keep apart.
+func (e *HistoryEntry) Repeats() bool {
+	switch e.Kind {
+	case HistoryInterrupted:
+		return false
+	case HistoryWritesDown, HistoryWritesUp:
+		if e.To != "" {
+			return e.Times > 1
+		}
+	case HistoryPrimary: // one node can take many shards at once
+		return e.LastTS.Sub(e.TS) >= HistoryBurst
+	}
+	return e.Times > max(1, e.NodeCount)
+}
+
+// HistoryLine tells one run, failover, outage or other occurrence in a cluster. It is not stored: the API makes it from the entries.
+type HistoryLine struct {
+	// ID is that of the first entry. It is empty for a problem that lasts.
+	ID string `json:"id,omitempty"`
+	// Kind is that of the main entry, such as HistoryPrimary for a failover and HistoryWritesDown for an outage.
+	Kind   HistoryKind `json:"kind"`
+	TS     time.Time   `json:"ts"`
+	LastTS time.Time   `json:"last_ts"`
+	// Lasts is true for an open run or hold, and for a problem that is still in the cluster's Condition.
+	Lasts bool `json:"lasts,omitempty"`
+	// Severity is empty if nothing went wrong.
+	Severity Severity `json:"severity,omitempty"`
+	Text     string   `json:"text"`
+	// State, RunID and Nodes are those of the main entry.
+	State string   `json:"state,omitempty"`
+	RunID string   `json:"run_id,omitempty"`
+	Nodes []string `json:"nodes,omitempty"`
+	// Entries has the details, the oldest first.
+	Entries []HistoryEntry `json:"entries,omitempty"`
+}
+
+// Failover is a change of primary that no run or hold has caused.
+type Failover struct {
+	TS   time.Time `json:"ts"`
+	From string    `json:"from"`
+	To   string    `json:"to"`
+}
+
+// AboutSetup reports whether a finding only accompanies the installation, the upgrade or the disabling of nodes. The history leaves
+// such findings out.
+func (c FindingCode) AboutSetup() bool {
+	return c == FindingAgentVersion || c == FindingNodeWithoutHealth || c == FindingMemberWithoutAgent || c == FindingNodeDisabled
 }

@@ -18,6 +18,8 @@ type Condition struct {
 	Unchecked int `json:"unchecked,omitempty"`
 	// WritesUnknown is true if the cluster has a shard for which no node can tell whether it takes writes.
 	WritesUnknown bool `json:"writes_unknown,omitempty"`
+	// Failover is the latest failover of the last 24 hours, or nil. It is no finding.
+	Failover *Failover `json:"failover,omitempty"`
 }
 
 // ClusterFinding is one problem of a cluster. Nodes with the same code and cause share a finding.

@@ -152,7 +152,7 @@ func explainOwnHold(v values) draft {
 			advice(giveUpIfGone).command(giveUpCommand)
 	}
 	return v.with("Holder", h["holder"]).headline("node {Node} is held by {Holder}").
-		cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).advice("The hold expires at {Until}.")
+		cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).advice("The hold becomes overdue at {Until}.")
 }
 
 func explainWithdrawn(v values) draft {

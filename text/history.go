@@ -32,19 +32,12 @@ var historyHeadlines = map[record.HistoryKind][]string{
 
 // ForHistory returns a stored entry of a cluster's history with its explanation.
 func ForHistory(e record.HistoryEntry) record.HistoryEntry {
-	v := values{"nodes": "node " + List(e.Nodes), "was": "was", "from": e.From, "to": e.To, "shard": e.Shard, "reason": e.Reason,
-		"times": int64(e.Times), "last": Time(e.LastTS), "length": lengthOf(e.TS, e.LastTS)}
-	if e.NodeCount > 1 {
-		v["nodes"], v["was"], v["each"] = "nodes "+listOf(slices.SortedFunc(slices.Values(e.Nodes), record.CompareIDs), e.NodeCount), "were", "each"
-	}
-	if e.To != "" {
-		addConditionValues(v, &e)
-	}
+	v := historyValues(&e)
 	d := v.headline(historyHeadlines[e.Kind]...)
 	d.Headline = cmp.Or(d.Headline, string(e.Kind)) // a later version has stored it
 	switch e.Kind {
 	case record.HistoryPrimary:
-		d.Headline = when(e.Unplanned && e.From != "", "failover: ") + d.Headline
+		d.Headline = when(e.IsFailover(), "failover: ") + d.Headline
 		d = d.cause("The shard is {shard}.", when(e.Unplanned, "No run or hold caused this."))
 	case record.HistoryRestart, record.HistoryReboot, record.HistoryVersion:
 		d = d.cause(when(e.Unplanned, "No run or hold caused this."))
@@ -57,10 +50,21 @@ func ForHistory(e record.HistoryEntry) record.HistoryEntry {
 	default:
 		d = d.cause("Reason: {reason}.")
 	}
-	repeated := e.Times > max(1, e.NodeCount) && e.Kind != record.HistoryInterrupted
-	e.Explanation = d.cause(when(repeated, "This happened {times} times, until {last}."),
+	e.Explanation = d.cause(when(e.Repeats(), "This happened {times} times, until {last}."),
 		when(e.Late, "This may have happened earlier, while the control plane could not see the node.")).done()
 	return e
+}
+
+func historyValues(e *record.HistoryEntry) values {
+	v := values{"nodes": "node " + List(e.Nodes), "was": "was", "from": e.From, "to": e.To, "shard": e.Shard, "reason": e.Reason,
+		"times": int64(e.Times), "last": Time(e.LastTS), "length": lengthOf(e.TS, e.LastTS)}
+	if e.NodeCount > 1 {
+		v["nodes"], v["was"], v["each"] = "nodes "+listOf(slices.SortedFunc(slices.Values(e.Nodes), record.CompareIDs), e.NodeCount), "were", "each"
+	}
+	if e.To != "" {
+		addConditionValues(v, e)
+	}
+	return v
 }
 
 // addConditionValues adds the values for an entry about an outage or a finding.
@@ -98,6 +102,9 @@ func RunInHistory(run *record.Run, now time.Time) record.HistoryEntry {
 	}
 	if run.Hold != nil {
 		e.Kind, e.Nodes, e.NodeCount, d = record.HistoryHold, []string{run.Hold.Node}, 1, explainHoldRun(run).withoutAdvice().command("")
+	}
+	if run.EndTS != nil && len(run.Writes.Down()) > 0 {
+		d.Headline += ", with writes still down"
 	}
 	if run.Error != nil {
 		d = d.causeLines(sentence(explainError(run.Error).Headline))

@@ -15,6 +15,13 @@ func (c *Client) ClusterHistory(ctx context.Context, cluster string, since, unti
 	return all[record.HistoryEntry](ctx, c, join("clusters", cluster, "history"), query, limit)
 }
 
+// ClusterHistoryLines is like ClusterHistory, but has one line for each run, failover or outage. What still lasts comes first, and may
+// exceed the limit.
+func (c *Client) ClusterHistoryLines(ctx context.Context, cluster string, since, until time.Time, limit int) ([]record.HistoryLine, error) {
+	query := queryOf(map[string]string{"since": timeText(since), "until": timeText(until)})
+	return all[record.HistoryLine](ctx, c, join("clusters", cluster, "history", "lines"), query, limit)
+}
+
 // Differences compares the versions and attributes of a cluster's nodes. If settings is true, it also compares their settings.
 func (c *Client) Differences(ctx context.Context, cluster string, settings bool) (record.Differences, error) {
 	r := request{want: []string{"rows"}, timeout: planTimeout, query: url.Values{"settings": {strconv.FormatBool(settings)}}}

@@ -69,9 +69,11 @@ and can be applied again. If the cluster has no document, the command shows the 
 func clusterHistory(t *tool) *cobra.Command {
 	var since, until string
 	var limit int
-	cmd := &cobra.Command{Use: "history [CLUSTER]", Short: "List what has happened in a cluster, newest first",
-		Long: `List the runs, holds, outages, changes of role, restarts and new versions of a cluster, newest first. A time in which
-the control plane could not see the nodes is listed as a gap.`}
+	cmd := &cobra.Command{Use: "history [CLUSTER]", Short: "List what has happened in a cluster, and what still lasts",
+		Long: `List what has happened in a cluster. A run, a failover or an outage is one line, with its length and its cause. What still
+lasts comes first. A time in which the control plane could not see the nodes is listed as a gap.
+
+With -o wide, json, yaml or name, the command lists each single change instead, newest first.`}
 	cmd.Flags().StringVar(&since, "since", "", "only what lasted until this `time` or later: 7d, 12h, today or 2026-12-24")
 	cmd.Flags().StringVar(&until, "until", "", "only what began before this `time`")
 	cmd.Flags().IntVar(&limit, "limit", 100, "the maximum `number` of entries to list; 0 lists all, and is the default with -o json or -o yaml")
@@ -84,6 +86,16 @@ the control plane could not see the nodes is listed as a gap.`}
 			return err
 		}
 		limit := t.limitOf(cmd, limit)
+		if t.ForPeople() && !t.OnlyNames() && t.Format != "wide" {
+			lines, err := c.ClusterHistoryLines(cmd.Context(), cluster, period.Since, period.Until, oneMore(limit))
+			if err == nil {
+				lines = cutList(t, lines, limit, "entries")
+				return t.List(lines, render.HistoryLines(lines))
+			}
+			if answer, _ := errors.AsType[*client.Error](err); answer == nil || answer.Code != "no_such_path" { // an older replicore has only the entries
+				return err
+			}
+		}
 		entries, err := c.ClusterHistory(cmd.Context(), cluster, period.Since, period.Until, oneMore(limit))
 		if err != nil {
 			return err

@@ -73,7 +73,7 @@ The node counts as down until you run replictl node release. Repeat the command 
 			ask.Reason, ask.For = f.reason, lasts.String()
 			_, err = h.Acquire(cmd.Context(), ask, f.timeout, f.noWait, func(status record.HoldStatus) error {
 				defer t.Suggest(render.ReleaseSuggestion(status.Hold))
-				return t.Show(status, "node "+h.Node+" of cluster "+h.Cluster+" is held (run "+status.RunID+"); the hold expires at "+layout.When(status.Hold.ExpiresTS)+"\n")
+				return t.Show(status, "node "+h.Node+" of cluster "+h.Cluster+" is held (run "+status.RunID+"); the hold becomes overdue at "+layout.When(status.Hold.ExpiresTS)+"\n")
 			})
 			if rules := refusingRules(err); rules != nil {
 				return &hinted{err, []render.Suggestion{render.OverrideAtHold(record.NodeKey{Cluster: h.Cluster, Node: h.Node}, f.holder, ask, rules...)}}

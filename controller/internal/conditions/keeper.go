@@ -242,6 +242,7 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 		c.workedAt = facts.At
 	}
 	k.History.ObserveCondition(&previous.Condition, &next.Condition)
+	next.Failover = k.History.RecentFailover(id, previous.Failover)
 	k.reportOutages(previous, &next, ended, c.workedAt)
 	if !reflect.DeepEqual(previous, &next) {
 		c.latest = &next

@@ -2,17 +2,30 @@ package history
 
 import (
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/condition"
 	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// unlisted has the findings that get no entry of the kind HistoryFinding. Those in the first line have other kinds. Those in the second
-// only accompany the installation or the upgrade of agents.
-var unlisted = []record.FindingCode{
-	record.FindingWritesDown, record.FindingNodeUnreachable, record.FindingNodeUnhealthy, record.FindingNodeDisabled,
-	record.FindingAgentVersion, record.FindingNodeWithoutHealth, record.FindingMemberWithoutAgent,
+// withOwnKind has the findings that get another kind of entry than HistoryFinding.
+var withOwnKind = []record.FindingCode{record.FindingWritesDown, record.FindingNodeUnreachable, record.FindingNodeUnhealthy}
+
+// RecentFailover returns a cluster's latest failover of the last 24 hours, or nil. The argument known is the previous result, which may
+// come from an earlier leader.
+func (r *Recorder) RecentFailover(cluster string, known *record.Failover) *record.Failover {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, recent := range r.entries.recent[topic{cluster: cluster, kind: record.HistoryPrimary}] {
+		if e := recent.stored(); e.IsFailover() {
+			known = &record.Failover{TS: e.TS, From: e.From, To: e.Nodes[0]}
+		}
+	}
+	if known == nil || r.Clock.Now().Sub(known.TS) > 24*time.Hour {
+		return nil
+	}
+	return known
 }
 
 // ObserveCondition records the warnings and errors that have left and entered a cluster's condition.
@@ -37,7 +50,7 @@ func (r *Recorder) ObserveCondition(before, now *record.Condition) {
 }
 
 func (r *Recorder) addFinding(cluster string, c change, f *record.ClusterFinding) {
-	if slices.Contains(unlisted, f.Code) {
+	if slices.Contains(withOwnKind, f.Code) || f.Code.AboutSetup() {
 		return
 	}
 	c.node.Cluster, c.at, c.Shard = cluster, r.Clock.Now(), record.CleanText(f.Shard, maxDetail)
@@ -59,7 +72,7 @@ func (r *Recorder) OutageBegan(cluster string, o *record.ShardWrites) {
 
 // OutageEnded records the end of an outage.
 func (r *Recorder) OutageEnded(cluster string, o *outage.Ended, hadAlarm bool) {
-	c := newChange(record.HistoryWritesUp, "", string(o.Writes), "")
+	c := newChange(record.HistoryWritesUp, "", string(o.Writes), o.Cause)
 	c.node, c.at, c.alone, c.PauseMS = record.NodeKey{Cluster: cluster, Node: o.Node}, o.At, hadAlarm, o.At.Sub(*o.Since).Milliseconds()
 	r.addOutage(c, o.Shard)
 }

@@ -11,13 +11,13 @@ import (
 
 // These limits keep the history short. They apply to each kind of change in each cluster, so that a flapping node hides no failover.
 const (
-	// burst is how long an entry takes equal changes of other nodes.
-	burst = 15 * time.Second
 	// An entry is recent until it has had no change for quietFor, or is older than longest.
 	quietFor, longest = time.Hour, 12 * time.Hour
 	// maxOfNode limits the recent entries about one node, and maxRecent limits all recent entries. At a limit, the last of these
 	// entries counts the further changes.
-	maxOfNode, maxRecent = 3, 20
+	maxOfNode, maxRecent = 10, 20
+	// maxApart replaces both limits for outages and new primaries. At this limit, one further entry counts the further changes.
+	maxApart = 100
 	// maxNamed limits the nodes that an entry names.
 	maxNamed = 5
 )
@@ -40,6 +40,8 @@ type entry struct {
 	nodes map[string]bool
 	// rivalIn is set while the former primary in From still reports its role. It names the shard.
 	rivalIn *string
+	// overflow is true for the entry that counts the changes beyond maxApart.
+	overflow bool
 }
 
 func newEntries(term int64) entries {
@@ -55,7 +57,7 @@ func (all *entries) add(c change) *entry {
 	if e == nil {
 		all.count++
 		e = &entry{record.HistoryEntry{ID: fmt.Sprintf("%d-%012d", all.term, all.count), Cluster: about.cluster, Kind: c.kind, TS: c.at,
-			HistoryDetails: c.HistoryDetails}, map[string]bool{}, nil}
+			HistoryDetails: c.HistoryDetails}, map[string]bool{}, nil, !c.alone && len(all.recent[about]) >= maxApart}
 		all.recent[about] = append(all.recent[about], e)
 	}
 	if !e.nodes[c.node.Node] && c.node.Node != "" {
@@ -101,6 +103,10 @@ func entryFor(c *change, recent []*entry) *entry {
 	}
 	switch {
 	case c.alone:
+	case c.kind == record.HistoryWritesDown, c.kind == record.HistoryWritesUp, c.kind == record.HistoryPrimary:
+		if at := slices.IndexFunc(recent, func(e *entry) bool { return e.overflow }); at >= 0 && len(recent) > maxApart {
+			return recent[at]
+		}
 	case len(ofNode) >= maxOfNode, len(ofNode) > 0 && ofNode[0].flaps():
 		return ofNode[0]
 	case len(recent) >= maxRecent:
@@ -111,7 +117,7 @@ func entryFor(c *change, recent []*entry) *entry {
 
 // takes reports whether a change is part of the same occurrence as the entry's changes.
 func (e *entry) takes(c *change) bool {
-	equal, soon := e.HistoryDetails == c.HistoryDetails, c.at.Sub(e.TS) < burst
+	equal, soon := e.HistoryDetails == c.HistoryDetails, c.at.Sub(e.TS) < record.HistoryBurst
 	switch c.kind {
 	case record.HistoryInterrupted, record.HistoryVersion:
 		return equal && (soon || c.RunID != "")
@@ -152,7 +158,9 @@ func (all *entries) confirmTakeovers(n *record.Node, now time.Time) {
 	}
 }
 
-func (e *entry) flaps() bool { return e.Times > len(e.nodes) && e.LastTS.Sub(e.TS) >= burst }
+func (e *entry) flaps() bool {
+	return e.Times > len(e.nodes) && e.LastTS.Sub(e.TS) >= record.HistoryBurst
+}
 
 // forget closes the entries that are no longer recent.
 func (all *entries) forget(now time.Time) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/history"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -32,6 +33,7 @@ type world struct {
 	keys      map[string]membership.Node
 	locked    map[string]bool
 	inventory *cluster.Inventory // nil without a leader
+	recorder  *history.Recorder
 	kill      func()
 	read      time.Time // want() has seen the entries up to this time
 
@@ -73,7 +75,7 @@ func (w *world) lead() {
 	inventory := cluster.NewInventory(cluster.InventoryConfig{Store: seen, Term: term.Term, Clock: clock, Log: log, History: recorder,
 		Changed: func(string, bool, []record.Node, []string) {}})
 	w.must(inventory.Load(w.Context()))
-	w.inventory = inventory
+	w.inventory, w.recorder = inventory, recorder
 	w.snapshot(0)
 	ctx, cancel := context.WithCancel(w.Context())
 	var work errgroup.Group
@@ -275,7 +277,7 @@ func TestAFlappingNodeAndALostNetworkStayBoundedAndHideNoFailover(t *testing.T) 
 				w.Errorf("want all changes in at most %d entries; got %d entries, and %d changes are missing", most, len(entries), changes)
 			}
 		}
-		wantSummary(6, 2*flaps)
+		wantSummary(20, 2*flaps)
 		w.report("a down refused", "b PRIMARY 7.0 s1")
 		w.want("node a became UNAVAILABLE", "failover: node b took over from a as primary")
 		for _, format := range []string{"n%d SECONDARY 7.0 s1", "n%d gone", "n%d down reason-%[1]d"} {
@@ -297,5 +299,49 @@ func TestNobodyTakesOverFromAPrimaryThatKeepsItsRole(t *testing.T) {
 		w.want("node c changed from PRIMARY to SECONDARY")
 		w.report("a down refused", "b PRIMARY 7.0 s1")
 		w.want("node a became UNAVAILABLE", "failover: node b took over from a as primary")
+	})
+}
+
+func TestAHundredOutagesAndFailoversStayApartAndFurtherOnesAreCounted(t *testing.T) {
+	inWorld(t, func(w *world) {
+		former, next := "a", "b"
+		for i := range 150 {
+			o := record.ShardWrites{Node: former, Since: new(record.Now()), Cause: fmt.Sprint("cause ", i)}
+			w.recorder.OutageBegan("shop", &o)
+			w.recorder.OutageEnded("shop", &outage.Ended{ShardWrites: o, At: o.Since.Add(3 * time.Second), Writes: record.WritesUp}, false)
+			w.report(former+" SECONDARY 7.0 s1", next+" PRIMARY 7.0 s1")
+			former, next = next, former
+			time.Sleep(20 * time.Second)
+		}
+		times := map[record.HistoryKind][]int{}
+		for _, e := range w.news() {
+			times[e.Kind] = append(times[e.Kind], e.Times)
+		}
+		for _, kind := range []record.HistoryKind{record.HistoryWritesDown, record.HistoryWritesUp, record.HistoryPrimary} {
+			if !slices.Equal(times[kind], append(slices.Repeat([]int{1}, 100), 50)) {
+				w.Errorf("want 100 entries of the kind %s, and one for the rest; got %v", kind, times[kind])
+			}
+		}
+	})
+}
+
+func TestAFailoverIsRecentForADayButAHandOverIsNone(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("a down refused", "b PRIMARY 7.0 s1")
+		w.locked["b"] = true
+		w.report("b SECONDARY 7.0 s1", "c PRIMARY 7.0 s1")
+		w.news()
+		known := w.recorder.RecentFailover("shop", nil)
+		if known == nil || known.From != "a" || known.To != "b" {
+			w.Fatalf("want the failover from a to b; got %+v", known)
+		}
+		for _, want := range []*record.Failover{known, nil} {
+			w.kill()
+			time.Sleep(13 * time.Hour)
+			w.lead()
+			if got := w.recorder.RecentFailover("shop", known); got != want {
+				w.Errorf("want %+v under the next leader; got %+v", want, got)
+			}
+		}
 	})
 }

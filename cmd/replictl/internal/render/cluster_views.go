@@ -3,10 +3,32 @@ package render
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/record"
 )
+
+// HistoryLines lists what still lasts, and then the rest. It gives the ID of each run that may need attention.
+func HistoryLines(all []record.HistoryLine) layout.Listing {
+	return func(style layout.Style) string {
+		var lines []string
+		for i, l := range all {
+			switch {
+			case style.NoHeaders:
+			case i == 0 && l.Lasts:
+				lines = append(lines, "Still going on:")
+			case i > 0 && all[i-1].Lasts && !l.Lasts:
+				lines = append(lines, "", "History:")
+			}
+			if l.Kind == record.HistoryRun && (l.Lasts || l.Severity != "") {
+				l.Text += "; see replictl run get " + l.RunID
+			}
+			lines = append(lines, afterTime(l.TS, style, l.Text)...)
+		}
+		return layout.Lines(lines...)
+	}
+}
 
 // ClusterHistory lists each entry with its time and its headline, and its details below.
 func ClusterHistory(entries []record.HistoryEntry) layout.Listing {
@@ -18,23 +40,30 @@ func ClusterHistory(entries []record.HistoryEntry) layout.Listing {
 				lines = append(lines, layout.OneLine(e.ID))
 				continue
 			}
-			when := layout.When(&e.TS) + "  "
 			details := append([]string{e.Explanation.Headline}, e.Explanation.Cause...)
 			if e.RunID != "" {
 				details = append(details, "Run: "+e.RunID)
 			}
-			for _, detail := range details {
-				parts := []string{layout.OneLine(detail)}
-				if style.Width > 2*len(when) && !style.Wide {
-					parts = layout.Wrap(parts[0], style.Width-len(when)-2, layout.Unbounded)
-				}
-				for _, part := range parts {
-					lines, when = append(lines, when+part), strings.Repeat(" ", len(layout.When(&e.TS))+4)
-				}
-			}
+			lines = append(lines, afterTime(e.TS, style, details...)...)
 		}
 		return layout.Lines(lines...)
 	}
+}
+
+// afterTime puts a time before the first text, and indents all further lines.
+func afterTime(ts time.Time, style layout.Style, texts ...string) (lines []string) {
+	when := layout.When(&ts) + "  "
+	indent := strings.Repeat(" ", len(when)+2)
+	for _, text := range texts {
+		parts := []string{layout.OneLine(text)}
+		if style.Width > 2*len(when) && !style.Wide {
+			parts = layout.Wrap(parts[0], style.Width-len(indent), layout.Unbounded)
+		}
+		for _, part := range parts {
+			lines, when = append(lines, when+part), indent
+		}
+	}
+	return lines
 }
 
 // Differences shows a table with a column for each thing in which nodes differ. Columns that do not fit into the width continue in
