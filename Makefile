@@ -104,7 +104,7 @@ packagers: $(PACKAGERS)
 .cache/licenses: tools/go.mod tools/go.sum tools/licenses/main.go
 	cd tools && go build -o ../$@ ./licenses
 
-demo: ## run playbooks on a simulated fleet, all on this machine
+demo: ## show a refused plan, its repair and the restart on a simulated datastore, all on this machine
 	@echo "Compiling replicore and replictl. The first time, that is about 800 packages and takes a few minutes."
 	@set -o pipefail; $(COMPILING) go build -v -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/replicore ./cmd/replictl 2>&1 | tools/progress
 	@BIN=$(BIN) examples/demo.sh

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Shows one run of a playbook on this machine: starts everything in one process, runs an example, and stops everything.
+# Shows the README's example on this machine: a refused plan, the repair, and the restart. Everything runs in one process.
 # The exit code is that of the run.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -9,7 +9,7 @@ dir=$(mktemp -d)
 log=$dir/log
 unset RCTL_SERVER RCTL_CLUSTER RCTL_CA_FILE RCTL_TOKEN RCTL_CONTEXT # of another control plane
 export RCTL_CONFIG=$dir/contexts.yaml
-"$bin/replicore" dev --agents 5 --fleet --listen 127.0.0.1:0 >"$log" 2>&1 &
+"$bin/replicore" dev --agents 5 --fleet --data "$dir/data" --listen 127.0.0.1:0 >"$log" 2>&1 &
 pid=$!
 finish() {
   kill "$pid" 2>/dev/null || true
@@ -38,15 +38,21 @@ show() {
 
 echo "Watch it in a browser, too. It will warn that it does not know the certificate; the link logs in once:"
 show page
-show cluster list
-show node list
-show playbook list
+
+echo
+echo "The Redis servers of the cluster carts are simulated. The control plane, the agents and replictl are real."
+echo "Somebody has raised maxmemory on carts-1 at run time, and has forgotten its file."
+echo "maxmemory 4mb" >"$dir/data/carts-1.conf"
+show plan builtin.restart -c carts 2>&1 || true # it is meant to be refused
+echo
+echo '$ echo "maxmemory 200mb" >carts-1.conf'
+echo "maxmemory 200mb" >"$dir/data/carts-1.conf"
 code=0
-show run start rolling-restart --yes --wait || code=$?
-show run list
+show run start builtin.restart -c carts -p first_settle=2s -p settle=2s --yes --wait 2>&1 | cat || code=$? # a log, as in the README
 
 if [[ -t 0 && -t 1 ]]; then
   quietly() { "$bin/replictl" "$@" >"$dir/output" 2>&1 || { cat "$dir/output" >&2 && return 1; }; }
+  quietly run start rolling-restart --yes --wait
   "$bin/replictl" run start failing-node --yes --wait >"$dir/output" 2>&1 || true # it is meant to fail
   # Nobody approves a run that they have requested: bob requests one.
   quietly auth bind operator --user bob

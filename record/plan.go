@@ -8,6 +8,15 @@ import (
 // Plan predicts what a run would do. It is based on one status check of the nodes. It assumes that every step succeeds, every
 // health check passes and every approval is given.
 type Plan struct {
+	// Summary has the verdict and its reasons. The API adds it.
+	Summary *PlanSummary `json:"summary,omitempty"`
+	// NodeCount is the number of the cluster's enabled nodes.
+	NodeCount int `json:"node_count,omitempty"`
+	// Products names the software of the nodes' servers, such as "Redis 7.0". It has at most 3 entries.
+	Products []string `json:"products,omitempty"`
+	// Overridden lists the rules that the request overrides.
+	Overridden []Rule `json:"overridden,omitempty"`
+
 	Cluster  string       `json:"cluster"`
 	Playbook PlanPlaybook `json:"playbook"`
 	Params   Document     `json:"params"`
@@ -68,6 +77,30 @@ type Plan struct {
 // Refused reports whether the rule bad_start would refuse the run. Other refusals are errors of the request, and have no plan.
 func (p *Plan) Refused() bool { return p.Error != nil && p.Error.Code == CodeBadStart }
 
+// Verdict says what would happen if a planned run were started now.
+type Verdict string
+
+// The verdicts.
+const (
+	VerdictReady      Verdict = "ready"
+	VerdictWouldWait  Verdict = "would_wait"
+	VerdictRefused    Verdict = "refused"
+	VerdictWouldFail  Verdict = "would_fail" // the run would start, but not complete
+	VerdictIncomplete Verdict = "incomplete" // the plan cannot tell
+)
+
+// PlanSummary is what a person should read first about a plan. All fields but Verdict are display texts, made from the rest of the plan.
+type PlanSummary struct {
+	// Verdict is empty in the plan of an existing run, unless that run would fail or the plan is incomplete.
+	Verdict  Verdict `json:"verdict,omitempty"`
+	Headline string  `json:"headline"`
+	// Reasons explain the verdict. Warnings has everything else that needs attention, including the cluster's findings.
+	Reasons    []Explanation `json:"reasons,omitempty"`
+	Warnings   []Explanation `json:"warnings,omitempty"`
+	NotChecked []string      `json:"not_checked,omitempty"`
+	LeftOut    []string      `json:"left_out,omitempty"`
+}
+
 // PlanOverride describes a rule that can be overridden when the run starts. Label and Consequence are display texts.
 type PlanOverride struct {
 	Rule        Rule   `json:"rule"`
@@ -100,6 +133,8 @@ type PlanFreeze struct {
 	Name   string     `json:"name"`
 	Reason string     `json:"reason,omitempty"`
 	Until  *time.Time `json:"until,omitempty"`
+	// Overridden is true if the request overrides freezes.
+	Overridden bool `json:"overridden,omitempty"`
 }
 
 // PlanWindows describes the windows of a playbook. If a window is open now, ClosesTS is when it closes. Otherwise OpensTS is when

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -245,6 +246,24 @@ func (n *RunNode) StartReport() *StartReport {
 	return nil
 }
 
+// ChangedSettings combines what all the run's restarts have changed on the given nodes, including the attempts that have failed.
+func ChangedSettings(nodes []RunNode) *Forecast {
+	reports := map[string]*StartReport{}
+	for i := range nodes {
+		all := *cmp.Or(nodes[i].StartReport(), &StartReport{})
+		all.Changes = nil
+		for _, a := range nodes[i].Actions {
+			for _, change := range slices.Concat(a.Changed, cmp.Or(a.StartReport, &StartReport{}).Changes) {
+				if !slices.Contains(all.Changes, change) {
+					all.Changes = append(all.Changes, change)
+				}
+			}
+		}
+		reports[nodes[i].Node] = &all
+	}
+	return NewForecast(reports)
+}
+
 // Unsettled reports whether an action whose end is not known may still be running on the node.
 func (n *RunNode) Unsettled() bool {
 	return len(n.Actions) > 0 && n.Actions[len(n.Actions)-1].Unsettled // only the last action can be unsettled
@@ -321,8 +340,20 @@ type Action struct {
 	// StartReport lists the settings that the action's restart has changed. If the action has failed with CodeBadStart, it lists only
 	// the harms that prevented the restart.
 	StartReport *StartReport `json:"start_report,omitempty"`
+	// Changed keeps the changes of StartReport after a later attempt of the step has replaced that report.
+	Changed []SettingChange `json:"changed,omitempty"`
+	// HandOver is set if the action is to move the role of a primary.
+	HandOver *HandOver `json:"hand_over,omitempty"`
 	// Digest identifies what the agent ran. It is set when the action ends, if the agent reports it.
 	Digest Digest `json:"digest,omitzero"`
+}
+
+// HandOver is the result of a hand-over. Treat it as immutable.
+type HandOver struct {
+	To string `json:"to,omitempty"` // the new primary; empty until the action is DONE and the run has seen that node
+	// PauseMS is how long the shard took no writes, or 0 if the leader has seen no pause. It is an estimate (see WritePause), and is nil
+	// if no node reports on writes.
+	PauseMS *int64 `json:"pause_ms,omitempty"`
 }
 
 // actionSpace is the namespace of action IDs.

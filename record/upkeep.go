@@ -62,6 +62,8 @@ type Upkeep struct {
 	// Marks identify the datastore that the node belongs to. Members of the same datastore share at least one mark. Marks is empty
 	// if the node's membership is in doubt.
 	Marks []string `json:"marks,omitempty" urgent:"no"`
+	// Product names the server's software and its set-up for people, such as "Redis 7.0 with Sentinel".
+	Product string `json:"product,omitempty" urgent:"no"`
 	// MemberID is the node's id among the members of its datastore; "" if it is not known.
 	MemberID string `json:"member_id,omitempty" urgent:"no"`
 	// Aliases are the IDs and addresses by which other members' messages may refer to this node. They outlast a stop of the server.

@@ -96,6 +96,7 @@ func (u *Upkeep) Storable() *Upkeep {
 			field.SetString(storableName(field.String()))
 		}
 	}
+	stored.Product = storableID(u.Product)
 	stored.VotingShard, stored.MemberID, stored.LeftFor = storableID(u.VotingShard), storableID(u.MemberID), storableID(u.LeftFor)
 	stored.MemberCount = min(max(u.MemberCount, 0), maxMemberCount)
 	stored.Side, stored.Switchover, stored.Writes, stored.Updates = u.Side.storable(), u.Switchover.storable(), u.Writes.storable(), u.Updates.storable()

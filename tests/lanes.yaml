@@ -91,6 +91,7 @@
       flags: [-short, -parallel=4]
       tests: [store/mongo/suite_test.go, tests/robustness/documents_test.go]
 
+    - {part: outputs, budget: 2m, cores: 1, needs: [programs], tags: [integration], flags: [-parallel=4], tests: [tests/outputs]}
     - {part: compat, budget: 2m, cores: 1, run: make compat}
 
     - part: page-tasks

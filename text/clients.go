@@ -67,14 +67,15 @@ func forClients(plan *record.Plan) []string {
 	}
 	names := func(set map[string]bool) string { return List(slices.SortedFunc(maps.Keys(set), record.CompareIDs)) }
 	downtime := slices.ContainsFunc(plan.Warnings, func(w record.Error) bool { return w.Code == record.CodeDowntime })
-	v := values{"stopped": Plural(len(i.stopped), "node"), "handing": names(i.handingOver), "in_place": names(i.inPlace), "together": int64(min(i.together, len(i.stopped)))}
+	v := values{"stopped": Plural(len(i.stopped), "node"), "names": names(i.stopped), "in_place": names(i.inPlace), "together": int64(min(i.together, len(i.stopped)))}
 	lines := v.sentences(
 		when(downtime, "Some requests will fail while a node is down; the warning about downtime says which."),
-		when(!downtime, "Writes can pause briefly while the primary's role moves away from {handing}."),
-		when(len(i.handingOver) > 0, "If the primary changes, clients that need it have to find the new one."),
+		when(!downtime && len(i.handingOver) > 0, "Writes pause briefly, and the primary changes."),
+		when(downtime && len(i.handingOver) > 0, "The primary changes."),
 		when(!downtime, "Writes to {in_place} fail during the stop, unless the primary's role has moved by then."),
-		when(i.together == 1, "Connections to {stopped} are closed, one node at a time."),
-		when(i.together > 1, "Connections to {stopped} are closed, up to {together} at a time."),
+		when(len(i.stopped) == 1, "Connections to {names} are closed."),
+		when(len(i.stopped) > 1 && i.together == 1, "Connections to {stopped} are closed, one node at a time."),
+		when(len(i.stopped) > 1 && i.together > 1, "Connections to {stopped} are closed, up to {together} at a time."),
 		when(i.conditional, "Some steps stop a node only if that turns out to be needed. Its connections are then closed, and a primary's writes pause."),
 		when(i.undeclared, "The plan does not know what the playbook's own commands mean for clients."))
 	if len(lines) == 0 {

@@ -71,7 +71,10 @@ func (w *work) moveRoleWithProgress(ctx context.Context, status *serverStatus) e
 		if whom := w.stopWaitsFor(ctx, old); whom != "" {
 			return line + ", and its shutdown is waiting for " + whom
 		}
-		if latest := w.server.latest.Load(); !latest.answers() || latest.Status == wire.StatusJoining {
+		switch latest := w.server.latest.Load(); {
+		case latest.Status == wire.StatusUnavailable, latest.answers() && latest.Duty == driver.None:
+			return agent.JoinReasons("the server no longer serves as the primary, and has to rejoin", latest.Reason)
+		case !latest.answers() || latest.Status == wire.StatusJoining:
 			return agent.JoinReasons(line, latest.Reason)
 		}
 		return line

@@ -24,7 +24,8 @@ func devCommand() *cobra.Command {
 and agents of demo nodes (node-1, node-2 … of cluster demo, in zones a, b and c; node-1 is the primary). The agents support
 the actions agent.replicante.io/test.success, test.fail and test.loop.
 
---fleet adds six clusters on which the built-in playbooks run. Their datastores and machines are simulated in memory.
+--fleet adds seven clusters on which the built-in playbooks run. Their datastores and machines are simulated in memory.
+The servers of the cluster carts read files such as carts-1.conf in the directory of --data. Edit one to see a refused plan.
 
 The first start stores example playbooks for these nodes. replictl playbook list shows them, and you may change them.
 

@@ -73,8 +73,12 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		t.conn.NoteProxy()
 	}
 	if own, ok := errors.AsType[*hinted](err); ok {
-		corrected.Next = own.next
-	} else if corrected.Next == nil {
+		t.NoteLines(own.notes)
+		if own.next != nil {
+			corrected.Next = own.next
+		}
+	}
+	if corrected.Next == nil {
 		corrected.Next = render.AfterError(answer.Code, cmd.CommandPath(), t.subjects(cmd), t.settings.Cluster)
 	}
 	t.Suggest(corrected.Next...)

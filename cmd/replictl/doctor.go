@@ -142,11 +142,3 @@ func conditionOf(ctx context.Context, c *client.Client, cluster string) *record.
 	}
 	return &condition
 }
-
-// noteProblemsOfRefusal prints the problems of a cluster if the control plane has refused a plan or a start there.
-func noteProblemsOfRefusal(ctx context.Context, t *tool, c *client.Client, cluster string, err error) {
-	answer, answered := errors.AsType[*client.Error](err)
-	if answered && t.ForPeople() && (answer.Status == http.StatusConflict || answer.Status == http.StatusUnprocessableEntity) {
-		t.NoteLines(render.Problems(conditionOf(ctx, c, cluster)))
-	}
-}

@@ -87,7 +87,7 @@ func (t *tool) nodeGet() *cobra.Command {
 			if n.Upkeep != nil && n.Upkeep.Driver != "" {
 				n.Restart = predictRestart(cmd.Context(), c, &n)
 			}
-			return t.Show(n, render.Node(n))
+			return t.Show(n, render.Node(n, t.Wide()))
 		}}
 	return t.complete.Args(cmd, lookup.Nodes)
 }

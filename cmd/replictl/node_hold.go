@@ -76,7 +76,7 @@ The node counts as down until you run replictl node release. Repeat the command 
 				return t.Show(status, "node "+h.Node+" of cluster "+h.Cluster+" is held (run "+status.RunID+"); the hold becomes overdue at "+layout.When(status.Hold.ExpiresTS)+"\n")
 			})
 			if rules := refusingRules(err); rules != nil {
-				return &hinted{err, []render.Suggestion{render.OverrideAtHold(record.NodeKey{Cluster: h.Cluster, Node: h.Node}, f.holder, ask, rules...)}}
+				return &hinted{error: err, next: []render.Suggestion{render.OverrideAtHold(record.NodeKey{Cluster: h.Cluster, Node: h.Node}, f.holder, ask, rules...)}}
 			}
 			return holdExit(err)
 		}}

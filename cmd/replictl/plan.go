@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/files"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
@@ -28,8 +30,9 @@ func (t *tool) plan() *cobra.Command {
 			}
 			return usage.Needs("PLAYBOOK")(cmd, args)
 		},
-		Long: `Show what a run of a playbook on a cluster would do: its stages, its batches of nodes in order, the arguments, and the
-waits between them. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.
+		Long: `Show whether a run of a playbook on a cluster is ready, would wait or is refused, and why. The plan then lists the settings
+that change, the order of the nodes, what clients notice, and who is left out. With -o wide, it adds the arguments, conditions
+and limits. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.
 
 PLAYBOOK may be a campaign, which covers all clusters by default. To narrow it, pass a pattern to --cluster, or cluster
 names to --node. A campaign ignores RCTL_CLUSTER and the cluster of the context.
@@ -79,29 +82,38 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 		plan, err = c.Plan(ctx, start)
 	}
 	if err != nil {
-		noteProblemsOfRefusal(ctx, t, c, cluster, err)
-		return withOverrideHint(err, start)
+		return t.refusal(ctx, c, start, err)
 	}
 	if err := t.printPlan(plan); err != nil || !plan.Refused() {
 		return err
 	}
-	return refusedBadStart(start)
+	return &exit.Status{Code: exit.Error, Next: []render.Suggestion{render.OverrideAtStart(start, record.RuleBadStart)}}
 }
 
-// refusedBadStart returns the error that follows the display of a refused plan.
-func refusedBadStart(start record.RunRequest) error {
-	return exit.Failure("the run would be refused", render.OverrideAtStart(start, record.RuleBadStart))
-}
-
-// withOverrideHint makes the suggestion after a refused start repeat the request.
-func withOverrideHint(err error, start record.RunRequest) error {
+// refusal prints the verdict if the control plane has refused a plan or a start. It returns err with what follows the reason: the
+// cluster's problems, and the command that repeats the request with an override.
+func (t *tool) refusal(ctx context.Context, c *client.Client, start record.RunRequest, err error) error {
+	answer, answered := errors.AsType[*client.Error](err)
+	if !answered {
+		return err
+	}
+	h := &hinted{error: err}
 	if rules := refusingRules(err); rules != nil {
-		return &hinted{err, []render.Suggestion{render.OverrideAtStart(start, rules...)}}
+		h.next = []render.Suggestion{render.OverrideAtStart(start, rules...)}
+	} else if answer.Code == record.CodeFrozen {
+		h.next = render.OverrideFreezeAtStart(start)
 	}
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == record.CodeFrozen {
-		return &hinted{err, render.OverrideFreezeAtStart(start)}
+	if t.ForPeople() && isRefusal(err) && len(answer.Problems) == 0 {
+		t.Note("%s\n", text.Refused(start))
+		h.notes = render.Problems(conditionOf(ctx, c, start.Cluster))
 	}
-	return err
+	return h
+}
+
+// isRefusal reports whether the control plane has understood a request, and refuses to carry it out.
+func isRefusal(err error) bool {
+	answer, answered := errors.AsType[*client.Error](err)
+	return answered && (answer.Status == http.StatusConflict || answer.Status == http.StatusUnprocessableEntity)
 }
 
 // refusingRules returns the rules that have refused a request, or nil if overriding them would not be enough.
@@ -112,10 +124,11 @@ func refusingRules(err error) []record.Rule {
 	return nil
 }
 
-// hinted is an error of the API with suggestions that replace the usual ones.
+// hinted is an error of the API with what to print after it.
 type hinted struct {
 	error
-	next []render.Suggestion
+	notes []string
+	next  []render.Suggestion // if not nil, they replace the usual suggestions
 }
 
 func (h *hinted) Unwrap() error { return h.error }
@@ -181,11 +194,6 @@ requested. The plan assumes that the run goes on now, and that nothing fails. An
 	return t.complete.Args(cmd, lookup.Runs)
 }
 
-// printPlan prints a plan. Only -o wide shows the expressions of a built-in playbook.
 func (t *tool) printPlan(plan record.Plan) error {
-	shown := &plan
-	if t.Format != "wide" {
-		shown = render.WithoutBuiltinConditions(plan)
-	}
-	return t.Show(plan, render.Plan(shown, t.Width(render.PlainWidth)))
+	return t.Show(plan, layout.Lines(render.Plan(&plan, t.Width(render.PlainWidth), t.Wide())...))
 }

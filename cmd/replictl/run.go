@@ -73,7 +73,7 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 	if err != nil {
 		return err
 	}
-	shown := render.View{Run: run}
+	shown := render.View{Run: run, Wide: t.Wide()}
 	if err := watch.ReadNodes(ctx, c, &shown); err != nil {
 		return err
 	}
@@ -88,18 +88,16 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 		}
 		shown.Disabled, shown.NoProbe = text.CreatedWithout(&created)
 	}
-	overview := render.Overview(shown, t.Width(render.PlainWidth), layout.Unbounded, t.Now())
 	if t.ForPeople() && run.Playbook.Spec["start_check"] == true {
 		const maxCompared = 500
 		nodes, err := c.RunNodes(ctx, runID, nil, maxCompared)
 		if err != nil {
 			return err
 		}
-		if changed := append(render.ChangedSettings(&run, nodes), render.ForecastGaps(run.Forecast)...); changed != nil {
-			overview = append(append(overview, ""), changed...)
-		}
+		shown.Changed = render.ChangedSettings(&run, nodes)
 	}
-	overview = append(overview, render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))...)
+	shown.Next = render.SuggestionLines(render.AfterRun(shown), t.Width(render.MaxSuggestion))
+	overview := render.Overview(shown, t.Width(render.PlainWidth), layout.Unbounded, t.Now())
 	if last := render.EndedWithoutWrites(&run); last != "" {
 		overview = append(overview, "", last)
 	}

@@ -165,7 +165,9 @@ func (t *tool) send(ctx context.Context, c *client.Client, runID string, command
 	}
 	shown := render.Commanded(&run)
 	if command.Verb == record.VerbCancel || command.Verb == record.VerbReject {
-		shown += render.NotUndone(&run) + render.Suggestions(t.Width(render.MaxSuggestion), render.AfterCancel(&run)...)
+		const maxSample = 100
+		inBatch, _ := c.RunNodes(ctx, runID, []string{string(record.NodeRunning), string(record.NodeCancelled)}, maxSample) // after an error, all count
+		shown += render.NotUndone(&run, inBatch) + render.Suggestions(t.Width(render.MaxSuggestion), render.AfterCancel(&run)...)
 	}
 	return t.Show(run, shown)
 }

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,35 +98,56 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if err != nil {
 		return err
 	}
-	t.Warn(found.Warnings)
 	start := record.RunRequest{Playbook: name, Revision: applied.Revision, Cluster: cluster, Params: params,
 		Where: flags.where, Nodes: flags.nodes,
 		Reason: flags.reason, IfBusy: flags.ifBusy, OverrideFreeze: flags.overrideFreeze, OverrideLimit: flags.overrideLimit, Override: flags.overrideRules}
-	if t.Asks && !flags.yes {
-		if err := t.confirm(ctx, c, &applied, &render.Start{RunRequest: start, Servers: t.settings.Servers, TypedParams: flags.params, At: at}); err != nil {
+	typed := start // suggestions repeat the request as it was typed
+	typed.Revision = flags.revision
+	asks := t.Asks && !flags.yes
+	var plan *record.Plan
+	if asks || t.ForPeople() {
+		plan, err = planOfStart(ctx, c, start)
+		if errors.Is(err, client.ErrNoServer) || asks && isRefusal(err) {
+			return t.refusal(ctx, c, typed, err)
+		}
+	}
+	if asks {
+		if plan != nil {
+			t.NotePlan(plan)
+		}
+		if refused := refusalOf(plan, typed); refused != nil && at.IsZero() {
+			return refused
+		}
+		t.Warn(found.Warnings)
+		if err := t.confirm(ctx, &render.Start{RunRequest: start, Servers: t.settings.Servers, TypedParams: flags.params, At: at}); err != nil {
 			return err
 		}
 	}
 	if !at.IsZero() {
+		if !asks && plan != nil {
+			t.NotePlan(plan)
+		}
+		t.Warn(found.Warnings)
 		return t.startLater(ctx, c, start, at)
 	}
 	send, waits := c.Start, flags.wait || flags.waitTimeout > 0
 	if t.ForPeople() && !waits {
 		send = c.StartPlaced
 	}
+	// Without a question, the start itself decides. Its plan is shown afterwards, unless the cluster has changed in between.
 	run, err := send(ctx, start)
-	if err != nil {
-		noteProblemsOfRefusal(ctx, t, c, cluster, err)
-		start.Revision = flags.revision
-		return withOverrideHint(err, start)
+	switch refused := refusalOf(plan, typed); {
+	case refused != nil && plan.Refused() && slices.Equal(refusingRules(err), []record.Rule{record.RuleBadStart}):
+		t.NotePlan(plan)
+		return refused
+	case err != nil:
+		return t.refusal(ctx, c, typed, err)
+	case plan == nil || refused != nil:
+		t.noteWithoutPlan(ctx, c, &run)
+	case !asks:
+		t.NotePlan(plan)
 	}
-	t.Warn(run.Warnings)
-	if t.ForPeople() && (!t.Asks || flags.yes) { // otherwise the confirmation has shown all this
-		if run.Campaign == nil {
-			t.NoteLines(render.Problems(conditionOf(ctx, c, run.Cluster)))
-		}
-		t.NoteLines(render.Forecast(run.Forecast))
-	}
+	t.Warn(slices.Concat(found.Warnings, run.Warnings))
 	if !waits {
 		return t.Show(run, render.Started(&run, t.Width(render.MaxSuggestion)))
 	}
@@ -153,51 +176,47 @@ func readParams(playbook string, given []string) (map[string]any, error) {
 	return params, nil
 }
 
-// confirm prints a summary of the requested run, and asks the user for confirmation.
-func (t *tool) confirm(ctx context.Context, c *client.Client, applied *record.Playbook, start *render.Start) error {
-	plan, err := c.Plan(ctx, start.RunRequest)
-	if record.IsCampaign(applied.Spec) || record.IsPattern(start.Cluster) && start.Where != "" && start.At.IsZero() {
-		if err != nil || plan.Campaign == nil || plan.Error != nil { // the start request will report the plan's error
-			return err
-		}
-		t.NoteLines(start.OfCampaign(&plan))
-	} else {
-		// If planning failed, print nothing here. The request that starts the run will report the error or the warnings.
-		if err == nil {
-			t.Warn(plan.Warnings)
-		}
-		nodes, err := c.Nodes(ctx, start.Cluster)
-		if err != nil {
-			return noNodes(err)
-		}
-		open, err := c.Runs(ctx, client.RunFilter{Cluster: start.Cluster, States: openStates()})
-		if err != nil {
-			return err
-		}
-		t.NoteLines(start.OfPlaybook(applied, nodes, plan.Stages, open))
-		t.NoteLines(render.Problems(plan.Condition))
-		t.NoteLines(render.OtherWork(plan.OtherWork, nil))
-		t.NoteLines(render.PlanForecast(&plan))
-		if plan.Refused() && start.At.IsZero() {
-			return refusedBadStart(start.RunRequest)
-		}
+// planOfStart returns the plan of a request, or nil and the reason. A start must not depend on its plan, so the time is limited.
+func planOfStart(ctx context.Context, c *client.Client, start record.RunRequest) (*record.Plan, error) {
+	const timeout = 30 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	plan, err := c.Plan(ctx, start)
+	if err != nil {
+		return nil, cmp.Or(ctx.Err(), err)
 	}
+	return &plan, nil
+}
+
+// refusalOf returns the exit status for a start that its plan refuses, or nil. The plan may be nil.
+func refusalOf(plan *record.Plan, start record.RunRequest) error {
+	const message = "nothing was started"
+	switch {
+	case plan == nil:
+	case plan.Refused():
+		return exit.Failure(message, render.OverrideAtStart(start, record.RuleBadStart))
+	case plan.Freeze != nil && !start.OverrideFreeze:
+		return exit.Failure(message, render.OverrideFreezeAtStart(start)...)
+	case plan.Campaign != nil && plan.Error != nil:
+		return exit.Failure(message)
+	}
+	return nil
+}
+
+// noteWithoutPlan prints what is known about a new run for which there is no plan.
+func (t *tool) noteWithoutPlan(ctx context.Context, c *client.Client, run *record.Run) {
+	if t.ForPeople() && run.Campaign == nil {
+		t.NoteLines(append(render.Problems(conditionOf(ctx, c, run.Cluster)), render.Forecast(run.Forecast)...))
+	}
+}
+
+// confirm repeats the request, and asks the user for confirmation.
+func (t *tool) confirm(ctx context.Context, start *render.Start) error {
+	t.NoteLines(start.Lines())
 	if start.At.IsZero() {
 		return t.Ask(ctx, "Start it? [y/N] ", "not started")
 	}
 	return t.Ask(ctx, "Schedule it? [y/N] ", "not scheduled")
-}
-
-// noNodes converts a "not found" error from listing a cluster's nodes to CodeNoNodes. Otherwise "run start" would print the
-// suggestions for a missing playbook.
-func noNodes(err error) error {
-	var answer *client.Error
-	if !errors.As(err, &answer) || answer.Code != render.NotFound {
-		return err
-	}
-	none := *answer
-	none.Code = record.CodeNoNodes
-	return &none
 }
 
 // openStates returns the states of runs that have not ended.

@@ -99,6 +99,7 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 		e.postpone(n)
 		return false
 	}
+	e.noteHandOver(n)
 	if a := e.lateReboot(n, seen); a != nil {
 		e.facts.cancel(key)
 		e.rebooted(n, a)

@@ -70,6 +70,26 @@ func (e *stepper) noteActionEnd(n *ledger.Node) {
 	}
 }
 
+// noteHandOver records the new primary and the pause of writes, if the node's last action is a hand-over and both are known. The
+// result is only shown, so the run never waits for it.
+func (e *stepper) noteHandOver(n *ledger.Node) {
+	a := n.LastAction()
+	if a == nil || !a.HandedOver() || a.HandOver == nil || a.HandOver.To != "" || n.BatchEntry() == nil || !a.BelongsTo(n.BatchEntry()) {
+		return
+	}
+	shard, successor := e.writes.shards[n.Fact.WriteShard()], choose.Successor(e.Records(), n)
+	if successor == nil || shard.State == record.WritesDown {
+		return
+	}
+	result := record.HandOver{To: successor.ID()}
+	if shard.EndedAt.Add(e.ledger.Offset).After(a.StartTS) {
+		result.PauseMS = new(shard.Lasted.Milliseconds())
+	} else if shard.State == record.WritesUp {
+		result.PauseMS = new(int64(0))
+	}
+	e.ledger.SetHandOver(n, result)
+}
+
 // awaitsWrites reports whether the run has to delay its end, to tell the state of writes after its last action. For example, a
 // cancelled hand-over has resumed writes, but no poll has shown that yet.
 func (e *stepper) awaitsWrites() bool {
@@ -86,6 +106,7 @@ func (e *stepper) watchWrites() {
 	}
 	for _, n := range w.polled {
 		if !e.ledger.Ended() && e.ledger.Begun() {
+			e.noteHandOver(n)
 			e.facts.ask(nodeKey(ForWrites, n), writesEvery, false, n.ID())
 		}
 	}

@@ -40,7 +40,7 @@ func Continue(p Progress, cluster *playbook.Cluster, known []record.Node, grace 
 	}
 	observed := p.Run
 	observed.CreatedTS = p.Now
-	s.draft = newDraft(describe(observed, p.Spec, cluster, s.facts, h), p.Spec)
+	s.draft = newDraft(describe(observed, p.Nodes, p.Spec, cluster, s.facts, h), p.Spec)
 	s.draft.continueFrom(&p.Run, s.engine.Records())
 	for _, id := range policy.Busy(nodes) {
 		s.locked[id] = true

@@ -1,7 +1,6 @@
 package preview
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -13,7 +12,7 @@ import (
 )
 
 // describe returns the part of a plan that needs no simulation: what the playbook says, and whether its checks hold now.
-func describe(run record.Run, spec *playbook.Spec, cluster *playbook.Cluster, seen *choose.Facts, h horizon) record.Plan {
+func describe(run record.Run, nodes []record.RunNode, spec *playbook.Spec, cluster *playbook.Cluster, seen *choose.Facts, h horizon) record.Plan {
 	v := choose.NewView(&ledger.New(run, spec).Records)
 	v.SetCluster(cluster)
 	plan := record.Plan{
@@ -28,10 +27,19 @@ func describe(run record.Run, spec *playbook.Spec, cluster *playbook.Cluster, se
 			Exit:  record.PlanSwitch{Steps: describeSteps(m.Exit.Steps, h), Pick: m.Exit.Pick},
 		}
 	}
+	var requested []string
+	for i := range nodes {
+		if n := &nodes[i]; n.State != record.NodeSkipped && seen.Node(n.Node) != nil {
+			requested = append(requested, n.Node)
+		}
+	}
+	slices.SortFunc(requested, record.CompareIDs)
 	for _, pass := range []record.PassKind{record.PassMain, record.PassCleanup} {
 		for i := range spec.Stages {
 			if stage := &spec.Stages[i]; stage.Always == (pass == record.PassCleanup) {
-				plan.Stages = append(plan.Stages, describeStage(v, stage, pass, seen, h))
+				described := describeStage(v, stage, pass, seen, h)
+				described.Health = describeHealth(v, stage, seen, requested)
+				plan.Stages = append(plan.Stages, described)
 			}
 		}
 	}
@@ -54,7 +62,7 @@ func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, 
 		Name: stage.Name, Pass: pass, Approval: stage.Approval.Planned(v.RunVars()), OnFailure: string(stage.OnFailure),
 		AtRunTime: h.hiddenTargets(stage), Batches: []record.PlanBatch{}, BatchPause: durationText(stage.BatchPause),
 		Steps: describeSteps(stage.Steps, h), Rollback: describeSteps(stage.Rollback, h),
-		Guard: describeGuard(v, stage.Guard, seen), Health: describeHealth(v, stage, seen),
+		Guard:          describeGuard(v, stage.Guard, seen),
 		MaxUnavailable: choose.MaxUnavailable(stage, len(seen.Nodes)),
 		KeepsCopies:    v.SafeDefaults() && choose.Ruled(stage) && (stage.MinHealthyCopies > 0 || sharded(seen)),
 	}
@@ -162,7 +170,7 @@ func describeGuard(v *choose.View, guard *playbook.Guard, seen *choose.Facts) *r
 	return d
 }
 
-func describeHealth(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *record.PlanHealth {
+func describeHealth(v *choose.View, stage *playbook.Stage, seen *choose.Facts, requested []string) *record.PlanHealth {
 	if stage.Health == nil {
 		return nil
 	}
@@ -172,15 +180,15 @@ func describeHealth(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *
 		d.LaterSettles = append(d.LaterSettles, settle.String())
 	}
 	if known && !stage.Targets.KnownAtRunTime() {
-		d.Error = firstUnhealthy(v, stage, seen)
+		d.Error = firstUnhealthy(v, stage, seen, requested)
 		d.Holds = new(d.Error == nil)
 	}
 	return d
 }
 
-// firstUnhealthy returns the error of the first target that fails the stage's health check, or nil.
-func firstUnhealthy(v *choose.View, stage *playbook.Stage, seen *choose.Facts) *record.Error {
-	for _, id := range slices.SortedFunc(maps.Keys(seen.Nodes), record.CompareIDs) {
+// firstUnhealthy returns the error of the first requested target that fails the stage's health check, or nil.
+func firstUnhealthy(v *choose.View, stage *playbook.Stage, seen *choose.Facts, requested []string) *record.Error {
+	for _, id := range requested {
 		n := &ledger.Node{RunNode: record.RunNode{Node: id}}
 		switch matches, err := v.Matches(stage.Targets, n, seen); {
 		case err != nil || !matches:

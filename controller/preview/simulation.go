@@ -46,7 +46,7 @@ func New(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, 
 	run, config := create.Run, policy.Config{Grace: grace, Simulated: true, Cluster: assumedCluster(cluster)}
 	assumed := assumedSpec(spec, limits(cluster, &run))
 	s := &Simulation{facts: choose.NewFacts(0, known), now: run.CreatedTS, locked: map[string]bool{}}
-	s.draft = newDraft(describe(run, spec, cluster, s.facts, horizon{}), spec)
+	s.draft = newDraft(describe(run, create.Nodes, spec, cluster, s.facts, horizon{}), spec)
 	run.State, run.Where, run.Waiting, run.ApprovalUntil, run.Stages = record.RunPending, "", nil, nil, policy.NewStages(assumed)
 	var err error
 	if s.engine, err = policy.Load(config, run, assumed, create.Nodes, known); err != nil {

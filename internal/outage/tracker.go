@@ -45,7 +45,8 @@ type shard struct {
 // Shard is the state of a shard's writes. It has no alarm, because that depends on what has been announced.
 type Shard struct {
 	record.ShardWrites
-	EndedAt time.Time // when the last outage ended; zero if this leader has seen no end
+	EndedAt time.Time     // when the last outage ended; zero if this leader has seen no end
+	Lasted  time.Duration // how long that outage lasted
 }
 
 // Ended is an outage that is over.
@@ -194,6 +195,7 @@ func (t *Tracker) Judge(now time.Time) (changed bool, ended []Ended) {
 		changed = changed || s.ShardWrites != old
 		if old.State == record.WritesDown && s.State != record.WritesDown {
 			s.EndedAt = later(s.upAgainAt(now), old.Since.Add(time.Millisecond))
+			s.Lasted = s.EndedAt.Sub(*old.Since)
 			s.lastUp = later(s.lastUp, s.EndedAt) // the next outage cannot begin earlier
 			ended = append(ended, Ended{old, s.EndedAt, s.State})
 		}

@@ -170,8 +170,6 @@ type Facts struct {
 	// Companions are the addresses of this node's helper processes that run the same program as the server. The agent does not
 	// count them as other instances of the datastore.
 	Companions []string
-	// Product is the datastore's display name, such as "Redis 7.0 Cluster". See SetProduct.
-	Product string
 	// Switchover has the limits that the datastore sets on this primary's switchover. The agent adds those that follow from Duty.
 	Switchover record.Switchover
 	// Memory is kept on the node's disk for Config.Memory, unless it is empty. It should change rarely.

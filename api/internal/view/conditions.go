@@ -43,6 +43,7 @@ func (c *Conditions) ShowPlan(ctx context.Context, plan record.Plan) (_ record.P
 	if plan.Campaign == nil && c.Rights.Sees(ctx)(plan.Cluster, "") {
 		plan.Condition, err = c.Explained(ctx, plan.Cluster)
 	}
+	plan.Summary = text.SummarizePlan(&plan)
 	return plan, err
 }
 

@@ -55,6 +55,9 @@ func newFleet(c Config, issuing authority, where config.Etcd, toEtcd *transport.
 	}
 	for _, cluster := range f.simulated {
 		for _, m := range cluster.members {
+			if err == nil && m.holdsMB > 0 {
+				err = m.writeFile(c.Data)
+			}
 			if err == nil {
 				err = f.add(c, issuing, m.agent(c.Data), m.reboots)
 			}

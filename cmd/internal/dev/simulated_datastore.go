@@ -28,6 +28,7 @@ type datastore struct {
 	lists             time.Time // when its machines got their package lists
 	members           []*member
 	shards            []*shard
+	holdsMB           int  // how much data each member pretends to hold; if it is not 0, the members have config files
 	failsOver         bool // if true, its primary crashes once, so that its history shows a failover
 
 	mu sync.Mutex // guards the mutable fields of members and shards
@@ -43,6 +44,7 @@ type shard struct {
 type member struct {
 	*datastore
 	id, zone string
+	file     string // the path of its config file, or ""
 	reboots  chan struct{}
 
 	version                   string
@@ -85,10 +87,14 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 	upkeep := &record.Upkeep{Driver: m.driver, MemberID: m.id, NeedsRestart: m.needsRestart, NeedsReboot: m.needsReboot,
 		StoreStartTS: new(m.started), BootTS: new(m.booted)} // without these times, an empty Needs field means "unknown"
 	upkeep.Updates = &record.Updates{Count: new(m.updates), ListsTS: &m.lists}
+	upkeep.Product = "simulated " + products[m.driver] + " " + m.version
 	if m.down() {
 		return agent.Info{Status: wire.StatusUnavailable, Reason: "it is starting", Upkeep: upkeep}, nil
 	}
 	info := agent.Info{Status: wire.StatusHealthy, StoreID: m.id, StoreVersion: m.version, StartID: fmt.Sprint(m.started.Unix()), Upkeep: upkeep}
+	if m.file != "" {
+		upkeep.NextStart = &record.NextStart{Harms: m.readFile()}
+	}
 	if m.unhealthy != "" {
 		info.Status, info.Reason = wire.StatusUnhealthy, m.unhealthy
 	}
@@ -97,6 +103,9 @@ func (m *member) probe(context.Context) (agent.Info, error) {
 		case s.primary == m:
 			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: record.RolePrimary, MinHealthyCopies: s.needs})
 			upkeep.Switchover = &record.Switchover{}
+			if m.holdsMB > 0 {
+				upkeep.Writes = &record.WritesReport{State: record.WritesUp}
+			}
 		case slices.Contains(s.copies, m):
 			lag := &agent.Lag{Value: m.behind + float64(rand.IntN(4))/10, Unit: "seconds"}
 			info.Shards = append(info.Shards, agent.Shard{ID: s.id, Role: "SECONDARY", Lag: lag, MinHealthyCopies: s.needs})
@@ -114,10 +123,11 @@ func (m *member) settings(context.Context) record.Settings {
 func (m *member) predict(context.Context) *record.StartReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.running == m.configured {
-		return &record.StartReport{}
+	report := &record.StartReport{Harms: m.readFile()}
+	if m.running != m.configured {
+		report.Changes = []record.SettingChange{{Name: m.setting, Before: m.running, After: m.configured}}
 	}
-	return &record.StartReport{Changes: []record.SettingChange{{Name: m.setting, Before: m.running, After: m.configured}}}
+	return report
 }
 
 // crash takes the primary of the first shard down for a while, and promotes the next copy.
@@ -135,6 +145,9 @@ func (m *member) handOver(_ context.Context, call *agent.Call) error {
 	_ = json.Unmarshal(call.Args(), &args) // only a switchover has this argument
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err := m.refuseBadStart(call); err != nil {
+		return err
+	}
 	for _, s := range m.shards {
 		if s.primary != m || args.To == m.id {
 			continue

@@ -9,6 +9,9 @@ import (
 // newest maps each driver to the version that an upgrade installs.
 var newest = map[string]string{"redis": "7.2.7", "patroni": "16.6", "mongodb": "7.0.15", "kafka": "3.9.0"}
 
+// products maps each driver to the name of its datastore.
+var products = map[string]string{"redis": "Redis", "patroni": "PostgreSQL", "mongodb": "MongoDB", "kafka": "Kafka"}
+
 // settings maps each driver to the name and the usual value of a setting.
 var settings = map[string][2]string{"redis": {"maxmemory", "8gb"}, "patroni": {"work_mem", "16MB"},
 	"mongodb": {"net.maxIncomingConnections", "4000"}, "kafka": {"num.io.threads", "8"}}
@@ -61,7 +64,14 @@ func simulatedFleet() []*datastore {
 	}
 	events.members[3].needsReboot = kernel
 
-	return []*datastore{sessions, staging, orders, billing, catalog, events}
+	carts := newDatastore("carts", "redis", "production", "7.2.7", 3)
+	carts.addShard("data", 0, 1, 2)
+	carts.holdsMB = 96
+	for _, m := range carts.members {
+		m.running, m.configured = "200mb", "200mb"
+	}
+
+	return []*datastore{sessions, staging, orders, billing, catalog, events, carts}
 }
 
 // newDatastore returns a cluster whose members are in the zones a, b and c in turn.

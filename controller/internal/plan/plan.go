@@ -57,6 +57,10 @@ func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Pla
 			plan.WouldWait != nil && plan.WouldWait.Cause() == record.WaitCause(e.Code) && record.KeyNext.Get(plan.WouldWait.Data) == record.KeyNext.Get(e.Data)
 	})
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
+	plan.Overridden = slices.DeleteFunc(slices.Clone(record.Rules), func(rule record.Rule) bool { return !create.Run.Overrides(rule) })
+	if plan.Freeze != nil {
+		plan.Freeze.Overridden = req.OverrideFreeze
+	}
 	holds, err := store.Holds(ctx, p.Store, req.Cluster)
 	plan.Holds = slices.SortedFunc(maps.Values(holds), func(a, b *record.Hold) int { return record.CompareIDs(a.Node, b.Node) })[:min(len(holds), maxListed)]
 	return plan, err
@@ -86,6 +90,7 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 		return record.Plan{}, runners.ErrNotLeading // a caller that is still waiting should ask the next leader
 	}
 	plan := simulation.Plan(stopped)
+	plan.NodeCount, plan.Products = len(known), products(known)
 	plan.OtherWork, plan.Objections = otherWork(&plan, spec, known), objections(&plan, spec, known)
 	for i := range known {
 		if known[i].NoProbe {
@@ -100,6 +105,18 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
 	}
 	return plan, nil
+}
+
+// products returns the first different products that the nodes report.
+func products(nodes []record.Node) (names []string) {
+	const maxProducts = 3
+	for i := range nodes {
+		if u := nodes[i].Upkeep; u != nil && u.Product != "" && len(names) < maxProducts && !slices.Contains(names, u.Product) {
+			names = append(names, u.Product)
+		}
+	}
+	slices.SortFunc(names, record.CompareIDs)
+	return names
 }
 
 // campaignPlan returns the plan of a campaign.

@@ -76,9 +76,13 @@ func caveatData(why string, caveats ...policy.Met) record.Document {
 	return data
 }
 
-// Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook has start_check.
+// Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook has start_check and
+// stops servers.
 func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook.Spec, known []record.Node) forecast.Result {
-	if !spec.StartCheck {
+	stops := func(stage playbook.Stage) bool {
+		return slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return step.StopsServer() })
+	}
+	if !spec.StartCheck || !slices.ContainsFunc(spec.Stages, stops) {
 		return forecast.Result{}
 	}
 	return forecast.ForRun(ctx, f.Inventory, &run.Run, known, policy.Restarted(run, spec, known))

@@ -52,3 +52,15 @@ func causesAnnouncedDowntime(r *ledger.Records, n *ledger.Node, before bool) boo
 	}
 	return before && (!n.Healthy() || n.Fact.HasDowntime())
 }
+
+// Successor returns the other node that is now the primary of a node's shard. It returns nil unless the shard has exactly one primary.
+func Successor(r *ledger.Records, n *ledger.Node) *ledger.Node {
+	shard := n.Fact.WriteShard()
+	primaries := r.Filter(func(m *ledger.Node) bool {
+		return m.Fact.Role == record.RolePrimary && m.Fact.InWriteShard() && m.Fact.WriteShard() == shard
+	})
+	if len(primaries) != 1 || primaries[0] == n {
+		return nil
+	}
+	return primaries[0]
+}

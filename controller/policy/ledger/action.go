@@ -127,6 +127,9 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 
 // SaveAction adds an action to a node's record. The action may be sent once the commit is stored.
 func (l *Ledger) SaveAction(n *Node, action record.Action) {
+	if u := n.Fact.Upkeep; action.Kind == record.ActionHandOver && n.Fact.Role == record.RolePrimary && (u == nil || !u.StopsInPlace) {
+		action.HandOver = &record.HandOver{}
+	}
 	l.addAction(n, action)
 	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
 }
@@ -145,8 +148,11 @@ func (l *nodeWriter) addAction(n *Node, action record.Action) {
 	l.ActionsInFlight++
 }
 
-// trim reduces an earlier attempt to its state, error and times.
+// trim reduces an earlier attempt to its state, error, times and changed settings.
 func trim(a *record.Action) {
+	if a.StartReport != nil {
+		a.Changed = a.StartReport.Changes
+	}
 	a.Args, a.Secrets, a.Payload, a.StartReport, a.StdoutTail, a.StderrTail = nil, nil, nil, nil, "", ""
 }
 
@@ -170,6 +176,12 @@ func (l *nodeWriter) StopAction(n *Node, code string) {
 // AwaitStop changes when the run gives up on an action that is being stopped.
 func (l *nodeWriter) AwaitStop(n *Node, until *time.Time) {
 	n.LastAction().CancelUntil = until
+	l.mark(n)
+}
+
+// SetHandOver records the result of the hand-over that is the node's last action.
+func (l *nodeWriter) SetHandOver(n *Node, result record.HandOver) {
+	n.LastAction().HandOver = &result
 	l.mark(n)
 }
 

@@ -3,6 +3,7 @@ package console
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -68,6 +69,9 @@ func (c *Console) OutputError() error { return c.results.err }
 // ForPeople reports whether results are printed as text, and not as JSON or YAML.
 func (c *Console) ForPeople() bool { return c.Format != "json" && c.Format != "yaml" }
 
+// Wide reports whether the output format is -o wide.
+func (c *Console) Wide() bool { return c.Format == "wide" }
+
 // OnlyNames reports whether the output format is -o name.
 func (c *Console) OnlyNames() bool { return c.Format == "name" }
 
@@ -93,7 +97,7 @@ func (c *Console) List(items any, listing layout.Listing) error {
 	if !c.ForPeople() {
 		return c.Print(items)
 	}
-	_, err := io.WriteString(c.Out, listing(layout.Style{Width: c.Width(0), Wide: c.Format == "wide", Names: c.OnlyNames(), NoHeaders: c.NoHeaders}))
+	_, err := io.WriteString(c.Out, listing(layout.Style{Width: c.Width(0), Wide: c.Wide(), Names: c.OnlyNames(), NoHeaders: c.NoHeaders}))
 	return err
 }
 
@@ -186,6 +190,14 @@ func (c *Console) Warn(warnings []record.Error) {
 			c.warned = append(c.warned, w.Message)
 			c.NoteMessage("warning: ", w.Explained())
 		}
+	}
+}
+
+// NotePlan prints a plan and an empty line to stderr. Warn does not repeat the plan's warnings afterwards.
+func (c *Console) NotePlan(plan *record.Plan) {
+	c.NoteLines(append(render.Plan(plan, cmp.Or(c.noteWidth(), render.PlainWidth), c.Wide()), ""))
+	for _, w := range plan.Warnings {
+		c.warned = append(c.warned, w.Message)
 	}
 }
 

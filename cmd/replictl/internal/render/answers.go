@@ -12,7 +12,7 @@ import (
 
 // Started shows a run that was just started, and what it waits for. Its suggestions take at most width columns.
 func Started(run *record.Run, width int) string {
-	out := fmt.Sprintf("run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, Place(run.Cluster), run.State)
+	out := fmt.Sprintf("run %s of %s revision %d on %s: %s\n", run.ID, run.Playbook.Name, run.Playbook.Revision, text.Place(run.Cluster), run.State)
 	if run.Error != nil { // the run ended immediately
 		out += layout.Lines(Message("  ", run.Error.Explained())...)
 	}
@@ -31,7 +31,7 @@ func hasBegun(run *record.Run) bool {
 
 // Scheduled shows the schedule that starts a run at a later time, and how to revoke it.
 func Scheduled(s *record.Schedule, at time.Time, width int) string {
-	return fmt.Sprintf("schedule %s starts %s revision %d on %s at %s\n", s.Name, s.Spec.Playbook, s.Spec.Revision, Place(s.Spec.Cluster), Ahead(at, time.Now())) +
+	return fmt.Sprintf("schedule %s starts %s revision %d on %s at %s\n", s.Name, s.Spec.Playbook, s.Spec.Revision, text.Place(s.Spec.Cluster), Ahead(at, time.Now())) +
 		Suggestions(width, Suggest("see its result", "schedule get "+s.Name), Suggest("revoke it", "schedule delete "+s.Name))
 }
 
@@ -50,23 +50,29 @@ func Question(runID string, w *record.Wait) string {
 
 // Commanded shows a run's state after an operator's command.
 func Commanded(run *record.Run) string {
-	out := fmt.Sprintf("run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, Place(run.Cluster), run.State) + layout.Lines(maintenanceLines(run)...)
+	out := fmt.Sprintf("run %s of %s on %s: %s\n", run.ID, run.Playbook.Name, text.Place(run.Cluster), run.State) + layout.Lines(maintenanceLines(run)...)
 	if run.Waiting != nil {
 		out += layout.Lines(Message("waiting: ", run.Waiting.Explained())...)
 	}
 	return out
 }
 
-// NotUndone returns a line that says how many nodes a cancelled run has already worked on, or "" if there are none.
-func NotUndone(run *record.Run) string {
+// NotUndone returns a line that says how many nodes a cancelled run has already worked on, or "" if there are none. The
+// argument inBatch is a sample of the RUNNING and CANCELLED nodes, some of which may only have waited.
+func NotUndone(run *record.Run, inBatch []record.RunNode) string {
 	touched, all := 0, 0
+	for _, n := range inBatch {
+		if run.Campaign == nil && !slices.ContainsFunc(n.Actions, func(a record.Action) bool { return !a.Postponed() }) {
+			touched--
+		}
+	}
 	for state, n := range run.Counts {
 		all += n
 		if !slices.Contains([]record.NodeState{record.NodePending, record.NodeAdded, record.NodeNotReached, record.NodeSkipped, record.NodeRemoved}, state) {
 			touched += n
 		}
 	}
-	if touched == 0 {
+	if touched <= 0 {
 		return ""
 	}
 	return fmt.Sprintf("what was done on %d of %d %ss is not undone: replictl run nodes %s\n", touched, all, Noun(run), run.ID)

@@ -15,10 +15,15 @@ import (
 // repeatAfter is the least time between two messages on the same subject, because a message with a figure changes constantly.
 const repeatAfter = 5 * time.Second
 
+// quietFor is how long a routine wait lasts before it gets a line. It is above the usual settle time of the built-in playbooks.
+const quietFor = 6 * time.Second
+
 // said is what an EventPrinter has last printed about the run's wait, and about each shard whose writes are down.
 type said struct {
-	wait    remark
-	outages map[string]remark
+	wait remark
+	// waitSeen is when the wait that began at waitSince was first seen. The two times come from different clocks.
+	waitSince, waitSeen time.Time
+	outages             map[string]remark
 }
 
 type remark struct {
@@ -34,6 +39,8 @@ func (s *said) note(event *record.Event) {
 	switch {
 	case event.Type == record.EventWritesUp:
 		delete(s.outages, Field(event.Data, "shard"))
+	case event.Type == record.EventNodeState: // the next node may have the same wait
+		s.wait = remark{}
 	case event.Explanation == nil:
 	case event.Type == record.EventWritesDown:
 		s.setOutage(Field(event.Data, "shard"), remark{gist: event.Explanation.String()})
@@ -67,12 +74,22 @@ func (p *EventPrinter) PrintChanges(run *record.Run, now time.Time) {
 	if w == nil || w.Explanation == nil {
 		return
 	}
-	heldUp := run.Activity == record.ActivityWaiting && (w.For == record.WaitGate || w.For == record.WaitNode)
-	if gist := waitGist(w.For, w.Explanation); (heldUp || w.For == record.WaitStep) && p.said.wait.outdated(gist, now) {
+	if !w.Since.Equal(p.said.waitSince) {
+		p.said.waitSince, p.said.waitSeen = w.Since, now
+	}
+	e, heldUp := *w.Explanation, run.Activity == record.ActivityWaiting
+	due := heldUp && (mayBeRoutine(w) || w.For == record.WaitNode) || w.For == record.WaitStep
+	if p.brief && mayBeRoutine(w) && !heldUp {
+		e.Advice, due = "", due || now.Sub(p.said.waitSeen) >= quietFor // nothing is to be done yet, so the deadline does not matter
+	}
+	if gist := waitGist(w.For, &e); due && p.said.wait.outdated(gist, now) {
 		p.said.wait = remark{gist, now}
-		p.writeLines(now, "waiting: "+layout.OneLine(w.Explanation.Headline), w.Explanation.Details())
+		p.writeLines(now, "waiting: "+layout.OneLine(e.Headline), e.Details())
 	}
 }
+
+// mayBeRoutine reports whether a healthy run has such a wait too, at least for a moment.
+func mayBeRoutine(w *record.Wait) bool { return w.Routine(w.Since) }
 
 func (p *EventPrinter) printWrites(run *record.Run, now time.Time) {
 	for _, s := range run.Writes.Down() {

@@ -88,7 +88,7 @@ func Differences(d *record.Differences, width int) string {
 			lines = append(lines, "The next restart would change no setting.")
 		}
 		for _, gap := range f.NotChecked {
-			lines = append(lines, layout.OneLine("The next restart was not checked on "+someNodes(gap.SomeNodes, f.Nodes)+": "+gap.Why))
+			lines = append(lines, layout.OneLine("The next restart was not checked on "+text.SomeNodes(gap.SomeNodes, f.Nodes)+": "+gap.Why))
 		}
 	}
 	for i := range d.Harms {
@@ -103,7 +103,7 @@ func differenceTable(d *record.Differences, from, to int) []string {
 		rows[0] = append(rows[0], column.Name)
 	}
 	for _, row := range d.Rows {
-		cells := []string{someNodes(row.SomeNodes, 0), layout.Dash(row.Role)}
+		cells := []string{text.SomeNodes(row.SomeNodes, 0), layout.Dash(row.Role)}
 		for _, cell := range row.Cells[min(from, len(row.Cells)):min(to, len(row.Cells))] {
 			if cell.Marked {
 				cell.Value += " *"

@@ -17,6 +17,7 @@ type EventPrinter struct {
 	To       io.Writer
 	Campaign bool           // true if the events belong to a campaign, so print "cluster" instead of "node"
 	OneLine  bool           // if true, keep the whole message on the event's line, for scripts
+	brief    bool           // if true, DONE nodes share a line too, and routine waits are short
 	kept     []record.Event // events that will share the next line
 	said     said
 }
@@ -24,10 +25,10 @@ type EventPrinter struct {
 // Print prints an event, or buffers it if it may share a line with the next event. Call Flush after the last event.
 func (p *EventPrinter) Print(event record.Event) {
 	p.said.note(&event)
-	if len(p.kept) > 0 && untouchedText(p.kept[0]) != untouchedText(event) {
+	if len(p.kept) > 0 && p.sharedText(p.kept[0]) != p.sharedText(event) {
 		p.Flush()
 	}
-	if untouchedText(event) != "" {
+	if p.sharedText(event) != "" {
 		p.kept = append(p.kept, event)
 		return
 	}
@@ -39,6 +40,11 @@ func (p *EventPrinter) write(event record.Event) {
 		event.Explanation = nil
 	}
 	line, details := text.EventParts(event, p.Campaign)
+	if rest, ofNode := strings.CutPrefix(line, "node "+event.Node+": "); ofNode && p.brief {
+		line = event.Node + ": " + rest
+	} else if event.Type == record.EventRunCreated && p.brief { // a log that is cut short still names its run
+		line = strings.Replace(line, "run", "run "+event.RunID, 1)
+	}
 	if event.Actor != "" {
 		line += " (by " + event.Actor + ")"
 	}
@@ -77,15 +83,15 @@ func (p *EventPrinter) Flush() {
 		for i, event := range kept {
 			names[i] = event.Node
 		}
-		p.write(record.Event{TS: kept[0].TS, Type: record.EventNodesState, Data: record.Document{"state": untouchedText(kept[0]), "nodes": names}})
+		p.write(record.Event{TS: kept[0].TS, Type: record.EventNodesState, Data: record.Document{"state": p.sharedText(kept[0]), "nodes": names}})
 	}
 	p.kept = nil
 }
 
-// untouchedText returns the state and reason from the event of a SKIPPED or NOT_REACHED node. It returns "" for any other event.
-func untouchedText(event record.Event) string {
+// sharedText returns the state and reason from the event of a node that may share its line. It returns "" for any other event.
+func (p *EventPrinter) sharedText(event record.Event) string {
 	state := record.NodeState(Field(event.Data, "state"))
-	if event.Type != record.EventNodeState || state != record.NodeNotReached && state != record.NodeSkipped {
+	if event.Type != record.EventNodeState || state != record.NodeNotReached && state != record.NodeSkipped && (state != record.NodeDone || !p.brief) {
 		return ""
 	}
 	return strings.TrimPrefix(text.EventLine(&event, false), "node "+event.Node+": ")

@@ -9,52 +9,26 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Forecast shows which settings a run will change. The argument may be nil.
-func Forecast(f *record.Forecast) []string {
-	switch {
+// plannedChanges shows which settings a run would change.
+func plannedChanges(plan *record.Plan) []string {
+	switch f := plan.Forecast; {
 	case f == nil:
 		return nil
-	case f.Nodes > 0 && len(f.Changes) == 0 && len(f.NotChecked) == 0:
-		return append([]string{"The restart changes no setting."}, ForecastGaps(f)...)
+	case f.Nodes > 0 && len(f.Changes)+len(f.NotChecked) == 0 && !plan.Refused(): // a refused server may not even start
+		return []string{"The restart changes no setting."}
+	default:
+		return changeTable(f, "The restart changes these settings:", "NOW")
 	}
-	return append(changeTable(f, "The restart changes these settings:", "NOW"), ForecastGaps(f)...)
 }
 
-// ForecastGaps shows what a forecast could not check, and which changes its run leaves unapplied. The argument may be nil.
-func ForecastGaps(f *record.Forecast) (lines []string) {
-	if f == nil {
-		return nil
-	}
-	if f.LeftOut != nil {
-		lines = append(lines, "The run leaves out "+someNodes(*f.LeftOut, 0)+", where a restart would change settings. See replictl node get.")
-	}
-	for _, gap := range f.NotChecked {
-		lines = append(lines, layout.OneLine("Settings not checked on "+someNodes(gap.SomeNodes, f.Nodes)+": "+gap.Why))
-	}
-	return lines
-}
-
-// PlanForecast shows the forecast of a plan, followed by the refusal that results from it, if any.
-func PlanForecast(plan *record.Plan) []string {
-	if !plan.Refused() {
-		return Forecast(plan.Forecast)
-	}
-	refusal := Message("Refused: ", plan.Error.Explained())
-	if f := plan.Forecast; f == nil || len(f.Changes)+len(f.NotChecked) == 0 {
-		return refusal // "changes no setting" would mislead, because the server may not even start
-	}
-	return append(Forecast(plan.Forecast), refusal...)
+// Forecast shows the forecast of a run for which no plan is available. The argument may be nil.
+func Forecast(f *record.Forecast) []string {
+	return append(plannedChanges(&record.Plan{Forecast: f}), text.ForecastGaps(f)...)
 }
 
 // ChangedSettings shows which settings a run has changed on the given nodes. It returns nil if no change was seen.
 func ChangedSettings(run *record.Run, nodes []record.RunNode) []string {
-	reports := map[string]*record.StartReport{}
-	for i := range nodes {
-		if report := nodes[i].StartReport(); report != nil {
-			reports[nodes[i].Node] = report
-		}
-	}
-	f := record.NewForecast(reports)
+	f := record.ChangedSettings(nodes)
 	f.Nodes = 0
 	for _, count := range run.Counts {
 		f.Nodes += count
@@ -69,7 +43,7 @@ func changeTable(f *record.Forecast, heading, beforeColumn string) []string {
 	rows := [][]string{{"SETTING", "NODES", beforeColumn, "AFTER"}}
 	for _, c := range f.Changes {
 		before, after := text.SettingValues(c.SettingChange)
-		rows = append(rows, []string{c.Name, someNodes(c.SomeNodes, f.Nodes), before, after})
+		rows = append(rows, []string{c.Name, text.SomeNodes(c.SomeNodes, f.Nodes), before, after})
 	}
 	lines := []string{heading}
 	for line := range strings.Lines(layout.Rows(rows)) {
@@ -79,14 +53,4 @@ func changeTable(f *record.Forecast, heading, beforeColumn string) []string {
 		lines = append(lines, fmt.Sprintf("  … and %d more", f.MoreChanges))
 	}
 	return lines
-}
-
-func someNodes(some record.SomeNodes, total int) string {
-	switch more := some.Count - len(some.Nodes); {
-	case some.Count == total && total > 2:
-		return fmt.Sprintf("all %d", total)
-	case more > 0:
-		return fmt.Sprintf("%s and %d more", strings.Join(some.Nodes, ", "), more)
-	}
-	return strings.Join(some.Nodes, ", ")
 }

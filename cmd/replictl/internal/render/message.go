@@ -37,3 +37,22 @@ func withoutRepeats(e, other *record.Explanation, label string) *record.Explanat
 	rest.Advice = strings.TrimSpace(strings.TrimPrefix(e.Advice, other.Advice))
 	return &rest
 }
+
+// messages returns the lines of several messages with the same label.
+func messages(label string, all []record.Explanation) (lines []string) {
+	for i := range all {
+		lines = append(lines, Message(label, &all[i])...)
+	}
+	return lines
+}
+
+// paragraphs joins the sections that are not empty, with an empty line between them.
+func paragraphs(sections ...[]string) (lines []string) {
+	for _, section := range sections {
+		if len(lines) > 0 && len(section) > 0 {
+			lines = append(lines, "")
+		}
+		lines = append(lines, section...)
+	}
+	return lines
+}

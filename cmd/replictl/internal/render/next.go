@@ -36,7 +36,7 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	case code == record.CodeNoNodes, code == NotFound && (path == "node list" || path == "run list" || path == "inventory"):
 		return []Suggestion{Suggest("see the clusters with known nodes", "cluster list")}
 	case code == record.CodeUnknownAction:
-		return []Suggestion{Suggest("see the actions that a node has", "node get NODE --cluster "+cluster)}
+		return []Suggestion{Suggest("see the actions that a node has", "node get NODE -o wide --cluster "+cluster)}
 	case code == record.CodeNoClusters:
 		return []Suggestion{Suggest("see the labels", "cluster list")}
 	case code == NotFound && (group == "schedule" || group == "freeze" || group == "cluster"):

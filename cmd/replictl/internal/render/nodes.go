@@ -42,24 +42,45 @@ func holderAndReason(n *record.Node) string {
 	return strings.TrimSuffix(verb+" by "+n.Hold.Holder+"; "+n.StatusReason, "; ")
 }
 
-// Node shows the details of a node.
-func Node(n record.Node) string {
+// mechanismRows are the labels of the rows that only a wide "node get" shows.
+var mechanismRows = []string{"Observed:", "Driver:", "Booted:", "Copies:", "Connected to:", "Machine:", "Actions:", "Effect:"}
+
+// Node shows the state of a node with its cause and the next step, and below them the node's facts.
+func Node(n record.Node, wide bool) string {
+	rows := slices.DeleteFunc(nodeRows(n), func(row []string) bool { return !wide && slices.Contains(mechanismRows, row[0]) })
+	return layout.Lines(nodeState(&n)...) + "\n" + layout.Rows(rows)
+}
+
+// nodeState gives the status of a node, its findings and its hold.
+func nodeState(n *record.Node) []string {
+	state := &record.Explanation{Headline: n.NodeID + " of " + n.ClusterID + ": " + string(n.Status) + optional(", ", n.Role)}
+	var details []string
+	for i := range n.Findings {
+		details = append(details, finding(&n.Findings[i], time.Now())...)
+	}
+	if !strings.Contains(strings.Join(details, "\n"), n.StatusReason) {
+		state.Cause = []string{n.StatusReason}
+	}
+	// A prediction is fresh, whereas a finding follows an edit only after some seconds.
+	if n.Restart != nil && !slices.ContainsFunc(n.Findings, func(f record.ClusterFinding) bool { return f.Code == record.FindingBadStart }) {
+		for _, harm := range n.Restart.Harms {
+			details = append(details, Message("warning: ", text.Harm(harm))...)
+		}
+	}
+	if n.Hold != nil {
+		details = append(details, Message("hold: ", text.ForOpenHold(n.Hold).Explanation)...)
+	}
+	return append(Message("", state), details...)
+}
+
+func nodeRows(n record.Node) [][]string {
 	attributes := "-"
 	if len(n.Attributes) > 0 {
 		attributes = layout.JSON(n.Attributes)
 	}
-	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", status(n)},
+	lines := [][]string{{"Node:", n.NodeID}, {"Cluster:", n.ClusterID}, {"Status:", string(n.Status)},
 		{"Role:", layout.Dash(n.Role)}, {"Present:", presence(n)}, {"Agent:", agentLine(n)},
 		{"Store:", layout.Dash(strings.TrimSpace(n.StoreID + " " + n.StoreVersion))}, {"Attributes:", attributes}, {"Observed:", layout.When(n.ObservedTS)}}
-	for i := range n.Findings {
-		label := "Finding:"
-		for _, line := range finding(&n.Findings[i], time.Now()) {
-			lines, label = append(lines, []string{label, line}), ""
-		}
-	}
-	if n.Hold != nil {
-		lines = append(lines, []string{"Hold:", layout.OneLine(text.Hold(n.Hold))})
-	}
 	if n.LastRole != "" {
 		lines = append(lines, []string{"Last role:", n.LastRole})
 	}
@@ -114,7 +135,7 @@ func Node(n record.Node) string {
 		}
 		lines = append(lines, []string{"Shard:", strings.TrimSpace(shard.ID + " " + shard.Role + " " + lag)})
 	}
-	return layout.Rows(lines)
+	return lines
 }
 
 // agentPlace returns an agent's URL, or "dials out" if the agent opens no port.
@@ -141,11 +162,6 @@ func presence(n record.Node) string {
 		return "disabled since " + layout.When(n.GoneTS)
 	}
 	return "gone since " + layout.When(n.GoneTS)
-}
-
-// status returns the status of a node with the reason for it.
-func status(n record.Node) string {
-	return string(n.Status) + layout.OneLine(optional(": ", n.StatusReason))
 }
 
 const agentSilent = "unknown: the agent does not answer"

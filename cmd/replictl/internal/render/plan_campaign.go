@@ -9,31 +9,17 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// campaignPlanLines lists the stages of a campaign with their clusters, and then the clusters that it leaves out.
-func campaignPlanLines(plan *record.PlanCampaign, width int) (lines []string) {
-	for i := range plan.Stages {
-		lines = append(append(lines, ""), campaignStageLines(&plan.Stages[i], width)...)
-	}
-	for _, out := range []struct {
-		why   string
-		names []string
-	}{{"not selected by any stage", plan.Unselected}, {"skipped for having no nodes", plan.WithoutNodes}} {
-		if len(out.names) > 0 {
-			lines = append(lines, "", fmt.Sprintf("%s: %s (%s)", out.why, text.Plural(len(out.names), "cluster"), strings.Join(out.names, ", ")))
-		}
-	}
-	return lines
-}
-
-func campaignStageLines(st *record.PlanCampaignStage, width int) []string {
+func campaignStageLines(st *record.PlanCampaignStage, width int, wide bool) []string {
 	lines := []string{fmt.Sprintf("stage %s: %s", st.Name, text.Plural(len(st.Clusters), "cluster"))}
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf("  "+format, args...)) }
 	if st.Approval != nil {
-		add("%s", approvalLine(st.Approval, "the stage starts"))
+		add("%s", approvalLine(st.Approval))
 	}
 	add("run: %s revision %d", st.Playbook, st.Revision)
 	add("at once: %s", strings.ReplaceAll(strings.Trim(fmt.Sprint(st.AtOnce), "[]"), " ", ", then "))
-	add("failures: at most %d, then %s", st.MaxFailures, st.OnFailure)
+	if wide {
+		add("failures: at most %d, then %s", st.MaxFailures, st.OnFailure)
+	}
 	if st.WaitAfter != "" {
 		add("wait after the stage: %s", st.WaitAfter)
 	}

@@ -3,6 +3,7 @@ package render
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -13,7 +14,46 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-func planStageLines(st *record.PlanStage, width int) []string {
+// planStageLines shows the batches of a stage. The steps of a built-in playbook count as mechanism, because the user has not written them.
+func planStageLines(plan *record.Plan, st *record.PlanStage, width int, wide bool) []string {
+	lines := []string{stageHeading(st)}
+	if st.Approval != nil {
+		lines = append(lines, "  "+approvalLine(st.Approval))
+	}
+	switch {
+	case wide:
+		lines = append(lines, stageMechanism(st)...)
+	case !record.IsBuiltin(plan.Playbook.Name):
+		lines = append(lines, stageOutline(st)...)
+	case st.Health == nil: // the stage only prepares or confirms, and all nodes stay in service
+		return nil
+	case len(st.Batches) > 0:
+		lines = nil
+	}
+	return append(lines, planBatchLines(st, width)...)
+}
+
+// stageOutline names the steps of a stage, and says what the table of batches cannot show.
+func stageOutline(st *record.PlanStage) (lines []string) {
+	for i := range st.Steps {
+		lines = append(lines, "  step "+planStepLine(st, &st.Steps[i], false))
+	}
+	if h := st.Health; h != nil && h.Error != nil && len(h.Checks) > 0 {
+		lines = append(lines, Message("  health check, not true now: ", h.Error.Explained())...)
+	}
+	if slices.Contains(st.AtRunTime, "order_by") || slices.Contains(st.AtRunTime, "groups") {
+		lines = append(lines, "  the order is known only at run time")
+	}
+	if st.AtOnce > 1 && len(st.Groups) > 1 {
+		lines = append(lines, fmt.Sprintf("  %d groups at a time", st.AtOnce))
+	}
+	if st.Pick != nil {
+		lines = append(lines, "  pick: "+pickLine(st))
+	}
+	return lines
+}
+
+func stageHeading(st *record.PlanStage) string {
 	size := text.Plural(st.Total, "node")
 	if slices.Contains(st.AtRunTime, "targets") {
 		size = "its nodes are known at run time"
@@ -24,11 +64,12 @@ func planStageLines(st *record.PlanStage, width int) []string {
 	if st.PassNumber > 0 && st.Pass != record.PassMain && st.Pass != record.PassCleanup {
 		size += fmt.Sprintf("; %s %d", st.Pass, st.PassNumber)
 	}
-	lines := []string{fmt.Sprintf("stage %s: %s", st.Name, size)}
+	return fmt.Sprintf("stage %s: %s", st.Name, size)
+}
+
+// stageMechanism lists the steps of a stage with all its conditions and limits.
+func stageMechanism(st *record.PlanStage) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf("  "+format, args...)) }
-	if st.Approval != nil {
-		add("%s", approvalLine(st.Approval, "the stage starts"))
-	}
 	for _, what := range st.AtRunTime {
 		if what == "targets" {
 			continue
@@ -62,7 +103,7 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		add("copies: a batch opens only if each shard keeps enough healthy copies")
 	}
 	for i := range st.Steps {
-		add("step %s", planStepLine(st, &st.Steps[i]))
+		add("step %s", planStepLine(st, &st.Steps[i], true))
 	}
 	if st.Health != nil {
 		lines = append(lines, gateLines(st.Health)...)
@@ -74,15 +115,9 @@ func planStageLines(st *record.PlanStage, width int) []string {
 		add("failures: at most %d, then %s", st.MaxFailures, st.OnFailure)
 	}
 	for i := range st.Rollback {
-		add("rollback step %s", planStepLine(&record.PlanStage{}, &st.Rollback[i]))
+		add("rollback step %s", planStepLine(&record.PlanStage{}, &st.Rollback[i], true))
 	}
-	if st.Stops {
-		add("%s cannot be evaluated now; if that persists, the run stops here (%s)", text.Plural(st.Undecided, "node"), st.OnFailure)
-	}
-	if st.Error != nil {
-		lines = append(lines, Message("  error: ", st.Error.Explained())...)
-	}
-	return append(lines, planBatchLines(st, width)...)
+	return lines
 }
 
 func pickLine(st *record.PlanStage) string {
@@ -117,7 +152,7 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 			row = append(row, b.Group)
 		}
 		table = append(table, append(row, fmt.Sprint(len(b.Nodes)), rolesOf(b), ""))
-		nodes = append(nodes, batchNames(b))
+		nodes = append(nodes, batchNames(st, b))
 	}
 	left := width - runewidth.StringWidth(strings.Split(layout.Rows(table), "\n")[0]) + len("NODES")
 	for i, names := range nodes {
@@ -134,10 +169,20 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 	return lines
 }
 
-func batchNames(b *record.PlanBatch) []string {
+// batchNames names the nodes of a batch, and says what happens to a primary's role.
+func batchNames(st *record.PlanStage, b *record.PlanBatch) []string {
+	stops := slices.ContainsFunc(st.Steps, func(step record.PlanStep) bool { return step.Effect.TakesOut() })
 	names := make([]string, len(b.Nodes))
 	for i := range b.Nodes {
-		names[i] = b.Nodes[i].Node
+		n := &b.Nodes[i]
+		switch names[i] = n.Node; {
+		case st.HandsOver(n) && stops:
+			names[i] += " (hands over first)"
+		case st.HandsOver(n):
+			names[i] += " (hands over)"
+		case st.StopsPrimary(n):
+			names[i] += " (stops without a hand-over)"
+		}
 	}
 	return names
 }
@@ -180,19 +225,47 @@ func fitting(names []string, width int) string {
 	return text
 }
 
-// planStepLine describes a step. It shows the arguments for the first node that runs the step.
-func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
+// planStepLine describes a step in one line.
+func planStepLine(st *record.PlanStage, step *record.PlanStep, wide bool) string {
+	line := step.Name
+	switch action := path.Base(step.Action); {
+	case wide:
+		line = stepMechanism(st, step)
+	case step.Action == "":
+		line += cmp.Or(optional(": sleeps for ", step.Sleep), ": waits")
+	case action != step.Name:
+		line += ": " + action
+	}
+	if step.Always {
+		line += "; always runs, even after a failure"
+	}
+	skipped := 0
+	for _, batch := range st.Batches {
+		for _, n := range batch.Nodes {
+			if slices.ContainsFunc(n.Steps, func(s record.PlanNodeStep) bool { return s.Step == step.Name && s.Skipped }) {
+				skipped++
+			}
+		}
+	}
+	if skipped > 0 {
+		line += "; now skipped on " + text.Plural(skipped, "node")
+	} else if !wide && slices.Contains(step.AtRunTime, "when") {
+		line += "; may be skipped"
+	}
+	return line
+}
+
+// stepMechanism describes a step with its conditions. It shows the arguments for the first node that runs the step.
+func stepMechanism(st *record.PlanStage, step *record.PlanStep) string {
 	line := step.Name + ": " + cmp.Or(step.Action, optional("sleeps for ", step.Sleep), "waits for "+step.WaitFor)
 	var args record.Document
-	first, of, skipped, differ := "", "", 0, false
+	first, of, differ := "", "", false
 	for i := range st.Batches {
 		for j := range st.Batches[i].Nodes {
 			n := &st.Batches[i].Nodes[j]
 			for _, s := range n.Steps {
 				switch {
-				case s.Step != step.Name:
-				case s.Skipped:
-					skipped++
+				case s.Step != step.Name, s.Skipped:
 				case of == "":
 					args, first, of = s.Args, layout.JSON(s.Args), n.Node
 				default:
@@ -216,15 +289,9 @@ func planStepLine(st *record.PlanStage, step *record.PlanStep) string {
 	} else if step.Effect != "" && string(step.Effect) != step.WaitFor {
 		line += "; effect: " + string(step.Effect)
 	}
-	if step.Always {
-		line += "; always runs, even after a failure"
-	}
 	line += optional("; its agent may be silent for ", step.LostAfter)
 	if len(step.AtRunTime) > 0 {
 		line += "; known at run time: " + strings.Join(step.AtRunTime, ", ")
-	}
-	if skipped > 0 {
-		line += fmt.Sprintf("; now skipped on %s", text.Plural(skipped, "node"))
 	}
 	return line
 }

@@ -12,7 +12,7 @@ func problemNodeLines(v View) []string {
 	if len(v.ProblemNodes)+len(v.Resolved) == 0 {
 		return nil
 	}
-	lines := []string{""}
+	var lines []string
 	for _, nodes := range [][]record.RunNode{v.ProblemNodes, v.Resolved} {
 		for i := range nodes {
 			lines = append(lines, Message(fmt.Sprintf("  %s %s: ", nodes[i].Node, nodes[i].State), explainNode(&nodes[i]))...)

@@ -33,6 +33,9 @@ type View struct {
 	NoProbe      string                 // the nodes that have no probe
 	Lost         error                  // why the stream of events was interrupted; nil while it is open
 	StreamWaits  string                 // what the stream waits for, such as the primary store
+	Changed      []string               // the lines about the settings that the run has changed
+	Next         []string               // the lines with suggested commands
+	Wide         bool                   // if true, the overview includes all times, and the legend of its bar
 }
 
 // MaxProblemNodes is the maximum number of nodes with problems that a run's overview lists.
@@ -41,24 +44,37 @@ const MaxProblemNodes = 8
 // MaxReasonLines is the maximum number of lines per message in the live display of "run watch".
 const MaxReasonLines = 6
 
-// Overview renders a run for "run get" and "run watch". It wraps each long message to width, and truncates it after maxLines lines.
+// Overview renders a run for "run get" and "run watch": its state, the cause and the next step, then its progress and its request. It wraps
+// each long message to width, and truncates it after maxLines lines.
 func Overview(v View, width, maxLines int, now time.Time) []string {
-	var lines []string
-	for _, line := range Outages(&v.Run, now) { // never truncated, because the end of the advice says what a command can lose
-		lines = append(lines, layout.Wrap(line, width, layout.Unbounded)...)
+	wrapped := func(maxLines int, parts ...[]string) (lines []string) {
+		for _, line := range slices.Concat(parts...) {
+			lines = append(lines, layout.Wrap(line, width, maxLines)...)
+		}
+		return lines
 	}
-	for _, line := range headLines(v, now) {
-		lines = append(lines, layout.Wrap(line, width, maxLines)...)
-	}
+	// An outage is never truncated, because the end of its advice says what a command can lose.
+	answer := append(wrapped(layout.Unbounded, Outages(&v.Run, now)), wrapped(maxLines, stateLines(v, now))...)
 	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // truncation may have removed the wait's deadline
-		lines = withDeadline(lines, w.Until, width)
+		answer = withDeadline(answer, w.Until, width)
 	}
-	lines = append(lines, "")
-	for _, line := range append(stageLines(&v.Run, width), workLines(v, now)...) {
-		lines = append(lines, layout.Cut(line, width))
+	answer = slices.Concat(answer, wrapped(maxLines, problemNodeLines(v), attentionLines(&v.Run), warningLines(v)), v.Next)
+	var progress []string
+	for _, line := range append(stageLines(&v.Run, width, v.Wide), workLines(v, now)...) {
+		progress = append(progress, layout.Cut(line, width))
 	}
-	for _, line := range slices.Concat(stageErrorLines(&v.Run), attentionLines(&v.Run), problemNodeLines(v), openLines(v)) {
-		lines = append(lines, layout.Wrap(line, width, maxLines)...)
+	progress = append(progress, wrapped(maxLines, stageErrorLines(&v.Run), openLines(v))...)
+	return paragraphs(answer, progress, wrapped(maxLines, v.Changed, NotChecked(v)), wrapped(maxLines, originLines(v)))
+}
+
+// NotChecked says what a run has not checked. It returns nothing while the run is under way, because its plan has said that.
+func NotChecked(v View) []string {
+	if !v.Run.State.Final() && hasBegun(&v.Run) && !v.Wide {
+		return nil
+	}
+	lines := text.ForecastGaps(v.Run.Forecast)
+	if v.NoProbe != "" {
+		lines = append(lines, "No probe checks the health of "+v.NoProbe+".")
 	}
 	return lines
 }
@@ -75,34 +91,12 @@ func withDeadline(lines []string, until *time.Time, width int) []string {
 	return append(lines, layout.Cut("  until "+clock, width))
 }
 
-func headLines(v View, now time.Time) []string {
+// stateLines gives the state of a run, and why it is in that state.
+func stateLines(v View, now time.Time) []string {
 	run := &v.Run
-	lines := []string{
-		fmt.Sprintf("run %s  %s revision %d on %s", run.ID, run.Playbook.Name, run.Playbook.Revision, Place(run.Cluster)),
-		string(run.State) + age(run, now) + heldUp(run, now),
-		timesLine(run),
-	}
-	lines = append(lines, campaignLines(run)...)
-	if run.Where != "" {
-		lines = append(lines, "where: "+run.Where)
-	}
-	if len(run.Nodes) > 0 {
-		lines = append(lines, "only: "+text.List(run.Nodes))
-	}
-	if v.Disabled != "" {
-		lines = append(lines, "disabled, so left out: "+v.Disabled)
-	}
-	if v.NoProbe != "" {
-		lines = append(lines, "no probe checks the health of "+v.NoProbe)
-	}
-	if run.OverrideLimit && !run.State.Final() {
-		lines = append(lines, "limit: overridden; the run continues no matter how many nodes are down")
-	}
-	if len(run.Override) > 0 && !run.State.Final() {
-		lines = append(lines, "overridden: "+text.List(record.RuleNames(run.Override)))
-	}
-	if run.Reason != "" {
-		lines = append(lines, "reason: "+run.Reason)
+	lines := []string{text.Operation(run.Playbook.Name, run.Cluster, run.Params) + ": " + string(run.State) + age(run, now) + heldUp(run, now)}
+	if v.Lost != nil {
+		lines = append(lines, "connection lost, connecting again: "+v.Lost.Error())
 	}
 	if run.Error != nil {
 		lines = append(lines, Message("error: ", headError(v))...)
@@ -110,25 +104,56 @@ func headLines(v View, now time.Time) []string {
 	if c := run.Conclusion; c != nil && c.Message != "" {
 		lines = append(lines, Message("result: ", &record.Explanation{Headline: c.Message, Cause: c.Notes})...)
 	}
+	if line := commandLine(run.LastCommand); line != "" && pausedByCommand(run) {
+		lines = append(lines, line)
+	}
+	if v.StreamWaits != "" {
+		return append(lines, WaitingText(v.StreamWaits))
+	} else if run.Waiting != nil {
+		return append(lines, waitingLines("waiting: ", run)...)
+	}
+	return lines
+}
+
+func pausedByCommand(run *record.Run) bool {
+	return run.LastCommand != nil && run.LastCommand.Verb == record.VerbPause && !run.State.Final()
+}
+
+// warningLines says what else the run has done to its cluster.
+func warningLines(v View) (lines []string) {
+	run := &v.Run
+	if line := rollbackLine(run.Rollback); line != "" {
+		lines = append(lines, line)
+	}
 	for _, w := range run.Warnings {
 		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // "run start" has already printed the other warnings
 			lines = append(lines, Message("warning: ", w.Explained())...)
 		}
 	}
-	lines = slices.Concat(lines, writesLines(run), maintenanceLines(run))
-	if line := rollbackLine(run.Rollback); line != "" {
-		lines = append(lines, line)
+	return slices.Concat(lines, maintenanceLines(run), writesLines(run))
+}
+
+// originLines says who has asked for what.
+func originLines(v View) []string {
+	run := &v.Run
+	lines := append([]string{fmt.Sprintf("run %s  %s revision %d", run.ID, run.Playbook.Name, run.Playbook.Revision), timesLine(run, v.Wide)}, campaignLines(run)...)
+	add := func(label, value string) {
+		if value != "" {
+			lines = append(lines, label+value)
+		}
 	}
-	if line := commandLine(run.LastCommand); line != "" && run.State != record.RunCancelled && run.State != record.RunCancelling {
-		lines = append(lines, line)
+	add("reason: ", run.Reason)
+	add("where: ", run.Where)
+	add("only: ", text.List(run.Nodes))
+	add("disabled, so left out: ", v.Disabled)
+	if run.OverrideLimit && !run.State.Final() {
+		add("limit: ", "overridden; the run continues no matter how many nodes are down")
 	}
-	if v.StreamWaits != "" {
-		lines = append(lines, WaitingText(v.StreamWaits))
-	} else if run.Waiting != nil {
-		lines = append(lines, waitingLines("waiting: ", run)...)
+	if !run.State.Final() {
+		add("overridden: ", text.List(record.RuleNames(run.Override)))
 	}
-	if v.Lost != nil {
-		lines = append(lines, "connection lost, connecting again: "+v.Lost.Error())
+	if !pausedByCommand(run) && run.State != record.RunCancelled && run.State != record.RunCancelling {
+		add("", commandLine(run.LastCommand))
 	}
 	return lines
 }
@@ -180,14 +205,17 @@ func waitingLines(label string, run *record.Run) []string {
 // WaitingText formats a wait's message as one line. An empty message means that the run continues.
 func WaitingText(message string) string { return layout.OneLine(text.Waiting(message, nil)) }
 
-// timesLine says who requested a run, and when it was requested, started and ended. If the last action settled after the run
-// ended, the line includes that time too.
-func timesLine(run *record.Run) string {
+// timesLine says who requested a run, and when. A wide line adds when the run started and ended, and when its last action settled
+// if that was later.
+func timesLine(run *record.Run, wide bool) string {
 	line := "requested" + optional(" by ", run.RequestedBy)
 	if len(run.AlsoRequestedBy) > 0 {
 		line += ", also by " + strings.Join(run.AlsoRequestedBy, ", ") + ","
 	}
 	line += " at " + layout.When(&run.CreatedTS)
+	if !wide {
+		return line
+	}
 	if run.StartTS != nil {
 		line += ", started at " + layout.When(run.StartTS)
 	}

@@ -14,7 +14,7 @@ import (
 const stageColumns = 29
 
 // stageLines returns a line for each stage and pass, followed by a progress bar. The bar's size depends only on width.
-func stageLines(run *record.Run, width int) []string {
+func stageLines(run *record.Run, width int, wide bool) []string {
 	if run.Campaign != nil { // a campaign has no batches
 		plain := *run
 		plain.Stages, run = slices.Clone(run.Stages), &plain
@@ -39,7 +39,7 @@ func stageLines(run *record.Run, width int) []string {
 	}
 	head := "  " + Noun(run) + "s  "
 	lines = append(lines, head+meter(run.Counts, min(width/4, 40))+counts(run.Counts))
-	if marks := legend(run.Counts); marks != "" {
+	if marks := legend(run.Counts); marks != "" && wide {
 		lines = append(lines, strings.Repeat(" ", len(head))+marks)
 	}
 	return lines

@@ -28,14 +28,6 @@ func Noun(run *record.Run) string {
 	return "node"
 }
 
-// Place names the cluster of a run, or says "all clusters".
-func Place(cluster string) string {
-	if cluster == record.AllClusters {
-		return "all clusters"
-	}
-	return cluster
-}
-
 // Labels returns labels as "a=1,b=2", sorted.
 func Labels(labels map[string]string) string {
 	var all []string

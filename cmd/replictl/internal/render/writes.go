@@ -88,18 +88,8 @@ func ListOutages(runs []record.Run, now time.Time) (lines []string) {
 	for i := range runs {
 		if run := &runs[i]; !run.State.Final() && len(run.Writes.Down()) > 0 {
 			outages := Outages(run, now)
-			outages[0] += ", on " + Place(run.Cluster) + " in run " + run.ID
+			outages[0] += ", on " + text.Place(run.Cluster) + " in run " + run.ID
 			lines = append(lines, outages...)
-		}
-	}
-	return lines
-}
-
-// OtherWork lists the work that is under way on the nodes of a plan. It omits the work of the wait w, which may be nil.
-func OtherWork(all []record.Error, w *record.Wait) (lines []string) {
-	for _, work := range all {
-		if w == nil || w.Data["code"] != work.Code || w.Node != Field(work.Data, "next") {
-			lines = append(lines, Message("other work: ", work.Explained())...)
 		}
 	}
 	return lines

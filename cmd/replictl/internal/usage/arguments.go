@@ -23,7 +23,7 @@ var Permissions = []string{"read", "start", "control", "approve", "reject", "wri
 var arguments = map[string]string{
 	"RUN":         "a run id, a prefix of an id, or \"last\"\n  List the runs with: replictl run list",
 	"PLAYBOOK":    "the name of a playbook\n  List the playbooks with: replictl playbook list",
-	"ACTION":      "an action that is marked read_only in the agent's config file\n  List the actions of a node with: replictl node get NODE",
+	"ACTION":      "an action that is marked read_only in the agent's config file\n  List the actions of a node with: replictl node get NODE -o wide",
 	"SCHEDULE":    "the name of a schedule\n  List the schedules with: replictl schedule list",
 	"FREEZE":      "the name of a freeze\n  List the freezes with: replictl freeze list",
 	"CLUSTER":     "the name of a cluster\n  List the clusters with: replictl cluster list",

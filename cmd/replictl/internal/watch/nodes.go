@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -89,7 +88,9 @@ func ReadFacts(ctx context.Context, c *client.Client, v *render.View) {
 	}
 	for i := range v.Working {
 		if n, err := c.Node(ctx, v.Run.Cluster, v.Working[i].Node); err == nil {
-			v.Roles[n.NodeID] = cmp.Or(n.Role, n.LastRole)
+			if v.Roles[n.NodeID] = n.Role; n.Role == "" && n.LastRole != "" {
+				v.Roles[n.NodeID] = "was " + n.LastRole
+			}
 		}
 	}
 	for i := range v.ProblemNodes {

@@ -41,16 +41,17 @@ type watcher struct {
 	Request
 	*console.Console
 	client *client.Client
-	live   *console.Live        // draws the run, if not nil
-	lines  *render.EventPrinter // prints the events, if not nil
+	live   *console.Live    // draws the run, if not nil
+	lines  *render.Progress // prints what happens, if not nil
 
-	shown     render.View
-	lastSeq   int64        // the seq of the last event received
-	asked     *record.Wait // the last confirmation for which the user was prompted
-	stale     bool         // true if events have arrived since the run was read
-	runRead   time.Time    // when the run was last requested
-	factsRead time.Time    // when ReadFacts was last called
-	drawn     time.Time    // when the run was last drawn; the zero time forces a redraw
+	shown      render.View
+	lastSeq    int64        // the seq of the last event received
+	asked      *record.Wait // the last confirmation for which the user was prompted
+	stale      bool         // true if events have arrived since the run was read
+	runRead    time.Time    // when the run was last requested
+	nodeFailed time.Time    // when readNode last failed
+	factsRead  time.Time    // when ReadFacts was last called
+	drawn      time.Time    // when the run was last drawn; the zero time forces a redraw
 }
 
 // Run shows a run until it ends, and then prints it. It returns the exit status for the run's state.
@@ -60,16 +61,17 @@ func Run(ctx context.Context, conn *connection.Connection, r Request) error {
 		return err
 	}
 	w := &watcher{Request: r, Console: conn.Console, client: c, lastSeq: r.After}
-	switch people := w.ForPeople() && !w.OnlyNames(); {
-	case people && w.Draws:
+	switch {
+	case w.printsText() && w.Draws:
 		w.live = &console.Live{Out: w.Out, Size: w.Size}
-	case people:
-		w.lines = &render.EventPrinter{To: w.Out}
-	case w.DrawsErr:
+	case !w.printsText() && w.DrawsErr:
 		w.live = &console.Live{Out: w.Err, Size: w.Size}
 	}
 	return w.wait(ctx, &conn.Stream)
 }
+
+// printsText reports whether stdout is for a person.
+func (w *watcher) printsText() bool { return w.ForPeople() && !w.OnlyNames() }
 
 // wait watches the run, prints the outcome, and returns the exit status.
 func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
@@ -94,11 +96,12 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 		w.NoteLines(render.Outages(&run, w.Now()))
 		w.Warn(slices.DeleteFunc(slices.Clone(run.Warnings), func(e record.Error) bool { return e.Code != record.CodeActionWarns }))
 	}
-	if !w.ForPeople() || w.OnlyNames() {
+	if !w.printsText() {
 		if err := w.Show(run, ""); err != nil {
 			return err
 		}
 	} else if w.live == nil {
+		w.NoteLines(render.NotChecked(w.shown))
 		w.Printf("%s", render.Summary(run))
 	}
 	if !run.State.Final() {
@@ -108,7 +111,7 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	defer cancel()
 	ReadFacts(reading, w.client, &w.shown)
 	w.Suggest(render.AfterRun(w.shown)...)
-	if last := render.EndedWithoutWrites(&run); last != "" && w.ForPeople() && !w.OnlyNames() {
+	if last := render.EndedWithoutWrites(&run); last != "" && w.printsText() {
 		w.Printf("%s", last)
 	} else if last != "" {
 		w.Note("%s", last)
@@ -126,7 +129,7 @@ func (w *watcher) timedOut(ctx context.Context) error {
 	if w.live == nil {
 		w.NoteLines(render.Outages(&run, w.Now()))
 	}
-	if !w.ForPeople() || w.OnlyNames() {
+	if !w.printsText() {
 		if err := w.Show(run, ""); err != nil {
 			return err
 		}
@@ -141,9 +144,9 @@ func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.
 	if err != nil {
 		return run, err
 	}
-	w.shown, w.stale = render.View{Run: run}, true
-	if w.lines != nil {
-		w.lines.Campaign = run.Campaign != nil
+	w.shown, w.stale = render.View{Run: run, Wide: w.Wide()}, true
+	if w.printsText() && w.live == nil {
+		w.lines = render.NewProgress(w.Out, &run, w.Wide(), func(name string) (record.RunNode, error) { return w.readNode(ctx, name) })
 		defer w.lines.Flush()
 		if !run.State.Final() {
 			w.NoteLines(render.Outages(&run, w.Now())) // the earlier events can fill many screens
@@ -202,10 +205,7 @@ func (w *watcher) show(ctx context.Context, updates <-chan func(), ended <-chan 
 func (w *watcher) event(event record.Event) {
 	w.lastSeq, w.stale = event.Seq, true
 	if w.lines != nil {
-		// Skip redundant events. Any later event implies that a wait has ended, and batch events already name the nodes that start.
-		if !render.EndsWait(event) && !render.WaitsForSwitch(event) && event.Type != record.EventNodesState {
-			w.lines.Print(event)
-		}
+		w.lines.Print(event)
 	} else if w.live == nil && (event.Type == record.EventWritesDown || event.Type == record.EventWritesUp) {
 		(&render.EventPrinter{To: w.Err}).Print(event) // stdout is for a program, but a person may read stderr
 	}
@@ -231,18 +231,21 @@ func (w *watcher) refresh(ctx context.Context) {
 	if w.lines != nil {
 		w.lines.Flush()
 	}
+	lastRead := w.runRead
 	if w.stale || len(w.shown.Working) > 0 && w.shown.Lost == nil && w.Now().Sub(w.factsRead) >= factsInterval {
 		w.read(ctx)
 		w.stale, w.drawn = false, time.Time{}
 	} else if w.changesSilently() && w.Now().Sub(w.runRead) >= pollInterval {
 		w.readRun(ctx)
 	}
-	if w.lines != nil && w.lastSeq == w.shown.Run.Seq {
+	if w.lines != nil && !w.runRead.Equal(lastRead) && w.lastSeq == w.shown.Run.Seq {
 		w.lines.PrintChanges(&w.shown.Run, w.Now())
 	}
 	if w.live != nil && w.Now().Sub(w.drawn) >= drawInterval {
 		w.live.Draw(func(width int) []string {
-			return append(render.Overview(w.shown, width, render.MaxReasonLines, w.Now()), render.SuggestionLines(render.AfterRun(w.shown), width)...)
+			shown := w.shown
+			shown.Next = render.SuggestionLines(render.AfterRun(shown), width)
+			return render.Overview(shown, width, render.MaxReasonLines, w.Now())
 		})
 		w.drawn = w.Now()
 	}
@@ -252,7 +255,8 @@ func (w *watcher) refresh(ctx context.Context) {
 func (w *watcher) changesSilently() bool {
 	run := &w.shown.Run
 	return (w.live != nil || w.lines != nil) && w.shown.Lost == nil && w.shown.StreamWaits == "" &&
-		(run.Writes != nil || run.Campaign != nil || run.State == record.RunRunning && run.Waiting != nil)
+		(run.Writes != nil || run.Campaign != nil || run.State == record.RunRunning && run.Waiting != nil ||
+			w.lines != nil && run.Counts[record.NodeRunning] > 0)
 }
 
 // readRun reads the run's own record. If no server answers in time, it returns false, and the view keeps the previous state.
@@ -265,6 +269,20 @@ func (w *watcher) readRun(ctx context.Context) bool {
 		w.shown.Run = run
 	}
 	return err == nil
+}
+
+// readNode reads a node's record. After a failure, it makes no attempt for a while, so that a slow server cannot delay each event.
+func (w *watcher) readNode(ctx context.Context, name string) (record.RunNode, error) {
+	if w.Now().Sub(w.nodeFailed) < readTimeout {
+		return record.RunNode{}, context.DeadlineExceeded
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	node, err := w.client.RunNode(ctx, w.RunID, name)
+	if err != nil {
+		w.nodeFailed = w.Now()
+	}
+	return node, err
 }
 
 // read reads the run, and the nodes that the view shows.
@@ -292,7 +310,7 @@ func (w *watcher) finish(ctx context.Context) (record.Run, error) {
 	if err != nil {
 		return run, err
 	}
-	w.shown = render.View{Run: run}
+	w.shown = render.View{Run: run, Wide: w.Wide()}
 	_ = ReadNodes(ctx, w.client, &w.shown) // the overview is still useful without the nodes
 	if w.live != nil {
 		w.live.Draw(func(width int) []string { return render.Overview(w.shown, width, render.MaxReasonLines, w.Now()) })

@@ -94,7 +94,7 @@ echo "restarted_by_hand=$(if_needed)"
 printf '#!/bin/sh\n[ $1 != start ] || { sleep infinity & echo $! >/run/legacy.pid; }\n[ $1 != stop ] || kill $(cat /run/legacy.pid)\n' | install /dev/stdin /etc/init.d/legacy
 systemctl daemon-reload && systemctl start legacy && kill -9 "$(cat /run/legacy.pid)"
 sed -i.kept 's/unit: plain/unit: legacy/' /root/other.yaml && systemctl restart other-agent
-wait_for sh -c 'replictl node get p1 --cluster plain | grep -q legacy'
+wait_for sh -c 'replictl node get p1 --cluster plain -o wide | grep -q legacy'
 echo "init_script_crashed=$(systemctl show -P SubState legacy) $(RCTL_CLUSTER=plain outcome restart) $(systemctl show -P SubState legacy)"
 mv /root/other.yaml.kept /root/other.yaml
 sed -i 's/unit: plain/unit: plain, primary: elected/' /root/other.yaml

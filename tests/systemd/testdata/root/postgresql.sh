@@ -8,7 +8,7 @@ state() { replictl run get last -o json | sed -n 's/^  "state": "\(.*\)",$/\1/p'
 ended() { case $(state) in DONE | FAILED | CANCELLED) ;; *) false ;; esac; }
 sql() { (cd / && runuser -u postgres -- psql -XAtqc "$1"); }
 says() { repliagent check --config "$2" 2>&1 | grep -qF "$1" && echo yes; }
-node_has() { replictl node get pg | grep -q "$1"; }
+node_has() { replictl node get pg -o wide | grep -q "$1"; }
 
 if [ -e /root/rebooted ]; then
   wait_for ended
