@@ -17,11 +17,12 @@ import (
 // recapRoutes serve the summaries of a run: its timeline, its report, and the clusters of a campaign.
 type recapRoutes struct {
 	runs   *view.Runs
+	leader *leadership
 	reader recap.Reader
 }
 
 func (s *server) registerRecaps() {
-	r := &recapRoutes{runs: s.runs, reader: recap.Reader{Store: s.Store, Rights: s.rights,
+	r := &recapRoutes{runs: s.runs, leader: s.leader, reader: recap.Reader{Store: s.Store, Rights: s.rights,
 		Turns: func(ctx context.Context, runID string) (map[string]record.Turn, error) {
 			c, err := s.leader.leading()
 			if err != nil {
@@ -117,6 +118,7 @@ func (r *recapRoutes) report(ctx context.Context, in *idInput) (*oneOutput[Repor
 	if err != nil {
 		return nil, problem.NoRun(in.ID, err)
 	}
-	markdown, err := r.reader.Report(ctx, shownRun(run))
+	leader, _ := r.leader.Leader() // notifications link to the same address
+	markdown, err := r.reader.Report(ctx, shownRun(run), leader.Advertise)
 	return &oneOutput[Report]{Body: Report{markdown}}, problem.NoRun(in.ID, err)
 }

@@ -95,3 +95,19 @@ func TestATimelineReadsEachEventOnceAndAReportSaysWhatItLeavesOut(t *testing.T) 
 		}
 	}
 }
+
+func TestAReportHasTheChangedSettingsTheHandOverAndALink(t *testing.T) {
+	p, h := leading(t)
+	p.Nodes("demo", "db-1", "db-2")
+	id, now := started(t, h), record.Now()
+	p.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventNodesState, Nodes: []record.RunNode{{Node: "db-1", State: record.NodeDone, Actions: []record.Action{
+		{Kind: record.ActionHandOver, State: record.ActionDone, StartTS: now, FinishTS: &now, HandOver: &record.HandOver{To: "db-2", PauseMS: new(int64(2000))}},
+		{State: record.ActionDone, StartTS: now, FinishTS: &now, StartReport: &record.StartReport{Changes: []record.SettingChange{{Name: "maxmemory", Before: "200mb", After: "1gb"}}}},
+	}}}})
+	report := into[api.Report](t, ok(t, call(t, h, "GET", "/api/v1/runs/"+id+"/report", ""), 200)).Markdown
+	for _, want := range []string{"| maxmemory | db-1 | 200mb | 1gb |", "| db-1 | handed over to db-2; writes paused for", "<http://core-1:1/runs/" + id + ">"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("want %q; got\n%s", want, report)
+		}
+	}
+}

@@ -100,6 +100,9 @@ func (o *Occurrence) describeRun(now time.Time) (what, cause string) {
 	switch {
 	case run.EndTS != nil:
 	case run.Hold != nil:
+		if run.Hold.Is(record.HoldGranted) && !run.Hold.IsReplacement() {
+			what = "node " + run.Hold.Node + " is held by " + run.Hold.Holder
+		}
 		what += ", for " + RoughAge(*cmp.Or(run.Hold.GrantedTS, &run.CreatedTS), now) + " so far" + when(run.Hold.Overdue != "", ", and the hold is overdue")
 	case run.Waiting != nil && run.Error == nil && o.First.State != string(record.RunRunning):
 		what = "run of " + run.Playbook.Name + " has been waiting for " + RoughAge(run.Waiting.Since, now)

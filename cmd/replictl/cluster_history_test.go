@@ -112,6 +112,11 @@ func TestARunAFailoverAndAnOutageAreOneLineEachInTheHistory(t *testing.T) {
 			h.finds(record.ClusterFinding{Code: record.FindingNodeUnhealthy, Severity: record.SeverityWarning, Nodes: []string{"db-2"}, Since: h.at(9),
 				Data: record.Document{"status": "UNAVAILABLE", "cause": "connection refused"}})
 		},
+		"overdue-hold": func(h *pastHours) {
+			h.restart(record.Run{State: record.RunRunning, Hold: &record.Hold{Node: "db-2", Holder: "ann", State: record.HoldGranted, GrantedTS: new(h.at(1)), Overdue: record.OverdueSilent}})
+			h.add(60, record.HistoryFinding, "db-2", details{To: string(record.FindingHoldOverdue)})
+			h.finds(record.ClusterFinding{Code: record.FindingHoldOverdue, Severity: record.SeverityError, Nodes: []string{"db-2"}, Since: h.at(60)})
+		},
 		"writes-left-down": func(h *pastHours) {
 			h.restart(record.Run{State: record.RunDone, EndTS: new(h.at(16)), Writes: &record.RunWrites{Shards: []record.ShardWrites{{State: record.WritesDown}}}})
 			h.add(12, record.HistoryWritesDown, "db-1", details{To: "down", Reason: "The disk is full."})

@@ -60,7 +60,7 @@ func seeWhatIsBehind(tab *tab) {
 	tab.awaitText("No restart in 1 cluster")
 	tab.checkScreen("behind")
 	tab.click("Restart 6 nodes")
-	tab.awaitText("Plan: 6 nodes in 6 batches")
+	tab.awaitText("6 nodes in 6 batches")
 
 	tab.jump("6.2")
 	tab.awaitIn("[role=option]", "redis 6.2.14 1 node, older")
@@ -73,7 +73,7 @@ func rebootWhatNeedsIt(in *installation, tab *tab) {
 	tab.awaitRows(1, "events-4 primary,orders-1 primary,orders-2")
 	tab.inClicks(1, func() {
 		tab.click("Reboot 3 nodes")
-		tab.awaitText("Plan: 3 nodes in 2 clusters")
+		tab.awaitText("3 nodes in 2 clusters")
 	})
 	tab.awaitRows(1, "events-4,orders-1, orders-2")
 	tab.awaitIn(".command", "replictl run start builtin.reboot --cluster '*' --revision 2 --where 'has(node.needs_reboot) && node.needs_reboot'")

@@ -85,10 +85,11 @@ func TestDocumentsAreWrittenAndStartedFromThePage(t *testing.T) {
 
 	t.Run("a run is started with params, whose problems are at their fields", func(t *testing.T) {
 		tab := openTab(t, browser, in.url("/playbooks/"+upgrade))
-		tab.inClicks(4, func() {
+		tab.inClicks(5, func() {
 			tab.click("Start a run")
 			tab.await("the required param is marked", found("label", "version required"))
 			tab.awaitText("The version to install. A text that matches")
+			tab.click("Optional params")
 			tab.fill("keep", "9")
 			tab.click("Plan")
 			tab.awaitProblem("version", "Give a value.")

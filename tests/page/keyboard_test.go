@@ -57,7 +57,6 @@ func TestAFleetIsOperatedByKeyboard(t *testing.T) {
 		tab.enter("History")
 		tab.awaitText("failover: node sessions-staging-2 took over from sessions-staging-1")
 		tab.enter("Differences")
-		tab.enter("Compare the settings")
 		tab.awaitIn(".compared mark", "2gb")
 	})
 	t.Run("a run says why it left a primary out", func(t *testing.T) {
@@ -100,7 +99,7 @@ func holdByKeyboard(in *installation, tab *tab) {
 	if in.Read(&clusters, "cluster", "list", "-l", "engine=mongodb"); len(clusters) != 1 || clusters[0].Unhealthy != 1 {
 		tab.t.Errorf("want the API's list to count the held node as before; got %+v", clusters)
 	}
-	if plan := in.Do("plan", "builtin.restart", "-c", "catalog"); !strings.Contains(plan, "hold: node catalog-3 is held by") {
+	if plan := in.Do("plan", "builtin.restart", "-c", "catalog"); !strings.Contains(plan, "node catalog-3 is held by") {
 		tab.t.Errorf("want the plan to name the hold; got:\n%s", plan)
 	}
 	tab.jumpTo("held disk", "catalog-3")

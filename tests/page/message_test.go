@@ -62,8 +62,8 @@ func TestAMessageShowsItsHeadlineCauseAndAdviceSeparately(t *testing.T) {
 	tab.checkRunScreen("message-failed")
 
 	tab.move("/start?playbook=guarded&cluster=orders")
-	tab.awaitIn(".planned .warning .headline", "the guard of this stage is not true now")
-	tab.awaitIn(".planned .warning", "pg-3")
+	tab.awaitIn(".verdict", "would wait")
+	tab.awaitMessage(".plan > .warning + .warning", "the guard of stage restart is not true", "pg-3", "once the guard is true")
 	tab.lacks(expression)
 	tab.checkRunScreen("message-start")
 

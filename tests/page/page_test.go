@@ -22,8 +22,9 @@ func TestAnOperatorHandlesRunsFromThePageAlone(t *testing.T) {
 	tab.click("Start")
 	tab.fill("Playbook", "rolling-restart")
 	tab.fill("Cluster", "demo")
+	tab.click("Optional params")
 	tab.fill("ticks", "8")
-	tab.awaitText("Plan: 12 nodes in 12 batches")
+	tab.awaitText("rolling-restart on demo (12 nodes): ready")
 	tab.click("Start this run")
 	tab.awaitIn("dialog", "replictl run start rolling-restart --cluster demo")
 	tab.fill("Reason", "tried from the page")
@@ -156,7 +157,7 @@ func TestAxeFindsNothing(t *testing.T) {
 		tab.dark(dark)
 		for path, ready := range map[string]string{
 			"/": "Failed in the last 24 hours", "/runs": "failing-node", run: "Click a node", run + "?as=table&node=node-2": "Attempts",
-			"/start?playbook=rolling-restart&cluster=demo": "ticks",
+			"/start?playbook=rolling-restart&cluster=demo": "Start this run",
 			"/clusters": "demo", "/clusters/demo?node=node-1": "Available actions", "/playbooks": "rolling-restart",
 			"/playbooks/rolling-restart": "apiVersion", "/schedules": "There is no freeze", "/audit": "start-run", "/access": "Create a token",
 		} {

@@ -37,7 +37,7 @@ func TestAClusterIsAPicture(t *testing.T) {
 	in, agents := installWith(t, nodes, "--agents", "0", "--fleet")
 	in.Do("plan", "builtin.patch", "--cluster", "billing", "--where", "!node.needs_reboot && !node.needs_restart") // simulated nodes know that they need nothing
 	tab := openTab(t, openBrowser(t), in.link())
-	tab.awaitText("shop")
+	tab.awaitText("queue")
 
 	tab.visit(in.url("/clusters/shop"))
 	tab.inClicks(0, func() {
@@ -91,4 +91,55 @@ func TestAClusterIsAPicture(t *testing.T) {
 	tab.awaitCard("sessions-4", "health check")
 	tab.awaitCard("sessions-1", "primary", "pending", "due for a restart")
 	tab.checkWithAxe("a run with its picture")
+}
+
+func TestTheFormOffersNoSuccessorIfTheDatastoreChoosesIt(t *testing.T) {
+	t.Parallel()
+	in, _ := installWith(t, []simulated{
+		{cluster: "orders", name: "db-1", shards: []agent.Shard{primaryOf("data")}, upkeep: &record.Upkeep{Driver: "redis", Switchover: &record.Switchover{NoChoice: "Sentinel chooses it"}}},
+		{cluster: "orders", name: "db-2", shards: []agent.Shard{copyOf("data", 0)}},
+	})
+	tab := openTab(t, openBrowser(t), in.link())
+	tab.click("orders")
+	tab.click("db-2")
+	tab.awaitIn("aside", "Hold…")
+	tab.lacks("Make it the primary")
+	tab.move("/clusters/orders?node=db-1")
+	tab.click("Move the primary")
+	tab.awaitText("You cannot choose the new primary: Sentinel chooses it.")
+	tab.lacks("New primary")
+	tab.awaitIn(".verdict", "refused") // these agents lack the action
+	tab.checkRunScreen("switchover-no-choice")
+}
+
+func TestAHoldIsReleasedOnItsOwnScreen(t *testing.T) {
+	t.Parallel()
+	in := install(t)
+	var hold record.HoldStatus
+	in.Read(&hold, "node", "hold", "node-3")
+	tab := openTab(t, openBrowser(t), in.link())
+	tab.awaitText("demo")
+	tab.move("/runs/" + hold.RunID)
+	tab.awaitIn(".sentence", "becomes overdue")
+	tab.awaitText("run created")
+	tab.lacks("expire")
+	tab.checkRunScreen("hold")
+	tab.inClicks(2, func() {
+		tab.click("Release…")
+		tab.awaitIn("dialog", "replictl node release node-3")
+		tab.click("Release")
+	})
+	tab.await("the hold is released", state("released"))
+}
+
+func TestNowDoesNotCountANodeThatARunHasStopped(t *testing.T) {
+	t.Parallel()
+	in, agents := installWith(t, []simulated{{cluster: "orders", name: "db-1", primary: true, restart: &record.StartReport{}},
+		{cluster: "orders", name: "db-2", restart: &record.StartReport{}}, {cluster: "orders", name: "db-3", restart: &record.StartReport{}}})
+	in.begin("builtin.restart", "--cluster", "orders", "--yes", "-p", "first_settle=30m")
+	tab := openTab(t, openBrowser(t), in.link())
+	tab.await("the run is at db-2", "document.querySelector('#running')")
+	agents.report(1, func(n *simulated) { n.unhealthy = "it is loading its data" })
+	tab.awaitIn(".tile", "1 not healthy for now")
+	tab.await("nothing is red or yellow", "!document.querySelector('.counters :is(.bad, .warn), .tile:is(.bad, .warn)')")
 }

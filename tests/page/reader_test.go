@@ -66,8 +66,8 @@ func TestAChangedPlanIsShownBeforeTheStart(t *testing.T) {
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("Nothing waits for a decision")
 	tab.visit(in.url("/start?playbook=rolling-restart")) // there is one cluster only
-	tab.awaitText("ticks")
-	tab.awaitText("Plan: 12 nodes")
+	tab.awaitText("Optional params")
+	tab.awaitText("(12 nodes): ready")
 	in.Do("node", "disable", "node-7", "--reason", "its disk is replaced")
 	tab.click("Start this run")
 	tab.awaitText("The cluster has changed since you saw the plan")

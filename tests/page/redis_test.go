@@ -62,6 +62,7 @@ func TestAnOperatorLooksIntoARealRedisCluster(t *testing.T) {
 	c := startRedisCluster(t)
 	tab := openTab(t, openBrowser(t), c.Servers()[0]+"/clusters/test")
 	t.Run("why does the driver make this run wait", func(t *testing.T) { c.waitForASlot(tab.within(t)) })
+	t.Run("how do I move the primary", func(t *testing.T) { planASwitchover(tab.within(t)) })
 	pid := c.killAHolder(t) // the hold becomes overdue during the next tasks
 	t.Run("in what do these nodes differ", func(t *testing.T) { c.compare(tab.within(t)) })
 	t.Run("what happened last night", func(t *testing.T) { c.findAFailover(tab.within(t)) })
@@ -84,8 +85,9 @@ func (c *redisCluster) waitForASlot(tab *tab) {
 	c.cli(0, "CLUSTER", "SETSLOT", "7", "MIGRATING", c.cli(1, "CLUSTER", "MYID"))
 	c.AwaitNode(c.Server("r0"), "moves a slot", func(n record.Node) bool { return len(n.Upkeep.AllOtherWork()) > 0 })
 	tab.move("/start?playbook=builtin.restart&cluster=test")
-	tab.awaitPart("What it would wait for", "slot 7")
-	tab.awaitPart("What clients will notice", "Writes can pause briefly .* r0, r1, r2.*6 nodes are closed, one node at a time")
+	tab.awaitIn(".verdict", "would wait")
+	tab.awaitIn(".plan .warning", "slot 7")
+	tab.awaitPart("What clients will notice", "Writes pause briefly, and the primary changes.*6 nodes are closed, one node at a time")
 	tab.checkRunScreen("review")
 	id := c.StartRun(record.RunRequest{Playbook: "builtin.restart", Cluster: "test", Nodes: []string{"r0"}}).ID
 	tab.move("/runs/" + id)
@@ -96,6 +98,23 @@ func (c *redisCluster) waitForASlot(tab *tab) {
 	c.Do("run", "cancel", id)
 	c.AwaitState(id, record.RunCancelled)
 	c.cli(0, "CLUSTER", "SETSLOT", "7", "STABLE")
+}
+
+func planASwitchover(tab *tab) {
+	tab.move("/clusters/test?node=r4")
+	tab.click("Make it the primary")
+	tab.awaitIn(".verdict", "Switchover of test to r4")
+	tab.move("/clusters/test?node=r1")
+	tab.awaitText("Move the primary")
+	tab.checkRunScreen("switchover-panel")
+	tab.click("Move the primary")
+	tab.await("only its replica is offered", "[..."+found("label", "New primary")+".querySelectorAll('option')].map((o) => o.value).join() === ',r4'")
+	tab.awaitIn(".verdict", "ready")
+	tab.lacks("await_role")
+	tab.click("Steps")
+	tab.awaitText("waits for up to 30s")
+	tab.lacks("condition")
+	tab.checkRunScreen("switchover-plan")
 }
 
 // killAHolder kills repliagent hold on r5, and returns the process ID of its command, which lives until the test ends.
@@ -123,11 +142,7 @@ func (c *redisCluster) compare(tab *tab) {
 	marks := `[...document.querySelectorAll('.compared mark')].map((m) => m.closest('tr').innerText.slice(0, 2) + ' ' +
 		m.closest('table').rows[0].cells[m.parentNode.cellIndex].lastChild.innerText + '=' + m.innerText).join()`
 	tab.move("/clusters/test")
-	tab.inClicks(2, func() {
-		tab.click("Differences")
-		tab.await("the attributes are marked", marks+" === 'r4 persistence=none,r4 priority=0'")
-		tab.click("Compare the settings")
-	})
+	tab.inClicks(1, func() { tab.click("Differences") })
 	tab.await("the settings are marked", marks+` === 'r4 persistence=none,r4 priority=0,r4 maxmemory=50mb,r4 replica-priority=0,r4 save=""'`)
 	tab.awaitIn(".setting-changes", "maxmemory r4 50mb 100mb")
 	tab.checkRunScreen("differences")
@@ -143,16 +158,28 @@ func (c *redisCluster) findAFailover(tab *tab) {
 	tab.move("/clusters/test")
 	tab.inClicks(1, func() { tab.click("History") })
 	tab.awaitText(failover)
+	tab.move("/")
+	tab.awaitIn(".counters", "1 cluster had a failover")
+	tab.awaitIn(".tile", "failover to r3")
+	tab.checkRunScreen("failover-now")
+	tab.move("/clusters/test")
+	tab.awaitCard("r0", "was primary")
+	tab.await("only the new primary is on top", found(".top .node-card", "r3")+" && "+found(".branches .node-card", "r0"))
+	tab.checkRunScreen("failover-picture")
+	tab.click("History")
 	c.AwaitNode(c.Server("r5"), "is overdue", func(n record.Node) bool { return n.Hold.Overdue != "" }) // a new leader would begin to wait again
 	c.Replicas[0].Kill()
 	c.Must(c.Server("r0").Start())
 	c.Must(c.Replicas[0].Launch())
 	for _, text := range []string{"gap: the control plane was not watching", "node r0 restarted", failover, "node r0 became UNAVAILABLE", "node r5 is held by sh",
 		"run of builtin.restart ended CANCELLED"} {
-		tab.awaitIn(".cluster-history", text)
-		if printed := c.Do("cluster", "history", "test", "--since", "12h"); !strings.Contains(printed, text) {
+		tab.await("the history has "+text, "document.querySelector('.cluster-history').textContent.includes("+quote(text)+")")
+		if printed := c.Do("cluster", "history", "test", "--since", "12h", "-o", "wide"); !strings.Contains(printed, text) {
 			tab.t.Errorf("want replictl to say %q; got %s", text, printed)
 		}
+	}
+	if printed := c.Do("cluster", "history", "test"); !strings.HasPrefix(printed, "Still going on") || !strings.Contains(printed, failover+"; ") {
+		tab.t.Errorf("want the hold first, and the failover with its cause; got %s", printed)
 	}
 	tab.checkRunScreen("history")
 }

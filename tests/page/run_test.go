@@ -57,6 +57,7 @@ func (tab *tab) checkRunScreen(screen string) {
 		size := eval[[]int64](tab, "[innerWidth, innerHeight]")
 		tab.shoot(filepath.Join(dir, screen+".png"))
 		tab.dark(true)
+		tab.shoot(filepath.Join(dir, screen+"-dark.png"))
 		tab.size(390, 1500)
 		tab.checkWithAxe(screen + ", dark")
 		tab.shoot(filepath.Join(dir, screen+"-small.png"))
@@ -82,15 +83,15 @@ func (tab *tab) shiftClick(selector, point string) {
 func retryWhatFailed(in *installation, tab *tab) {
 	id := runOf(tab.t, in.Do("run", "start", "patch", "-o", "json")).ID
 	tab.visitRun(in.url("/runs/" + id))
-	tab.await("both retries", found("button", "Retry 2 failed")+" && "+found("button", "Retry all 39"))
+	tab.await("both retries", found("button", "Retry only 2 failed")+" && "+found("button.main", "Continue with 39 nodes"))
 	tab.inClicks(2, func() {
-		tab.click("Retry 2 failed")
+		tab.click("Retry only 2 failed")
 		tab.awaitIn("dialog", "replictl run retry "+id+" --failed")
 		tab.awaitIn("dialog", "concerns 2 nodes")
 		tab.click("Retry")
 	})
 	tab.awaitIn(".run-stages", "failed patch (retry 1) 1 node failed")
-	tab.await("the run has ended again", state("failed")+" && "+found("button", "Retry all 39"))
+	tab.await("the run has ended again", state("failed")+" && "+found("button.main", "Continue with 39 nodes"))
 	if counts := in.run(id).Counts; counts["FAILED"] != 2 || counts["NOT_REACHED"] != 37 {
 		tab.t.Errorf("after the retry of what failed: %v", counts)
 	}
@@ -109,7 +110,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 	tab.awaitIn("dialog", "--node node-4 --node node-5 --node node-6")
 	tab.checkRunScreen("retry-chosen")
 	tab.click("Retry")
-	tab.await("the chosen nodes are done", found("button", "Retry all 36")+" && !document.querySelector('.run-chosen')")
+	tab.await("the chosen nodes are done", found("button.main", "Continue with 36 nodes")+" && !document.querySelector('.run-chosen')")
 
 	corrected := filepath.Join(tab.t.TempDir(), "patch.yaml")
 	if err := os.WriteFile(corrected, []byte(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: patch},
@@ -118,7 +119,7 @@ func retryWhatFailed(in *installation, tab *tab) {
 	}
 	in.Do("apply", "-f", corrected)
 	tab.visitRun(in.url("/runs/" + id))
-	tab.click("Retry all 36")
+	tab.click("Continue with 36 nodes")
 	tab.clickOn("the latest revision", "document.querySelector('dialog input[type=checkbox]')")
 	tab.awaitIn("dialog", "--revision latest")
 	tab.click("Retry")
@@ -162,7 +163,7 @@ func pauseInspectResume(in *installation, tab *tab) {
 
 	tab.visit(in.url("/start?playbook=restart&cluster=demo"))
 	tab.awaitText("Revision 1")
-	tab.awaitText("Plan: 40 nodes")
+	tab.awaitText("40 nodes): ")
 	tab.checkRunScreen("plan")
 }
 
@@ -226,7 +227,7 @@ func (p *wideRun) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"/nodes/" + names[0]: failed,
 		"/nodes/" + names[1]: object{"node": names[1], "state": "DONE"},
 		"/commands":          object{"items": []object{{"verb": "approve", "stage": second, "nodes": 1000, "consequence": "stage " + second + " begins"}}},
-		"/plan": object{"observed_ts": now, "changes": object{"total": 1, "items": []object{{"kind": "status", "now": "UNHEALTHY", "message": names[9] + " is unhealthy now"}}},
+		"/plan": object{"playbook": run["playbook"], "observed_ts": now, "changes": object{"total": 1, "items": []object{{"kind": "status", "now": "UNHEALTHY", "message": names[9] + " is unhealthy now"}}},
 			"stages": []object{{"name": second, "pass": "main", "steps": []object{{"name": numbered("step", 1), "action": numbered("action", 1)}},
 				"batches": []object{{"batch": 1, "group": numbered("zone", 1), "nodes": planned[2:502]}, {"batch": 2, "nodes": planned[502:]}}}}},
 	}[strings.TrimPrefix(r.URL.Path, "/api/v1/runs/"+largeRun)]

@@ -32,6 +32,12 @@ func TestThePageShowsWhatARestartChangesAndWhatTheRunLeftOut(t *testing.T) {
 	tab.awaitText("db-1 (no restart needed)")
 	tab.awaitMessage(".plan .warning", "db-2 would lose data", "96mb", "Raise maxmemory")
 	tab.lacks("Start this run")
+	tab.await("only the param of the link is unfolded", "((form) => form.includes('only_needed') && !form.includes('even_unknown'))(document.querySelector('form.start').innerText)")
+	tab.awaitIn(".verdict", "refused")
+	tab.size(390, 780)
+	tab.await("a phone shows the refusal at once, and the override below it",
+		"((why, override) => why.top + scrollY < innerHeight - 50 && why.bottom < override.top)(...['.plan .grave', '.override'].map((s) => document.querySelector(s).getBoundingClientRect()))")
+	tab.size(1280, 900)
 	tab.checkRunScreen("settings-start")
 
 	tab.click("Accept the harm and start…")

@@ -103,7 +103,7 @@ func TestScreensForTheDocumentsShowARollingRestart(t *testing.T) {
 	in.Do("node", "hold", "sessions-staging-3", "-c", "sessions-staging", "--reason", "a new disk")
 	for _, shot := range [][3]string{
 		{"cluster-history", "/clusters/sessions-staging?view=history", "failover"},
-		{"differences", "/clusters/sessions-staging?view=differences&settings=read", "The next restart"},
+		{"differences", "/clusters/sessions-staging?view=differences", "The next restart"},
 		{"cluster", "/clusters/sessions-staging?node=sessions-staging-3", "Release…"},
 		{"clusters", "/clusters", "to patch"},
 		{"start", "/start?playbook=builtin.restart&cluster=sessions-staging", "What clients will notice"},

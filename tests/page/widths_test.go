@@ -93,7 +93,7 @@ func TestNoScreenIsWiderThanItsWindow(t *testing.T) {
 		{"/runs/" + run + "?view=timeline&event=0", "run created"},
 		{"/runs/" + queued, "has to end first", "Cancel", "replictl run cancel"},
 		{"/runs/" + campaign, "STAGE", "Approve", "replictl run approve"},
-		{"/start?playbook=PLAYBOOK&cluster=CLUSTER", "PARAM", "Plan", "Plan: 502 nodes", "Start this run", "replictl run start"},
+		{"/start?playbook=PLAYBOOK&cluster=CLUSTER", "Optional params", "Optional params", "PARAM", "Plan", "502 nodes): ", "Start this run", "replictl run start"},
 		{"/start?playbook=CAMPAIGN", "A pattern of their names", "Plan", "Start this campaign"},
 		{"/clusters", "not healthy"},
 		{"/clusters/CLUSTER", "NODE"},

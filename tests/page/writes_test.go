@@ -38,12 +38,22 @@ func TestThePageShowsOtherWorkAndPutsAnOutageFirst(t *testing.T) {
 		n.upkeep = writes(record.WritesReport{State: record.WritesDown, Cause: "The disk is full.", Advice: "Make room."})
 	})
 	tab.awaitMessage(".outages .bad", "have been down since", "The disk is full.", "Make room.")
+	const once = "document.querySelector('main').innerText.split('The disk is full').length === 2"
+	tab.move("/clusters/orders")
+	tab.awaitIn(".condition .bad", "The disk is full. Make room.")
+	tab.awaitIn(".run-line", "writes down builtin.restart")
+	tab.await("the cluster tells the outage once", once)
+	tab.checkRunScreen("writes-cluster")
+	tab.move("/runs/" + id)
+	tab.awaitText("What will happen")
+	tab.await("the run tells the outage once", once)
 	tab.checkRunScreen("writes-run")
-	for _, screen := range []string{"/", "/clusters", "/clusters/orders", "/playbooks/builtin.restart", "/schedules", "/runs"} {
+	for _, screen := range []string{"/", "/clusters", "/playbooks/builtin.restart", "/schedules", "/runs"} {
 		tab.move(screen)
 		tab.awaitIn(".outages .bad", "The disk is full. Make room. builtin.restart on orders")
+		tab.await(screen+" tells the outage once", once)
 	}
-	tab.awaitIn(".outcome", "The disk is full.")
+	tab.awaitIn("tr[data-row] .state.bad", "writes down")
 	tab.move("/")
 	tab.awaitIn("#person", "Restore writes")
 	tab.checkRunScreen("writes-now")
@@ -52,6 +62,10 @@ func TestThePageShowsOtherWorkAndPutsAnOutageFirst(t *testing.T) {
 	tab.move("/runs/" + id)
 	tab.awaitIn(".outages .bad", "still down when the run ended")
 	tab.awaitText("Longest pause: about")
+	tab.move("/clusters/orders?view=history")
+	tab.awaitPart("Still going on", "Writes are down.*The disk is full")
+	tab.awaitIn("[data-kind=run].bad", "with writes still down")
+	tab.checkRunScreen("writes-history")
 	if report := in.Do("run", "report", id); !strings.Contains(report, "Longest pause of writes") || !strings.Contains(report, "The disk is full") {
 		t.Errorf("want the outage and the longest pause in the report; got:\n%s", report)
 	}

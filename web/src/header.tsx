@@ -129,7 +129,7 @@ function Settings({help}: {help: () => void}): JSX.Element {
         )}
         {status.value && (
           <p class="soft">
-            Replica {status.value.replica}, version {status.value.version}. {status.value.leader ? `${status.value.leader.name} leads in term ${status.value.leader.term}.` : 'There is no leader.'}
+            This page comes from the replicore process {status.value.replica}, version {status.value.version}. {status.value.leader ? `${status.value.leader.name} leads in term ${status.value.leader.term}.` : 'There is no leader.'}
           </p>
         )}
       </div>

@@ -56,8 +56,8 @@ func (h *History) Lines() (lasting, past []record.HistoryLine) {
 		}
 	}
 	for _, f := range h.Condition.Problems() {
-		if !f.Code.AboutSetup() && f.Code != record.FindingHoldOverdue { // the hold has a line
-			lasting = append(lasting, h.lastingProblem(&f, open))
+		if shown := h.lastingProblem(&f, open); !f.Code.AboutSetup() && f.Code != record.FindingHoldOverdue { // the hold has a line
+			lasting = append(lasting, shown)
 		}
 	}
 	for _, l := range lines {

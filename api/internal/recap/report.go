@@ -34,7 +34,8 @@ type report struct {
 }
 
 // Report returns the report of a run in Markdown. The report does not contain the current time, so it changes only if the run does.
-func (r *Reader) Report(ctx context.Context, run record.Run) (string, error) {
+// It links to the run on the web page at the base URL server, unless that is empty.
+func (r *Reader) Report(ctx context.Context, run record.Run, server string) (string, error) {
 	p := &report{Reader: r, run: text.ForRun(run)}
 	var lanes []TimelineLane
 	var commands []record.Event
@@ -46,7 +47,7 @@ func (r *Reader) Report(ctx context.Context, run record.Run) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	p.facts()
+	p.facts(server)
 	p.stages()
 	if run.Campaign != nil {
 		err = p.clusters(ctx)
@@ -116,12 +117,9 @@ func (p *report) unit() string {
 	return "Nodes"
 }
 
-func (p *report) facts() {
+func (p *report) facts(server string) {
 	run := &p.run
-	state, place := words(cmp.Or(string(run.Activity), string(run.State))), run.Cluster
-	if place == record.AllClusters {
-		place = "all clusters"
-	}
+	state, place := words(cmp.Or(string(run.Activity), string(run.State))), text.Place(run.Cluster)
 	p.heading(1, run.Playbook.Name+" on "+place+": "+state)
 	var rows [][]string
 	add := func(name, value string) {
@@ -180,6 +178,9 @@ func (p *report) facts() {
 	add("Ended", moment(run.EndTS))
 	add("Took", between(run.StartTS, run.EndTS))
 	p.table([]string{"Run", run.ID}, rows)
+	if server != "" {
+		p.paragraph("On the web page: <" + server + "/runs/" + run.ID + ">")
+	}
 }
 
 func (p *report) stages() {
@@ -227,7 +228,42 @@ func (p *report) nodes(ctx context.Context, lanes []TimelineLane, total int) err
 		p.failure("", &nodes[i])
 	}
 	p.leftOut(failedIn(&p.run)-p.outputs, "output", "logs")
+	scope := ""
+	if total > len(rows) {
+		scope = " of the listed nodes"
+	}
+	p.handOvers(nodes, scope)
+	p.settings(record.ChangedSettings(nodes), scope)
 	return nil
+}
+
+func (p *report) handOvers(nodes []record.RunNode, scope string) {
+	var rows [][]string
+	for i := range nodes {
+		for _, a := range nodes[i].Actions {
+			if result := text.HandedOver(&a); result != "" {
+				rows = append(rows, []string{moment(a.FinishTS), nodes[i].Node, result})
+			}
+		}
+	}
+	if len(rows) > 0 {
+		slices.SortFunc(rows, slices.Compare)
+		p.heading(2, "Hand-overs"+scope)
+		p.table([]string{"When", "Node", "Result"}, rows)
+	}
+}
+
+func (p *report) settings(changed *record.Forecast, scope string) {
+	var rows [][]string
+	for _, c := range changed.Changes {
+		before, after := text.SettingValues(c.SettingChange)
+		rows = append(rows, []string{c.Name, text.SomeNodes(c.SomeNodes, 0), before, after})
+	}
+	if len(rows) > 0 {
+		p.heading(2, "Changed settings"+scope)
+		p.table([]string{"Setting", "Nodes", "Before", "After"}, rows)
+		p.leftOut(changed.MoreChanges, "change", "nodes -o json")
+	}
 }
 
 func failedIn(run *record.Run) int {

@@ -9,12 +9,14 @@ export interface Action {
   cancel_code?: string
   cancel_until?: string
   cannot_stop?: boolean
+  changed?: SettingChange[]
   deadline_ts: string
   digest?: Digest
   effect?: string
   error?: Error
   exit_code?: number
   finish_ts?: string
+  hand_over?: HandOver
   id: string
   journal_id?: string
   kind: string
@@ -36,6 +38,16 @@ export interface Action {
   timeout: string
   unsettled?: boolean
   warning?: string
+}
+
+export interface SettingChange {
+  after?: string
+  after_unknown?: boolean
+  before?: string
+  file?: string
+  hidden?: boolean
+  line?: number
+  name: string
 }
 
 export interface Digest {
@@ -61,6 +73,11 @@ export interface Explanation {
   headline: string
 }
 
+export interface HandOver {
+  pause_ms?: number
+  to?: string
+}
+
 export interface SecretRef {
   at: number
   name: string
@@ -75,16 +92,6 @@ export interface StartReport {
   not_checked?: string
   unchanged?: string[]
   unpredicted?: UnpredictedChange[]
-}
-
-export interface SettingChange {
-  after?: string
-  after_unknown?: boolean
-  before?: string
-  file?: string
-  hidden?: boolean
-  line?: number
-  name: string
 }
 
 export interface Harm {
@@ -497,6 +504,7 @@ export interface Conclusion {
 export interface Omission {
   code: string
   count: number
+  forgotten?: boolean
   need?: string
   nodes: string[]
   unwatched?: string
@@ -733,6 +741,12 @@ export interface Caveat {
   code: string
   message: string
   offline?: boolean
+  reason?: Reason
+}
+
+export interface Reason {
+  advice?: string
+  cause: string
 }
 
 export interface Certificate {
@@ -795,10 +809,17 @@ export interface Checkup {
 export interface Condition {
   cluster: string
   excused?: string[]
+  failover?: Failover
   findings?: ClusterFinding[]
   unchecked?: number
   writes_excused?: boolean
   writes_unknown?: boolean
+}
+
+export interface Failover {
+  from: string
+  to: string
+  ts: string
 }
 
 export interface ClusterFinding {
@@ -901,6 +922,7 @@ export interface Child {
 
 export interface OmissionReason {
   code: string
+  forgotten?: boolean
   need?: string
   unwatched?: string
 }
@@ -1146,6 +1168,7 @@ export interface Guest {
 }
 
 export interface Upkeep {
+  aliases?: string[]
   boot_ts?: string
   caveats?: Caveat[]
   certificates?: Certificate[]
@@ -1165,6 +1188,8 @@ export interface Upkeep {
   needs_restart?: string
   next_start?: NextStart
   other_work?: OtherWork[]
+  product?: string
+  reasons?: Reason[]
   restart_cures?: boolean
   restart_unknown?: string
   side?: Side
@@ -1426,6 +1451,20 @@ export interface HistoryEntry {
   unplanned?: boolean
 }
 
+export interface HistoryLine {
+  entries?: HistoryEntry[]
+  id?: string
+  kind: string
+  last_ts: string
+  lasts?: boolean
+  nodes?: string[]
+  run_id?: string
+  severity?: string
+  state?: string
+  text: string
+  ts: string
+}
+
 export interface HoldRequest {
   /** The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate. */
   by_node?: boolean
@@ -1611,6 +1650,13 @@ export interface ListFreeze {
 
 export interface ListHistoryEntry {
   items: HistoryEntry[]
+  next_cursor: string
+  /** True if only unfinished runs are listed, because the primary store is unavailable. */
+  partial?: boolean
+}
+
+export interface ListHistoryLine {
+  items: HistoryLine[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
@@ -2001,7 +2047,7 @@ export interface ScheduleWait {
 }
 
 export interface LoginCodeAnswer {
-  /** A one-time code. To log in, open /#code=… at this replica. */
+  /** A one-time code. To log in, open /#code=… at this replicore process. */
   code: string
   expire_ts: string
 }
@@ -2196,17 +2242,21 @@ export interface Plan {
   left_out?: string[]
   maintenance?: PlanMaintenance
   no_probe?: string[]
+  node_count?: number
   nodes?: string[]
   objections?: Error[]
   observed_ts: string
   other_work?: Error[]
+  overridden?: string[]
   override?: PlanOverride
   params: {
     [k: string]: unknown
   }
   playbook: PlanPlaybook
+  products?: string[]
   run_id?: string
   stages: PlanStage[]
+  summary?: PlanSummary
   together?: string[][]
   undecided?: PlanUndecided[]
   untouched?: string[]
@@ -2281,6 +2331,7 @@ export interface PlanWindows {
 
 export interface PlanFreeze {
   name: string
+  overridden?: boolean
   reason?: string
   until?: string
 }
@@ -2381,6 +2432,15 @@ export interface PlanHealth {
 export interface PlanPick {
   at_least: number
   count: number
+}
+
+export interface PlanSummary {
+  headline: string
+  left_out?: string[]
+  not_checked?: string[]
+  reasons?: Explanation[]
+  verdict?: string
+  warnings?: Explanation[]
 }
 
 export interface PlanUndecided {

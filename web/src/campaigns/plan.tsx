@@ -3,6 +3,8 @@ import type {CampaignPlan, CampaignStage, Plan} from '../api/types'
 import {pathOf} from '../clusters/links'
 import {count} from '../data/runs'
 import {pairs} from '../ui/facts'
+import {Effects} from '../start/plan'
+import {Verdict} from '../start/verdict'
 import {Message} from '../ui/message'
 import {Table} from '../ui/table'
 
@@ -21,20 +23,13 @@ export function concerned(campaign: CampaignPlan): string {
 export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campaign: CampaignPlan; children: ComponentChildren}): JSX.Element {
   return (
     <section class="plan">
-      <div class="title">
-        <h2>
-          Plan: {plan.where ? concerned(campaign) : `${count(taken(campaign), 'cluster')} in ${count(campaign.stages.length, 'stage')}`}
-        </h2>
-        {children}
-      </div>
+      <Verdict plan={plan}>{children}</Verdict>
       <p class="soft">
+        {plan.where ? concerned(campaign) : `${count(taken(campaign), 'cluster')} in ${count(campaign.stages.length, 'stage')}`}.{' '}
         {plan.where
           ? 'These nodes match now. Each cluster selects its nodes again when its turn comes. The first failure ends the campaign.'
           : 'The plan uses the labels that the clusters have now, and assumes that every run succeeds.'}
       </p>
-      {[plan.error, ...(plan.warnings ?? [])].map((one, i) => one && <p key={i} class="warning"><Message of={one} /></p>)}
-      <LeftOut why="No stage selects" clusters={campaign.unselected} />
-      <LeftOut why="Skipped for having no nodes:" clusters={campaign.without_nodes} />
       <ol class="stages">
         {campaign.stages.map((stage) => (
           <li key={stage.name}>
@@ -42,22 +37,8 @@ export function CampaignPlanView({plan, campaign, children}: {plan: Plan; campai
           </li>
         ))}
       </ol>
+      <Effects plan={plan} />
     </section>
-  )
-}
-
-const shownNames = 10
-
-/** LeftOut lists the clusters that get no run, after the reason. A long list is collapsed. */
-function LeftOut({why, clusters = []}: {why: string; clusters: string[] | undefined}): JSX.Element | null {
-  if (clusters.length === 0) return null
-  const text = `${why} ${count(clusters.length, 'cluster')}`
-  if (clusters.length <= shownNames) return <p class="warning">{`${text} (${clusters.join(', ')}).`}</p>
-  return (
-    <details class="warning">
-      <summary>{text}</summary>
-      {clusters.join(', ')}
-    </details>
   )
 }
 

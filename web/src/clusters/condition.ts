@@ -9,6 +9,8 @@ export const problemsOf = (of: Pick<Condition, 'findings'> | undefined): Cluster
 /** lookOf returns the state whose icon and colour a finding has. */
 export const lookOf = ({severity}: ClusterFinding): string => severity.toUpperCase()
 
+export const isOutage = ({code}: ClusterFinding): boolean => code === 'writes_down'
+
 const statusCodes = ['node_unhealthy', 'node_unreachable', 'node_disabled', 'hold_overdue']
 
 /** besideStatus returns the problems of a node, without those that would repeat the status next to them. */

@@ -1,9 +1,9 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import {ask, pathWith} from '../api/client'
+import {ask} from '../api/client'
 import type {Differences} from '../api/types'
 import {useLast, useLoaded} from '../data/load'
-import {query, setQuery} from '../router'
+import {setQuery} from '../router'
 import {ForecastView, listed} from '../start/settings'
 import {CommandLine} from '../ui/command_line'
 import {Message} from '../ui/message'
@@ -11,19 +11,18 @@ import {Problems} from '../ui/problems'
 import {Ago} from '../ui/time'
 import {pathOf} from './links'
 
-/** ClusterDifferences shows in what the nodes of a cluster differ. It polls versions and attributes, and reads settings only on request. */
+/** ClusterDifferences shows in what the nodes of a cluster differ. It does not poll, because it asks the servers for their settings. */
 export function ClusterDifferences({cluster}: {cluster: string}): JSX.Element {
-  const settings = query.value.has('settings')
   const [round, setRound] = useState(0)
-  const get = async () => ({...(await ask<Differences>(pathWith(pathOf(cluster) + '/differences', {settings: String(settings)}), undefined)), read: Date.now()})
-  const loaded = useLoaded(`differences ${settings} ${round}`, get, settings ? 0 : 10_000)
+  const get = async () => ({...(await ask<Differences>(pathOf(cluster) + '/differences?settings=true', undefined)), read: Date.now()})
+  const loaded = useLoaded('differences ' + round, get, 0)
   const shown = useLast(loaded.value.value)
   return (
     <section class="differences" aria-label="Differences">
       <div class="title">
-        <p class="soft">{settings && shown?.restart ? <>Versions, attributes and settings, read <Ago ts={shown.read} />.</> : 'Versions and attributes. The settings are read from the servers on request.'}</p>
-        <button type="button" class={settings ? undefined : 'main'} onClick={() => (settings ? setRound(round + 1) : setQuery({settings: 'read'}))}>
-          {settings ? 'Read again' : 'Compare the settings too'}
+        <p class="soft">{shown && <>Versions, attributes and settings, read <Ago ts={shown.read} />.</>}</p>
+        <button type="button" onClick={() => setRound(round + 1)}>
+          Read again
         </button>
       </div>
       <Problems of={[loaded]} />

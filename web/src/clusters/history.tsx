@@ -1,5 +1,5 @@
 import type {JSX} from 'preact'
-import type {HistoryEntry} from '../api/types'
+import type {HistoryLine} from '../api/types'
 import {utc} from '../data/clock'
 import {placeAt} from '../data/history'
 import {usePages} from '../data/pages'
@@ -13,29 +13,30 @@ import {pathOf} from './links'
 
 const periods = [['', 'Any time'], ['12h', 'Last 12 hours'], ['24h', '24 hours'], ['7d', '7 days']] as const
 
-/** looks maps each kind of entry to the state whose icon and colour it has. */
+/** looks maps the kinds of lines without a severity to the states whose icons and colours they have. */
 const looks: Record<string, string> = {
-  joined: 'ADDED', disabled: 'DISABLED', down: 'UNHEALTHY', silent: 'UNREACHABLE', up: 'HEALTHY', primary: 'NEW_ROLE', role: 'NEW_ROLE',
-  writes_down: 'WRITES_DOWN', writes_up: 'HEALTHY', restart: 'RESTARTED', reboot: 'RESTARTED', version: 'NEW_VERSION', interrupted: 'RETRIED',
-  finding: 'WARNING', finding_ended: 'NO_LONGER_FOUND',
+  joined: 'ADDED', disabled: 'DISABLED', up: 'HEALTHY', primary: 'NEW_ROLE', role: 'NEW_ROLE', restart: 'RETRIED', reboot: 'RETRIED', version: 'NEW_VERSION',
+  interrupted: 'RETRIED', finding_ended: 'NO_LONGER_FOUND',
 }
 
-function lookOf({kind, state, to, unplanned}: HistoryEntry): string {
-  if (kind === 'primary' && unplanned) return 'FAILOVER'
-  if (kind === 'writes_up' && to !== 'up') return 'UNKNOWN'
+function lookOf({kind, state, severity}: HistoryLine): string {
+  if (severity) return kind === 'primary' ? 'FAILOVER' : severity.toUpperCase()
   if (kind === 'hold' && state === 'DONE') return 'RELEASED'
   return state ? shownActivity(state) : (looks[kind] ?? 'GAP')
 }
 
 const formatted = (ts: string, parts: Intl.DateTimeFormatOptions): string => new Date(ts).toLocaleString('en-GB', {...parts, ...(utc.value && {timeZone: 'UTC'})})
-const dayOf = ({ts}: HistoryEntry): string => formatted(ts, {weekday: 'long', day: 'numeric', month: 'long'})
+const headingOf = ({ts, lasts}: HistoryLine): string => lasts ? 'Still going on' : formatted(ts, {weekday: 'long', day: 'numeric', month: 'long'})
 
-/** ClusterHistory lists what has happened in a cluster, day by day. */
+/** placeOf sorts what still lasts before any time. */
+const placeOf = ({ts, id, lasts}: HistoryLine): string => (lasts ? 'now' : placeAt(ts, id!))
+
+/** ClusterHistory lists what still lasts in a cluster, and then what has happened, day by day. */
 export function ClusterHistory({cluster}: {cluster: string}): JSX.Element {
   const since = query.value.get('since') ?? ''
-  const {rows, newest, older, newer, problem} = usePages<HistoryEntry>(pathOf(cluster) + '/history', {since, limit: 100}, ({ts, id}) => placeAt(ts, id), 5000)
-  const days = new Map<string, HistoryEntry[]>()
-  for (const entry of rows ?? []) days.get(dayOf(entry))?.push(entry) ?? days.set(dayOf(entry), [entry])
+  const {rows, newest, older, newer, problem} = usePages<HistoryLine>(pathOf(cluster) + '/history/lines', {since, limit: 100}, placeOf, 5000)
+  const days = new Map<string, HistoryLine[]>()
+  for (const line of rows ?? []) days.get(headingOf(line))?.push(line) ?? days.set(headingOf(line), [line])
   return (
     <section class="cluster-history" aria-label="History">
       <div class="periods" role="group" aria-label="Period">
@@ -51,12 +52,12 @@ export function ClusterHistory({cluster}: {cluster: string}): JSX.Element {
           Newer entries
         </button>
       )}
-      {[...days].map(([day, entries]) => (
+      {[...days].map(([day, lines]) => (
         <section key={day}>
           <h2>{day}</h2>
           <ol class="card">
-            {entries.map((entry) => (
-              <Entry key={entry.id} of={entry} />
+            {lines.map((line, i) => (
+              <Line key={line.id ?? i} of={line} />
             ))}
           </ol>
         </section>
@@ -73,16 +74,35 @@ export function ClusterHistory({cluster}: {cluster: string}): JSX.Element {
   )
 }
 
-function Entry({of}: {of: HistoryEntry}): JSX.Element {
-  const {ts, kind, run_id, nodes = []} = of
+const timeOf = (ts: string): JSX.Element => (
+  <time dateTime={ts} title={ts}>
+    {formatted(ts, {timeStyle: 'medium'})}
+  </time>
+)
+
+function Line({of}: {of: HistoryLine}): JSX.Element {
+  const {ts, kind, run_id, nodes = [], entries = []} = of
+  const text = <Message of={{explanation: {headline: of.text}}} />
   return (
     <li class={styleOf(lookOf(of)).tone} data-kind={kind}>
-      <time dateTime={ts} title={ts}>
-        {formatted(ts, {timeStyle: 'medium'})}
-      </time>
+      {timeOf(ts)}
       <Sign state={lookOf(of)} />
       <div>
-        <Message of={of} />
+        {entries.length > 1 || entries[0]?.explanation?.cause ? (
+          <details>
+            <summary>{text}</summary>
+            {entries.map((entry) => (
+              <div key={entry.id}>
+                {timeOf(entry.ts)}
+                <p>
+                  <Message of={entry} />
+                </p>
+              </div>
+            ))}
+          </details>
+        ) : (
+          text
+        )}
       </div>
       {run_id ? (
         <a data-row href={'/runs/' + run_id}>

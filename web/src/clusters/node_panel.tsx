@@ -7,6 +7,7 @@ import {useLoaded} from '../data/load'
 import {useMay} from '../data/rights'
 import {PendingUpdates} from '../fleet/behind'
 import {NodeHistory} from '../history/node'
+import {StartLink} from '../playbooks/start_link'
 import {Banner} from '../ui/banner'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
@@ -22,19 +23,25 @@ import {NodeHold} from './hold'
 import {pathOf, pathOfNode} from './links'
 import {Lag, roleOf, Version} from './node_card'
 import {lagOf, objectionOf, statusOf} from './statuses'
+import {maySucceed, primariesOf, switchoverPlaybook} from './switchover'
 
 interface Props {
   node: PictureNode
+  /** All nodes of the cluster. */
+  nodes: Node[]
   condition: Condition | undefined
   again: () => void
   close: () => void
 }
 
 /** NodePanel shows a node's facts, history and commands. */
-export function NodePanel({node, condition, again, close}: Props): JSX.Element {
+export function NodePanel({node, nodes, condition, again, close}: Props): JSX.Element {
   const args = ['--cluster', node.cluster_id]
   const {upkeep, present} = node
   const current = node.silent || node.status === 'UNREACHABLE' ? undefined : upkeep
+  const primaries = primariesOf(nodes)
+  const stays = upkeep?.switchover?.impossible
+  const switchover = (param: string, label: string) => <StartLink label={label} playbook={switchoverPlaybook} cluster={node.cluster_id} query={{[param]: node.node_id}} />
   const renamed = useLoaded('new name ' + present, async () => (present ? undefined : (await read<Node>(pathOfNode(node.cluster_id, node.node_id))).renamed_to), 0).value.value
   return (
     <Panel kind="Node" name={node.node_id} close={close}>
@@ -50,6 +57,8 @@ export function NodePanel({node, condition, again, close}: Props): JSX.Element {
       )}
       {node.silent && <Banner like="UNKNOWN">These facts are stale, because the agent does not answer: {node.silent}</Banner>}
       <div class="commands node-commands">
+        {primaries.includes(node) && !stays && switchover('p.from', 'Move the primary…')}
+        {maySucceed(node, primaries) && switchover('p.to', 'Make it the primary…')}
         <NodeHold node={node} again={again} />
         <Commands node={node} again={again} />
       </div>
@@ -62,6 +71,7 @@ export function NodePanel({node, condition, again, close}: Props): JSX.Element {
           ['version', node.store_version && <Version of={node.store_version} older={node.older} />],
           ['writes', upkeep?.driver && (current?.writes ? [current.writes.state + (current.writes.cause ? ':' : ''), current.writes.cause, current.writes.advice].join(' ') : 'unknown')],
           ['other work', current?.other_work?.map((work) => <p key={work.what}>{work.what}; began <Ago ts={work.since} />. {work.advice}</p>)],
+          ['no switchover', stays],
           ['hand-over blocked', current?.hand_over_blocked],
           ['unsafe to stop', objectionOf(node)],
           ['restart due', upkeep?.needs_restart ?? (upkeep?.restart_unknown && 'unknown: ' + upkeep.restart_unknown)],

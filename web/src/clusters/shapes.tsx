@@ -15,8 +15,9 @@ const maxBranches = 4
 
 function Tree({shard, named, cards}: {shard: PictureShard; named: boolean; cards: Cards}): JSX.Element {
   const names = (copies: typeof shard.copies): string[] => copies.map((copy) => copy.node)
-  const primaries = shard.copies.filter((copy) => copy.role === 'PRIMARY')
-  const others = shard.copies.filter((copy) => copy.role !== 'PRIMARY')
+  const known = shard.copies.filter((copy) => copy.role === 'PRIMARY')
+  const primaries = known.filter((copy) => !copy.last || known.every(({last}) => last)) // a dead primary stays on top until it has a successor
+  const others = shard.copies.filter((copy) => !primaries.includes(copy))
   const linked = others.filter((copy) => copy.source)
   // The horizontal line reaches from the primary, in the middle, to the outermost branches.
   const centres = [50, ...linked.map((copy) => ((others.indexOf(copy) + 0.5) * 100) / others.length)]

@@ -43,12 +43,14 @@ export interface Tile {
   runs: Run[]
 }
 
+export const failoverOf = (tile: Tile) => tile.cluster.condition?.failover
+
 /** The kinds of tiles, most urgent first. A tile can belong to several kinds. */
 export const kinds = {
   unhealthy: (tile: Tile): boolean => Boolean(tile.worst),
   busy: (tile: Tile): boolean => tile.runs.length > 0,
   frozen: (tile: Tile): boolean => tile.freezes.length > 0,
-  quiet: (tile: Tile): boolean => verdictOf(tile.cluster)[0] === 'HEALTHY' && tile.runs.length + tile.freezes.length === 0,
+  quiet: (tile: Tile): boolean => verdictOf(tile.cluster)[0] === 'HEALTHY' && tile.runs.length + tile.freezes.length === 0 && !failoverOf(tile),
 }
 
 /** tilesOf returns a tile for each cluster, most urgent first. Equally urgent clusters keep their order. */
@@ -58,7 +60,7 @@ export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
     if (!run.campaign) runs.get(run.cluster)?.push(run) ?? runs.set(run.cluster, [run])
   }
   const rank = (tile: Tile): number =>
-    [tile.worst?.severity === 'error', tile.worst, tile.runs.some(needsPerson), kinds.busy(tile), tile.cluster.condition?.excused, kinds.frozen(tile), true].findIndex(Boolean)
+    [tile.worst?.severity === 'error', tile.worst, tile.runs.some(needsPerson), failoverOf(tile), kinds.busy(tile), tile.cluster.condition?.excused, kinds.frozen(tile), true].findIndex(Boolean)
   return clusters
     .map((cluster) => ({cluster, worst: problemsOf(cluster.condition)[0], freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
     .sort((a, b) => rank(a) - rank(b))

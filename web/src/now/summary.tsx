@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {lookOf} from '../clusters/condition'
 import {styleOf, Sign} from '../ui/state'
-import {kinds, type Sorted, type Tile} from './picture'
+import {failoverOf, kinds, type Sorted, type Tile} from './picture'
 
 /** Summary shows a count for each list on the screen, as a link to that list. Only counts of problems are coloured. */
 export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Element {
@@ -10,6 +10,7 @@ export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Ele
     ['person', 'NEEDS_APPROVAL', lists.person.length, 'run needs a person', 'runs need a person'],
     ['failed', 'FAILED', lists.failed.length, 'failed run', 'failed runs'],
     ['clusters', worst ? lookOf(worst) : 'HEALTHY', tiles.filter(kinds.unhealthy).length, 'cluster with problems', 'clusters with problems'],
+    ['clusters', 'FAILOVER', tiles.filter(failoverOf).length, 'cluster had a failover', 'clusters had a failover'],
     ['waiting', 'WAITING', lists.waiting.length, 'waiting'],
     ['running', 'RUNNING', lists.running.length, 'running'],
     ['held', 'HELD', lists.held.length, 'held node', 'held nodes'],

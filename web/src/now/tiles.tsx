@@ -7,9 +7,9 @@ import {count, titleOf} from '../data/runs'
 import {query, setQuery} from '../router'
 import {listedState} from '../run/figures'
 import {Sign, State, styleOf, wordsOf} from '../ui/state'
-import {Time} from '../ui/time'
+import {Ago, Time} from '../ui/time'
 import {More} from './part'
-import {kinds, needsPerson, type Tile} from './picture'
+import {failoverOf, kinds, needsPerson, type Tile} from './picture'
 import {StageBar} from './progress'
 
 /** shown is how many tiles there are until the user asks for all. */
@@ -59,6 +59,7 @@ export function Tiles({tiles}: {tiles: Tile[]}): JSX.Element {
 
 function ClusterTile({tile}: {tile: Tile}): JSX.Element {
   const {cluster, worst, freezes, runs} = tile
+  const failover = failoverOf(tile)
   const tone = worst ? styleOf(lookOf(worst)).tone : runs.some(needsPerson) ? 'warn' : ''
   return (
     <li class={'tile ' + tone}>
@@ -68,6 +69,17 @@ function ClusterTile({tile}: {tile: Tile}): JSX.Element {
       <div>
         <Health of={cluster} />
       </div>
+      {failover && (
+        <div>
+          <Sign state="FAILOVER" />
+          <a href={pathOf(cluster.cluster_id) + '?view=history'} title={`from ${failover.from} to ${failover.to}`}>
+            failover to {failover.to}
+          </a>
+          <span class="soft">
+            <Ago ts={failover.ts} />
+          </span>
+        </div>
+      )}
       {freezes.slice(0, 1).map(({name, reason, until_ts}) => (
         <div key={name} title={reason}>
           <State of="FROZEN" />

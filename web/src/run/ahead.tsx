@@ -1,9 +1,11 @@
 import type {JSX} from 'preact'
 import type {Changes, Plan, Run} from '../api/types'
 import {PlannedClusters} from '../campaigns/plan'
-import {needsApproval, openStage} from '../data/runs'
-import {Review} from '../start/plan'
+import {isOutage, problemsOf} from '../clusters/condition'
+import {needsApproval, openStage, outagesOf} from '../data/runs'
+import {Changes as ChangedSettings, Effects} from '../start/plan'
 import {PlannedStage} from '../start/stage'
+import {Reasons} from '../start/verdict'
 import {causedBy, Message} from '../ui/message'
 import {Sign} from '../ui/state'
 import {Time} from '../ui/time'
@@ -42,17 +44,20 @@ const isEmpty = (plan: Plan): boolean => plan.stages.length + (plan.campaign?.st
 /** RestOfRun shows the remaining stages of a run, and warnings about anything that may delay them. */
 export function RestOfRun({run, plan}: {run: Run; plan: Plan}): JSX.Element {
   const open = openStage(run)
+  const inBanner = problemsOf(plan.condition).filter((one) => isOutage(one) && outagesOf(run).some(({shard}) => shard === one.shard))
   return (
     <>
-      <Review plan={needsApproval(run) ? plan : {...plan, warnings: [], clients: [], disabled: [], no_probe: []}} />
+      <Reasons plan={plan} known={needsApproval(run) ? [] : [...(plan.warnings ?? []), ...inBanner, ...outagesOf(run)]} />
+      <ChangedSettings plan={plan} />
       {plan.stages.map((stage) => (
-        <PlannedStage key={keyOf(stage)} stage={stage} begun={open && keyOf(open) === keyOf(stage)} />
+        <PlannedStage key={keyOf(stage)} plan={plan} stage={stage} begun={open && keyOf(open) === keyOf(stage)} />
       ))}
       {plan.campaign?.stages.map((stage) => (
         <div key={stage.name} class="planned">
           <PlannedClusters stage={stage} />
         </div>
       ))}
+      <Effects plan={needsApproval(run) ? plan : {...plan, clients: []}} />
       {isEmpty(plan) && <p class="empty">No further batch will open.</p>}
     </>
   )

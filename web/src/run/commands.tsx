@@ -2,6 +2,7 @@ import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import type {Cancel, Offer, Resume, Retry, Run} from '../api/types'
 import {flagsOf, isVariant, Variant} from '../campaigns/variant'
+import {Release} from '../clusters/hold'
 import type {Live} from '../data/live'
 import {useLast} from '../data/load'
 import {count, isFinal, placeOf, messageOf, unitOf, failureStates} from '../data/runs'
@@ -49,7 +50,7 @@ function buttonOf(offer: Offer, run: Run): string {
   if (offer.verb !== 'retry' || offer.nodes === 0 || offer.override) return nameOf(offer)
   const n = offer.nodes.toLocaleString('en')
   const failed = failureStates.reduce((sum, state) => sum + (run.counts[state] ?? 0), 0)
-  return offer.failed || offer.nodes === failed || (!isFinal(run) && !run.campaign) ? `Retry ${n} failed` : offer.nodes === 1 ? `Retry 1 ${unitOf(run)}` : `Retry all ${n}`
+  return offer.failed ? `Retry only ${n} failed` : offer.nodes === failed || (!isFinal(run) && !run.campaign) ? `Retry ${n} failed` : `Continue with ${count(offer.nodes, unitOf(run))}`
 }
 
 interface Props {
@@ -60,12 +61,10 @@ interface Props {
   ahead: Ahead
 }
 
-/** Commands shows a button for each command that the server offers. "Retry failed" precedes "Retry all", and overrides come last. */
+/** Commands shows a button for each command that the server offers. The main button continues the whole run, and overrides come last. */
 export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element {
   const [chosen, setChosen] = useState<{offer: Offer; nodes?: string[]}>()
   const buttons = offers.filter((offer) => !offer.kill && !offer.override && (!isVariant(offer) || !plain(offers, offer)))
-  const failed = buttons.findIndex((offer) => offer.failed)
-  if (failed > 0) buttons.splice(buttons.findIndex((offer) => offer.verb === 'retry'), 0, ...buttons.splice(failed, 1))
   useAsked(buttons.map(({verb}) => verb), (verb) => setChosen({offer: buttons.find((offer) => offer.verb === verb)!}))
   const kill = offers.find((offer) => offer.kill)
   const retryChosen = (): void => {
@@ -76,6 +75,7 @@ export function Commands({live, run, offers, choice, ahead}: Props): JSX.Element
   return (
     <>
       <div class="commands">
+        {run.hold && !isFinal(run) && <Release hold={run.hold} again={() => void live.refresh()} />}
         {buttons.map((offer, i) => (
           <button key={offer.verb + offer.failed} type="button" class={endsSomething(offer) ? 'danger' : i === 0 && goesOn(offer) ? 'main' : undefined} onClick={() => setChosen({offer})}>
             {buttonOf(offer, run)}…

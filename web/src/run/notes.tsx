@@ -22,7 +22,7 @@ export function Notes({run}: {run: Run}): JSX.Element {
       {run.activity === 'WAITING' && run.waiting && <Waits wait={run.waiting} />}
       {run.hold && !isFinal(run) && (
         <p class="soft">
-          <a href={pathWith(pathOf(run.cluster), {node: run.hold.node})}>See or release node {run.hold.node}</a>
+          <a href={pathWith(pathOf(run.cluster), {node: run.hold.node})}>See node {run.hold.node}</a>
         </p>
       )}
       {run.parent && (

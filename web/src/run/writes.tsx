@@ -1,5 +1,6 @@
 import type {JSX} from 'preact'
 import {pathWith, read, type Query} from '../api/client'
+import type {Explained} from '../api/problem'
 import type {List, Run} from '../api/types'
 import {useLoaded} from '../data/load'
 import {count, isFinal, messageOf, openStates, outagesOf, placeOf, titleOf} from '../data/runs'
@@ -55,9 +56,25 @@ export function OpenOutages({of}: {of: Query}): JSX.Element {
   return <ListedOutages runs={open.value.value?.items} />
 }
 
-/** RunMessage is the message of a run in a list. An outage takes the place of everything else. */
+/** besideOutage returns a run's message without what the banner about an outage says already. */
+export function besideOutage(run: Run): Explained {
+  const whole = messageOf(run)
+  const told = outagesOf(run)[0]?.explanation
+  if (!told || !whole.explanation || isFinal(run)) return whole
+  const {headline, cause, advice} = whole.explanation
+  return {
+    explanation: {
+      ...whole.explanation,
+      headline: headline === told.headline ? 'waiting until writes work again' : headline,
+      cause: cause?.filter((line) => !told.cause?.includes(line)),
+      advice: advice?.replace(told.advice ?? '', '').trim(),
+    },
+  }
+}
+
+/** RunMessage is the message of a run in a list. It names an outage only if the run has ended, because an open run has a banner. */
 export function RunMessage({run}: {run: Run}): JSX.Element {
-  return <Message of={outagesOf(run)[0] ?? messageOf(run)} />
+  return <Message of={(isFinal(run) && outagesOf(run)[0]) || besideOutage(run)} />
 }
 
 /** Writes gives the state of writes and the longest pause. It shows nothing for a campaign, or a run whose nodes have no driver. */

@@ -2,6 +2,7 @@ import type {JSX} from 'preact'
 import {useMemo, useState} from 'preact/hooks'
 import {problemFrom, read} from '../api/client'
 import type {ClusterDocument, Condition, PictureNode} from '../api/types'
+import {isOutage} from '../clusters/condition'
 import {ClusterDifferences} from '../clusters/differences'
 import {ClusterCondition} from '../clusters/findings'
 import {ClusterHistory} from '../clusters/history'
@@ -50,7 +51,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
   const view = viewOf(views)
   const shown = open === undefined ? undefined : nodes?.find((node) => node.node_id === open)
   return (
-    <WithPanel panel={shown && <NodePanel key={open} node={shown} condition={condition.value.value} again={again} close={() => setQuery({node: undefined})} />}>
+    <WithPanel panel={shown && <NodePanel key={open} node={shown} nodes={nodes!} condition={condition.value.value} again={again} close={() => setQuery({node: undefined})} />}>
       <div class="title">
         <h1>
           <a href="/clusters">Clusters</a> <span class="soft">/</span> {cluster}
@@ -63,7 +64,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <InviteButton cluster={cluster} />
         </div>
       </div>
-      <OpenOutages of={{cluster}} />
+      {!condition.value.value?.findings?.some(isOutage) && <OpenOutages of={{cluster}} />}
       {(labels || spec.description) && (
         <p>
           <LabelLinks of={labels} /> {spec.description}

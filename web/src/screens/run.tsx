@@ -22,7 +22,7 @@ import {useOffers} from '../run/offers'
 import {followedStage, useAhead, useSpecs} from '../run/plan'
 import {Progress, wholeRun} from '../run/progress'
 import {Stages} from '../run/stages'
-import {Outages} from '../run/writes'
+import {besideOutage, Outages} from '../run/writes'
 import {FailedNodes} from '../run/failed_nodes'
 import {CopyReport} from '../timeline/report'
 import {Timeline} from '../timeline/timeline'
@@ -76,7 +76,7 @@ function Shown({live, run}: {live: Live; run: Run}): JSX.Element {
         <div class={'card run-lead ' + styleOf(shownState(run)).tone}>
           <div class="run-reason">
             <p class="sentence">
-              <State of={shownState(run)} /> <span><Message of={messageOf(run)} /></span>
+              <State of={shownState(run)} /> <span><Message of={besideOutage(run)} /></span>
             </p>
             <Notes run={run} />
           </div>

@@ -8,15 +8,17 @@ import {Findings} from '../clusters/findings'
 import {isPattern, scopeOf} from '../clusters/selector'
 import {useLoaded} from '../data/load'
 import {count, isCampaign} from '../data/runs'
-import {atField, givenParams, paramArgs, ParamFields, Refused, type Refusal} from '../playbooks/params'
+import {atField, givenParams, paramArgs, Refused, type Refusal} from '../playbooks/params'
 import {Field, useFocusOnProblem} from '../playbooks/field'
 import {go, query, setQuery} from '../router'
+import {StartParams} from '../start/params'
 import {isRefused, PlanView, touched} from '../start/plan'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Message} from '../ui/message'
 import {Problems} from '../ui/problems'
 import {LinkedText} from '../ui/linked_text'
+import {Sign} from '../ui/state'
 import {Time} from '../ui/time'
 import type {Screen} from './screen'
 
@@ -164,7 +166,7 @@ function Start(): JSX.Element {
               problem={tries && !given.get('cluster') ? 'Choose a cluster.' : undefined}
             />
           )}
-          <ParamFields of={params} values={request?.params ?? {}} set={(name, value) => setQuery({['p.' + name]: value})} refusal={refusal} />
+          {request && <StartParams key={playbook.name} playbook={playbook} cluster={several ? undefined : request.cluster} values={request.params} refusal={refusal} />}
           {playbook && (
             <details key={campaign} open={isPartial}>
               <summary>{several ? 'Only some clusters' : 'Only a part of the cluster'}</summary>
@@ -185,6 +187,11 @@ function Start(): JSX.Element {
           </button>
         </form>
         <section class={plan || refused ? 'card' : 'card unplanned'}>
+          {refused && !plan && (
+            <h2 class="verdict">
+              <Sign state="ERROR" /> {request!.playbook}: {refused.isTransient || refused.status >= 500 ? 'no plan' : 'refused'}
+            </h2>
+          )}
           {refused && !badWhere && <Refused by={refused} params={params} />}
           {plan ? (
             plan.campaign ? <CampaignPlanView plan={plan} campaign={plan.campaign}>{actions}</CampaignPlanView> : <PlanView plan={plan}>{actions}</PlanView>

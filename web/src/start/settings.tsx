@@ -4,17 +4,22 @@ import {type Column, Table} from '../ui/table'
 
 export const listed = ({nodes, count}: SomeNodes): string => nodes.join(', ') + (count > nodes.length ? ` and ${count - nodes.length} more` : '')
 
-/** ForecastView shows which settings a run would change. A refused run never says that nothing changes, because its server may not even start. */
-export function ForecastView({of: {nodes: all, changes = [], more_changes, not_checked = [], left_out}, refused}: {of: Forecast; refused: boolean}): JSX.Element {
-  const names = (some: SomeNodes): string => (some.count === all && all > 1 ? `all ${all} nodes` : listed(some))
+const among = (all: number, some: SomeNodes): string => (some.count === all && all > 1 ? `all ${all} nodes` : listed(some))
+
+/** forecastChanges shows which settings a run would change. A refused run never says that nothing changes, because its server may not even start. */
+export function forecastChanges({nodes, changes, more_changes, not_checked}: Forecast, refused: boolean): JSX.Element | false {
+  if (!changes) return nodes > 0 && !not_checked && !refused && <p class="soft">The restart changes no setting.</p>
+  return <Changes title="The restart changes these settings" before="Now" rows={changes} more={more_changes} extra={[{name: 'Nodes', cell: (some) => among(nodes, some)}]} />
+}
+
+/** ForecastView shows the changes of a forecast, and what it could not check. */
+export function ForecastView({of, refused}: {of: Forecast; refused: boolean}): JSX.Element {
   return (
     <>
-      <Changes title="The restart changes these settings" before="Now" rows={changes} more={more_changes} extra={[{name: 'Nodes', cell: names}]} />
-      {all > 0 && changes.length + not_checked.length === 0 && !refused && <p class="soft">The restart changes no setting.</p>}
-      {left_out && <p class="soft">The run leaves out {listed(left_out)}, where a restart would change settings.</p>}
-      {not_checked.map((gap) => (
+      {forecastChanges(of, refused)}
+      {of.not_checked?.map((gap) => (
         <p key={gap.why} class="soft">
-          Settings not checked on {names(gap)}: {gap.why}
+          Settings not checked on {among(of.nodes, gap)}: {gap.why}
         </p>
       ))}
     </>

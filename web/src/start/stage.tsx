@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
-import type {PlanStage, PlanStep} from '../api/types'
+import type {Plan, PlanStage, PlanStep} from '../api/types'
 import {count} from '../data/runs'
 import {nameOf} from '../run/figures'
 import {causedBy, Message} from '../ui/message'
@@ -15,10 +15,26 @@ const more = 500
 
 export const batchesText = (n: number): string => (n === 1 ? '1 batch' : `${n.toLocaleString('en')} batches`)
 
-/** PlannedStage shows a stage's steps and planned batches. `begun` is true if the stage has already opened earlier batches. */
-export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}): JSX.Element {
+/**
+ * PlannedStage shows a stage's steps and planned batches. It folds the steps of a built-in playbook, because the reader has not written them.
+ * `begun` is true if the stage has already opened earlier batches.
+ */
+export function PlannedStage({plan, stage, begun}: {plan: Plan; stage: PlanStage; begun?: boolean}): JSX.Element {
   const nodes = stage.batches.reduce((sum, batch) => sum + batch.nodes.length, 0)
   const later = stage.at_run_time?.some((key) => key !== 'order_by')
+  const builtIn = plan.playbook.name.startsWith('builtin.')
+  const limits = [
+    stage.default_limit && `at most ${stage.default_limit} ${stage.groups?.length ? 'of a group ' : ''}down`,
+    stage.keeps_copies && 'each shard keeps its copies',
+    stage.max_failures > 0 && `at most ${stage.max_failures} may fail`,
+  ].filter(Boolean).join(', ')
+  const steps = (
+    <ol class="planned-steps" aria-label={'Steps of ' + stage.name}>
+      {stage.steps.map((step) => (
+        <Step key={step.name} step={step} batches={stage.batches} />
+      ))}
+    </ol>
+  )
   return (
     <div class="planned">
       <h3>
@@ -27,21 +43,20 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
           {later ? 'its nodes are known once the stages before it have run' : nodes ? `${count(nodes, begun ? 'more node' : 'node')} in ${batchesText(stage.batches.length)}` : 'no batch'}
           {stage.pass === 'cleanup' && ', even after a failure'}
           {stage.approval && (stage.approval.confirmation ? ', after a confirmation' : ', after an approval')}
-          {stage.default_limit ? `, at most ${stage.default_limit} ${stage.groups?.length ? 'of a group ' : ''}down` : ''}
-          {stage.keeps_copies && ', each shard keeps its copies'}
-          {stage.max_failures > 0 && `, at most ${stage.max_failures} may fail`}
+          {!builtIn && limits && ', ' + limits}
         </span>
       </h3>
-      {stage.guard?.holds === false && <p class="warning"><Message of={causedBy('The guard of this stage is not true now', stage.guard.error)} /></p>}
       {stage.health?.holds === false && !begun && <p class="warning"><Message of={causedBy('The health check of this stage would fail now', stage.health.error)} /></p>}
-      {stage.error && <p class="warning"><Message of={stage.error} /></p>}
-      <ol class="planned-steps" aria-label={'Steps of ' + stage.name}>
-        {stage.steps.map((step) => (
-          <Step key={step.name} step={step} batches={stage.batches} />
-        ))}
-      </ol>
+      {!builtIn && steps}
       {stage.at_run_time?.includes('order_by') && !later && <p class="soft">The order of its nodes is known only at run time.</p>}
       {stage.batches.length > 0 && <Batches batches={stage.batches} />}
+      {builtIn && (
+        <details>
+          <summary class="soft">Steps</summary>
+          {steps}
+          <p class="soft">{limits}</p>
+        </details>
+      )}
     </div>
   )
 }
@@ -49,8 +64,8 @@ export function PlannedStage({stage, begun}: {stage: PlanStage; begun?: boolean}
 /** actionName strips the agent's standard namespaces from the name of an action. */
 const actionName = (action: string): string => action.replace(/^(external\.)?agent\.replicante\.io\//, '')
 
-/** waitText names what a step waits for. It returns a keyword such as "restart" unchanged, and hides an expression. */
-export const waitText = (waitFor: string): string => (/^[a-z_ ]+$/.test(waitFor) ? waitFor : 'a condition')
+/** waitText says what a step waits for, if that is a keyword such as "restart". For an expression, it gives only the timeout. */
+export const waitText = (waitFor: string, timeout: string): string => 'waits for ' + (/^[a-z_ ]+$/.test(waitFor) ? waitFor : 'up to ' + timeout)
 
 function argsText(args: unknown): string {
   return Object.entries(args ?? {}).map(([name, value]) => `${name}=${typeof value === 'string' && /^\S+$/.test(value) ? value : JSON.stringify(value)}`).join(' ')
@@ -64,11 +79,10 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
   const args = taken.map((part) => argsText(part.args))
   const differ = args.some((text) => text !== args[0])
   const complete = nodes.every(({steps}) => steps.length > 0)
-  const only = taken.length === 0 ? 'currently on no node' : taken.length <= 3 ? 'currently only on ' + taken.map(({node}) => node).join(', ') : `currently on ${count(taken.length, 'node')}`
+  const only = taken.length === 0 ? 'currently skipped on all nodes' : taken.length <= 3 ? 'currently only on ' + taken.map(({node}) => node).join(', ') : `currently on ${count(taken.length, 'node')}`
   const notes = [
-    step.when && 'if its condition is true',
-    complete && taken.length < parts.length && only,
-    step.wait_for && `${step.action ? 'then ' : ''}waits for ${waitText(step.wait_for)}`,
+    complete && taken.length < parts.length ? only : step.when && 'may be skipped',
+    step.wait_for && `${step.action ? 'then ' : ''}${waitText(step.wait_for, step.timeout)}`,
     step.sleep && `sleeps for ${step.sleep}`,
     step.always && 'also after a failure',
     step.lost_after && `its agent may be silent for ${step.lost_after}`,
