@@ -58,8 +58,8 @@ func nodeState(n *record.Node) []string {
 	for i := range n.Findings {
 		details = append(details, finding(&n.Findings[i], time.Now())...)
 	}
-	if !strings.Contains(strings.Join(details, "\n"), n.StatusReason) {
-		state.Cause = []string{n.StatusReason}
+	if why := text.NodeStatus(n); why != nil && !strings.Contains(strings.Join(details, "\n"), why.Headline) {
+		state.Cause, state.Advice = append([]string{why.Headline}, why.Cause...), why.Advice
 	}
 	// A prediction is fresh, whereas a finding follows an edit only after some seconds.
 	if n.Restart != nil && !slices.ContainsFunc(n.Findings, func(f record.ClusterFinding) bool { return f.Code == record.FindingBadStart }) {

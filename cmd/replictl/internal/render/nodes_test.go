@@ -40,3 +40,13 @@ func TestNobodyReadsTheURLOfAnAgentWithoutAPort(t *testing.T) {
 		t.Errorf("an address is shown:\n%s", shown)
 	}
 }
+
+func TestANodeBeginsWithItsStateTheCauseAndTheAdvice(t *testing.T) {
+	why := record.Reason{Cause: "its disk is full", Advice: "free some space"}
+	n := record.Node{NodeID: "db-1", ClusterID: "orders", Status: record.StatusUnhealthy, StatusReason: why.String(),
+		Upkeep: &record.Upkeep{Reasons: []record.Reason{why}}}
+	const want = "db-1 of orders: UNHEALTHY\n  its disk is full\n  Free some space.\n"
+	if got := Node(n, false); !strings.HasPrefix(got, want) {
+		t.Errorf("want the beginning %q; got %q", want, got)
+	}
+}
