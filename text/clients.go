@@ -17,6 +17,14 @@ type impact struct {
 	undeclared bool
 }
 
+func impactOf(plan *record.Plan) *impact {
+	i := &impact{stopped: map[string]bool{}, handingOver: map[string]bool{}, inPlace: map[string]bool{}}
+	for at := range plan.Stages {
+		i.addStage(&plan.Stages[at])
+	}
+	return i
+}
+
 func (i *impact) addStage(stage *record.PlanStage) {
 	steps := map[string]*record.PlanStep{}
 	for at := range stage.Steps {
@@ -61,10 +69,7 @@ func forClients(plan *record.Plan) []string {
 	if len(plan.Stages) == 0 {
 		return nil
 	}
-	i := impact{stopped: map[string]bool{}, handingOver: map[string]bool{}, inPlace: map[string]bool{}}
-	for at := range plan.Stages {
-		i.addStage(&plan.Stages[at])
-	}
+	i := impactOf(plan)
 	names := func(set map[string]bool) string { return List(slices.SortedFunc(maps.Keys(set), record.CompareIDs)) }
 	downtime := slices.ContainsFunc(plan.Warnings, func(w record.Error) bool { return w.Code == record.CodeDowntime })
 	v := values{"stopped": Plural(len(i.stopped), "node"), "names": names(i.stopped), "in_place": names(i.inPlace), "together": int64(min(i.together, len(i.stopped)))}

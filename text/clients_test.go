@@ -23,11 +23,12 @@ func TestAPlanSaysWhatClientsWillNotice(t *testing.T) {
 		plan         *record.Plan
 		want, absent string
 	}{
-		"a hand-over":          {plan(steps, node("a", "PRIMARY", true, true)), "moves away from a", "fail"},
-		"a switchover":         {plan(steps[:1], node("a", "PRIMARY", true, false)), "Writes can pause", "Connections"},
+		"a hand-over":          {plan(steps, node("a", "PRIMARY", true, true)), "the primary changes", "fail"},
+		"a switchover":         {plan(steps[:1], node("a", "PRIMARY", true, false)), "Writes pause", "Connections"},
 		"in place":             {plan(steps, node("a", "PRIMARY", false, true)), "Writes to a fail", "pause"},
 		"nothing to hand over": {plan(steps, staying), "Writes to a fail", "primary changes"},
 		"downtime":             {alone, "Some requests will fail", "briefly"},
+		"one node":             {plan(steps, node("a", "", false, true)), "Connections to a are closed.", "at a time"},
 		"a batch":              {plan(steps, node("a", "", false, true), node("b", "", false, true)), "2 nodes are closed, up to 2 at a time", "Writes"},
 		"a possible stop":      {plan(steps, node("a", "", false, false)), "only if that turns out to be needed", "No planned step"},
 		"a user's command":     {plan([]record.PlanStep{{Name: "x", Action: "example.com/x"}}), "does not know", "No planned step"},

@@ -171,7 +171,9 @@ func planWarnings(plan *record.Plan) (warnings []*record.Explanation) {
 		warnings = append(warnings, explainPlanFreeze(plan))
 	}
 	for _, h := range plan.Holds {
-		warnings = append(warnings, ForOpenHold(h).Explanation)
+		if h.RunID != wait.HoldRun() {
+			warnings = append(warnings, ForOpenHold(h).Explanation)
+		}
 	}
 	if r := plan.Rules; r != nil && !r.Overridden && r.Guard != nil && r.Guard.Error != nil && wait.For != record.WaitGuard {
 		warnings = append(warnings, below("the guard of the cluster is not true now", "", r.Guard.Error.Explained()))

@@ -48,6 +48,7 @@ func planFindings(plan *record.Plan, seen *shownCauses) (urgent, others []record
 		e := *cmp.Or(f.Explanation, &record.Explanation{Headline: f.Summary})
 		known := seen.mentions(values(f.Data).text("cause"))
 		switch {
+		case supersedes(plan, &f):
 		case seen.mentions(e.Headline) && (known || f.Code == record.FindingShardSplit):
 		case f.Code == record.FindingWritesDown || f.Code == record.FindingShardSplit:
 			urgent = append(urgent, e)
@@ -65,6 +66,23 @@ func planFindings(plan *record.Plan, seen *shownCauses) (urgent, others []record
 			Advice: "To see them all: replictl doctor -c " + plan.Cluster})
 	}
 	return urgent, others
+}
+
+// supersedes reports whether a plan has its own answer to a finding. For example, the plan asks each server afresh how it would start,
+// whereas the finding lasts for some seconds after a repair.
+func supersedes(plan *record.Plan, f *record.ClusterFinding) bool {
+	if f.Code == record.FindingNodeDisabled {
+		return len(plan.Disabled) > 0
+	}
+	if f.Code != record.FindingBadStart || plan.RunID != "" || plan.Forecast == nil || f.MoreNodes > 0 {
+		return false
+	}
+	stopped := impactOf(plan).stopped
+	return !slices.ContainsFunc(f.Nodes, func(node string) bool {
+		return !stopped[node] || slices.ContainsFunc(plan.Forecast.NotChecked, func(gap record.ForecastGap) bool {
+			return gap.Count > len(gap.Nodes) || slices.Contains(gap.Nodes, node)
+		})
+	})
 }
 
 // namesAll reports whether each node is named in an explanation with the given cause.

@@ -87,6 +87,7 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if err := t.printPlan(plan); err != nil || !plan.Refused() {
 		return err
 	}
+	t.Note("")
 	return &exit.Status{Code: exit.Error, Next: []render.Suggestion{render.OverrideAtStart(start, record.RuleBadStart)}}
 }
 

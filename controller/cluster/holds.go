@@ -126,6 +126,25 @@ func (c *Capacity) Holds(cluster, runID string) []*record.Hold {
 	return nil
 }
 
+// ForTrial returns a separate Capacity in which a simulated run competes only with the holds that have locked their nodes. It also returns
+// those holds.
+func (c *Capacity) ForTrial(cluster, runID string) (*Capacity, []*record.Hold) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer c.tidy(cluster)
+	trial, state := NewCapacity(c.clock), c.of(cluster)
+	copied := trial.of(cluster)
+	var holds []*record.Hold
+	for _, p := range state.places {
+		if p.hold != nil && state.has(p) {
+			holds, copied.places = append(holds, p.hold), append(copied.places, &place{id: p.id, hold: p.hold})
+			copied.locks[p.hold.Node] = new(*state.locks[p.hold.Node])
+		}
+	}
+	copied.places = append(copied.places, &place{id: runID})
+	return trial, holds
+}
+
 // LockedBy returns the run that has locked a node, or "".
 func (c *Capacity) LockedBy(node record.NodeKey) string {
 	c.mu.Lock()

@@ -87,7 +87,8 @@ func (f *Fleet) FirstWait(req record.RunRequest, spec *playbook.Spec, known []re
 	if engine == nil {
 		return nil // the real start will report the error
 	}
-	locks := cluster.NewCapacity(f.Clock)
+	locks, holds := f.Capacity.ForTrial(id, engine.Run().ID)
+	engine.RestoreHolds(holds)
 	inputs := []policy.Input{policy.Members{Complete: true, Disabled: f.Inventory.Disabled(id),
 		Present: slices.DeleteFunc(slices.Clone(known), func(n record.Node) bool { return !n.Present })}, policy.Admit{}}
 	_, effects := engine.Resume(now)

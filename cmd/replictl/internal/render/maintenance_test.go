@@ -10,15 +10,15 @@ import (
 )
 
 func TestMaintenanceShowsInRunsNodesAndPlans(t *testing.T) {
-	head := func(v View) string { return strings.Join(headLines(v, time.Time{}), "\n") }
+	head := func(v View) string { return strings.Join(Overview(v, PlainWidth, MaxReasonLines, time.Time{}), "\n") }
 	leftOn := View{Run: record.Run{ID: "r", State: record.RunFailed, Maintenance: &record.Maintenance{State: record.MaintenanceLeftOn}}}
 	pausing := View{Run: record.Run{State: record.RunPausing, AfterTogether: true, Maintenance: &record.Maintenance{State: record.MaintenanceOn}}}
 	node := record.RunNode{State: record.NodeDone, Actions: []record.Action{
 		{Pass: record.PassMaintenance, Stage: record.StageExit, Step: "resume", State: record.ActionFailed, Error: &record.Error{Message: "exit code 1"}}}}
-	plan := strings.Join(planLines(&record.Plan{
+	plan := strings.Join(Plan(&record.Plan{
 		Maintenance: &record.PlanMaintenance{Enter: record.PlanSwitch{Pick: 1, Steps: []record.PlanStep{{Name: "pause", Action: "x"}}}},
 		Stages:      []record.PlanStage{{Steps: []record.PlanStep{{Name: "calm", WaitFor: "true"}, {Name: "sync", Action: "x", Always: true, LostAfter: "1m0s"}}}},
-	}, PlainWidth), "\n")
+	}, PlainWidth, true), "\n")
 	for _, c := range []struct{ got, want string }{
 		{head(leftOn), "run the commands of maintenance.exit by hand"},
 		{fmt.Sprint(AfterRun(leftOn)), "replictl run nodes r"},

@@ -62,8 +62,8 @@ func nodeState(n *record.Node) []string {
 		state.Cause, state.Advice = append([]string{why.Headline}, why.Cause...), why.Advice
 	}
 	// A prediction is fresh, whereas a finding follows an edit only after some seconds.
-	if n.Restart != nil && !slices.ContainsFunc(n.Findings, func(f record.ClusterFinding) bool { return f.Code == record.FindingBadStart }) {
-		for _, harm := range n.Restart.Harms {
+	for _, harm := range cmp.Or(n.Restart, &record.StartReport{}).Harms {
+		if !strings.Contains(strings.Join(details, "\n"), harm.Cause) {
 			details = append(details, Message("warning: ", text.Harm(harm))...)
 		}
 	}
@@ -92,7 +92,7 @@ func nodeRows(n record.Node) [][]string {
 	}
 	lines = slices.Concat(lines, nodeWritesLines(&n), upkeepLines(&n))
 	if n.Restart != nil {
-		lines = append(lines, text.Prediction(n.Restart)...)
+		lines = append(lines, predictionRows(*n.Restart)...)
 	}
 	if n.MinHealthyCopies > 0 {
 		lines = append(lines, []string{"Copies:", fmt.Sprintf("the cluster needs %d healthy", n.MinHealthyCopies)})
@@ -136,6 +136,15 @@ func nodeRows(n record.Node) [][]string {
 		lines = append(lines, []string{"Shard:", strings.TrimSpace(shard.ID + " " + shard.Role + " " + lag)})
 	}
 	return lines
+}
+
+// predictionRows says what a restart would do. It leaves the cause and the repair of each harm to nodeState.
+func predictionRows(r record.StartReport) [][]string {
+	r.Harms = slices.Clone(r.Harms)
+	for i, harm := range r.Harms {
+		r.Harms[i] = record.Harm{Kind: harm.Kind, Setting: harm.Setting}
+	}
+	return text.Prediction(&r)
 }
 
 // agentPlace returns an agent's URL, or "dials out" if the agent opens no port.

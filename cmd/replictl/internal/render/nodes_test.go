@@ -18,14 +18,14 @@ func TestANodeShowsWhatHoldsRunsBack(t *testing.T) {
 		"Effect: stop by x/halt":                {Effects: map[string]record.Effect{"x/halt": record.EffectStop}},
 		"replictl node forget n --cluster demo": {NodeID: "n", ClusterID: "demo", LastShards: []record.Shard{{ID: "a"}}},
 	} {
-		if got := strings.Join(strings.Fields(Node(n)), " "); !strings.Contains(got, want) {
+		if got := strings.Join(strings.Fields(Node(n, true)), " "); !strings.Contains(got, want) {
 			t.Errorf("want %q; got %s", want, got)
 		}
 	}
 }
 
 func TestNobodyReadsTheURLOfAnAgentWithoutAPort(t *testing.T) {
-	shown := Node(record.Node{AgentURL: wire.NoPort, AgentVersion: "2.1.0", Refused: []record.RefusedAgent{{AgentURL: wire.NoPort, Machine: "clone"}}})
+	shown := Node(record.Node{AgentURL: wire.NoPort, AgentVersion: "2.1.0", Refused: []record.RefusedAgent{{AgentURL: wire.NoPort, Machine: "clone"}}}, true)
 	for _, want := range []string{"dials out, version 2.1.0", "wants to be this node: it runs on machine clone;"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("%q is not in:\n%s", want, shown)

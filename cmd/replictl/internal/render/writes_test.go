@@ -115,11 +115,11 @@ func TestANodeShowsItsOtherWorkOnceAndNoStaleWrites(t *testing.T) {
 	now := time.Now()
 	node := record.Node{Status: record.StatusHealthy, ObservedTS: &now, UnsafeToStop: "a dump runs", Upkeep: &record.Upkeep{Driver: "postgresql",
 		Writes: &record.WritesReport{State: record.WritesUp}, OtherWork: []record.OtherWork{{What: "a dump runs", Since: now.Add(-10 * time.Minute)}}}}
-	if got := Node(node); strings.Count(got, "a dump runs") != 1 || !strings.Contains(got, "(10m)") || !strings.Contains(got, " up\n") {
+	if got := Node(node, false); strings.Count(got, "a dump runs") != 1 || !strings.Contains(got, "(10m)") || !strings.Contains(got, " up\n") {
 		t.Errorf("want writes up, and the work once with its age; got:\n%s", got)
 	}
 	node.Status = record.StatusUnreachable
-	if got := Node(node); strings.Contains(got, " up\n") {
+	if got := Node(node, false); strings.Contains(got, " up\n") {
 		t.Errorf("want writes unknown; got:\n%s", got)
 	}
 }
