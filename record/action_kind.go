@@ -45,3 +45,8 @@ func (a *Action) StopsInPlace(node *Node) bool {
 
 // HandedOver reports whether the action is a hand-over that has succeeded.
 func (a *Action) HandedOver() bool { return a.Kind == ActionHandOver && a.State == ActionDone }
+
+// MovesRole reports whether the action is a hand-over on a node that has a role to move.
+func (a *Action) MovesRole(node *Node) bool {
+	return a.Kind == ActionHandOver && node.Role == RolePrimary && (node.Upkeep == nil || !node.Upkeep.StopsInPlace)
+}

@@ -218,7 +218,8 @@ func explainUndecidedNodes(plan *record.Plan, st *record.PlanStage) *record.Expl
 		if u.Stage != st.Name {
 			continue
 		}
-		if nodes = append(nodes, u.Node); len(nodes) <= maxExplained {
+		nodes = append(nodes, u.Node)
+		if len(nodes) <= maxExplained {
 			causes = append(causes, draft{Explanation: *u.Error.Explained()}.lines("Node "+u.Node)...)
 		}
 	}

@@ -62,7 +62,7 @@ func TestAPlanGivesOneCauseOnce(t *testing.T) {
 	plan.WouldWait = &record.Wait{For: record.WaitGuard, Stage: "restart", Explanation: explained}
 	plan.Stages[0].Guard = &record.PlanGuard{Error: &record.Error{Explanation: explained}}
 	plan.Forecast.NotChecked = []record.ForecastGap{{Why: cause, SomeNodes: record.SomeNodes{Nodes: []string{"db-1"}, Count: 1}}}
-	plan.Condition = conditionWith(record.FindingLoginRefused, cause, "db-1", "db-2")
+	plan.Condition = conditionWith(record.FindingNodeUnhealthy, cause, "db-1", "db-2")
 	if got := fmt.Sprint(SummarizePlan(&plan)); strings.Count(got, "rejects the password") != 1 || !strings.Contains(got, "db-2") {
 		t.Errorf("want the cause once, and both nodes; got %s", got)
 	}

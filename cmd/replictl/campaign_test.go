@@ -55,12 +55,12 @@ func TestOnlyTheFlagNarrowsACampaign(t *testing.T) {
 	d.ok("run", "start", "everywhere")
 	t.Setenv("RCTL_CLUSTER", "demo")
 	d.shows(d.ok("plan", "everywhere"), "on all clusters", "stage s: 2 clusters", "at once: 1, then 5", "a - can begin", "b - it is frozen by freeze sales",
-		"not selected by any stage: 1 cluster (x)", "skipped for having no nodes: 1 cluster (y)")
+		"Left out: x (not selected by any stage); y (no nodes).")
 	d.ok("run", "start", "everywhere", "--at", "+2h")
 	d.ok("run", "start", "everywhere", "--cluster", "de*")
 	d.ok("run", "start", "restart")
 	_, starts, _ := d.Received()
-	for i, want := range []string{"*", "*", "*", "de*", "demo"} {
+	for i, want := range []string{"*", "*", "*", "*", "*", "de*", "de*", "demo", "demo"} { // each start asks for its plan first
 		if starts[i].Cluster != want {
 			t.Errorf("request %d is for %q, not %q", i, starts[i].Cluster, want)
 		}
@@ -74,7 +74,7 @@ func TestACampaignShowsItsChildrenAndTakesTheCommandsOfRuns(t *testing.T) {
 	d.ok("apply", "-f", d.file)
 	id := read[record.Run](t, d.ok("run", "start", "everywhere", "-o", "json")).ID
 	running, paused := d.StartChild(id, "demo", record.RunRunning), d.StartChild(id, "other", record.RunPaused)
-	d.shows(d.ok("run", "get", "last"), "other needs a person: run "+paused+" is paused demo: run "+running, "replictl run get "+paused, "clusters [")
+	d.shows(d.ok("run", "get", "last"), "other needs a person: run "+paused+" is paused", "demo: run "+running, "replictl run get "+paused, "clusters [")
 	d.shows(d.ok("run", "nodes", id), "REASON other RUNNING restart ACTING "+paused+" its run is paused demo RUNNING restart ACTING "+running)
 	d.shows(d.ok("run", "events", id), "cluster other: RUNNING")
 	d.shows(d.ok("run", "get", paused[:13]), "of campaign everywhere, run "+id)

@@ -287,7 +287,7 @@ func TestEachViewShowsTheSameFindings(t *testing.T) {
 		"cluster get orders":      all,
 		"cluster list":            `orders +3 +3 +writes are down \(\+3\)\n`,
 		"node list -c orders":     `db-2 +HEALTHY [^\n]* writes are down \(\+1\)\n`,
-		"node get db-2 -c orders": `Finding: +error: node db-2 would not start again`,
+		"node get db-2 -c orders": `^db-2 of orders: HEALTHY.*\nerror: node db-2 would not start again`,
 	} {
 		args, run := strings.Fields(command), p.run
 		if args[0] == "doctor" {

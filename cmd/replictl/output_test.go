@@ -88,7 +88,7 @@ func TestALongErrorFitsTheTerminalOnWhichItIsPrinted(t *testing.T) {
 		map[string]any{"action": "x/a", "stage": "s", "step": "a", "nodes": []any{"node-1"}, "count": int64(1), "of": int64(1)}}}})
 	for _, draws := range []bool{true, false} {
 		s := d.runAt(t.Context(), console.Terminal{DrawsErr: draws, Size: func() (int, int) { return 60, 30 }}, "run", "start", "restart", "--cluster", "demo")
-		message, _, _ := strings.Cut(s.err, "\n  to see the actions")
+		message, _, _ := strings.Cut(strings.TrimPrefix(s.err, "restart on demo: refused\n\n"), "\n  to see the actions")
 		if s.code != exit.Error || !strings.Contains(message, "No node knows") || (strings.Count(message, "\n") > 2) != draws {
 			t.Errorf("exit %d:\n%s", s.code, s.err)
 		}

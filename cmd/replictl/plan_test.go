@@ -71,6 +71,7 @@ func TestAPlanIsATableThatFitsTheTerminal(t *testing.T) {
 		t.Fatalf("exit %d: %s", s.code, s.err)
 	}
 	golden.Compare(t, "plan-100.txt", s.out)
+	golden.Compare(t, "plan-wide.txt", d.ok("plan", "restart", "--cluster", "orders", "-o", "wide"))
 	_, starts, _ := d.Received()
 	if start := starts[0]; start.Playbook != "restart" || start.Cluster != "orders" || start.Params["grace"] != "30s" || start.Where == "" || len(start.Nodes) != 1 {
 		t.Errorf("asked for %+v", start)

@@ -36,7 +36,7 @@ func TestAPlaybookIsPrintedWithItsComments(t *testing.T) {
 func TestAFileIsPlannedWithoutBeingApplied(t *testing.T) {
 	d := newOperator(t)
 	d.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart"}, Stages: []record.PlanStage{}})
-	if out := d.ok("plan", "restart\r", "-f", d.file, "--cluster", "demo", "-p", "count=2"); !strings.HasPrefix(out, "restart as a draft on demo") {
+	if out := d.ok("plan", "restart\r", "-f", d.file, "--cluster", "demo", "-p", "count=2"); !strings.Contains(out, "playbook: restart as a draft") {
 		t.Error(out)
 	}
 	if requests, starts, _ := d.Received(); requests[0].Draft.Text != apitest.Playbook || starts[0].Params["count"] != "2" {

@@ -256,20 +256,20 @@ func TestTheExitCodeDependsOnHowTheRunEnded(t *testing.T) {
 			if s.code != code || run.State != state || run.EndTS == nil || strings.Contains(s.err, "run retry "+run.ID) != (state == record.RunFailed) {
 				t.Fatalf("want the exit code and state of the case, and advice only after a failure; got %+v", s)
 			}
-			if again := d.run("run", "watch", run.ID); again.code != code || !strings.Contains(again.out, "run finished: "+string(state)) {
+			if again := d.run("run", "watch", run.ID); again.code != code || !strings.Contains(again.out, string(state)+" after") {
 				t.Fatalf("want the same exit code from watch; got %+v", again)
 			}
 		})
 	}
 }
 
-func TestWithoutATerminalEachEventIsPrintedAsOneLine(t *testing.T) {
+func TestAWideLogHasALineForEachEvent(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
 	s := d.during(console.Terminal{}, func(run record.Run) {
 		d.Move(run.ID, apitest.Change{State: record.RunRunning, Event: record.EventRunStarted})
 		d.finish(record.RunFailed)(run)
-	}, startAndWait...)
+	}, append(slices.Clone(startAndWait), "-o", "wide")...)
 	for _, want := range []string{"  run created\n", "  run started\n", "  run finished: FAILED\n", " FAILED after 0s: 1 FAILED, 2 PENDING: 1 node failed, 0 may\n"} {
 		if !strings.Contains(s.out, want) {
 			t.Errorf("no %q in:\n%s", want, s.out)
@@ -446,7 +446,7 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 		{Nodes: []record.PlanNode{{Node: "node-1", Role: record.RolePrimary, Steps: []record.PlanNodeStep{{Step: "first"}}}}}}}
 	d.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart"}, Stages: []record.PlanStage{stage}, Warnings: []record.Error{{Code: record.CodePrimaryDown}}})
 	s := ask("\n")
-	for _, want := range []string{d.url, "demo", "3: node-1, node-2, node-3", "restart: node-2, node-3; then node-1\n", "hand-over of the primary role on node-1\n",
+	for _, want := range []string{d.url, "demo", "stage restart: 3 nodes", "  node-2, node-3\n", "  node-1 (hands over)\n",
 		"revision 1", "warning: a primary is down", "Start it?", "not started"} {
 		if !strings.Contains(s.err, want) {
 			t.Errorf("no %q in %q", want, s.err)
@@ -458,14 +458,14 @@ func TestOnATerminalAStartHasToBeConfirmed(t *testing.T) {
 	stage.Steps = append(stage.Steps, record.PlanStep{Name: "second", Effect: record.EffectRestart})
 	stage.Batches[1].Nodes[0] = record.PlanNode{Node: "node-1", Role: record.RolePrimary, InPlace: true, Steps: []record.PlanNodeStep{{Step: "first"}, {Step: "second"}}}
 	d.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart"}, Stages: []record.PlanStage{stage}})
-	if s := ask("\n"); strings.Contains(s.err, "with a hand-over") || !strings.Contains(s.err, "stop of the primary on node-1, without a hand-over") {
+	if s := ask("\n"); strings.Contains(s.err, "hands over") || !strings.Contains(s.err, "node-1 (stops without a hand-over)") {
 		t.Errorf("want no hand-over promised for a primary that stops in place; got %q", s.err)
 	}
 	if s := ask("y\n"); s.code != 0 {
 		t.Fatalf("want a start after yes; got %+v", s)
 	}
-	if s := ask("", "--yes"); s.code != 0 || s.err != "" {
-		t.Fatalf("want a start without a question; got %+v", s)
+	if s := ask("", "--yes"); s.code != 0 || strings.TrimSpace(s.err) != strings.TrimSpace(d.ok("plan", "restart", "-c", "demo")) {
+		t.Fatalf("want a start with its plan, and without a question; got %+v", s)
 	}
 	if starts := started(); len(starts) != 2 {
 		t.Fatalf("want two starts; got %+v", starts)
@@ -572,7 +572,7 @@ func TestNodesClustersAndTheLeaderAreShown(t *testing.T) {
 	if out := d.ok("node", "list"); !strings.Contains(out, "  REASON  ") || !strings.Contains(out, "  replication is broken  not healthy\n") {
 		t.Error(out)
 	}
-	if out := d.ok("node", "get", "node-2"); !strings.Contains(out, "UNHEALTHY: replication is broken\n") {
+	if out := d.ok("node", "get", "node-2"); !strings.HasPrefix(out, "node-2 of demo: UNHEALTHY\n") || strings.Count(out, "replication is broken") != 1 {
 		t.Error(out)
 	}
 	if gone := read[struct{ Forgotten bool }](t, d.ok("node", "forget", "node-1", "-o", "json")); !gone.Forgotten {

@@ -159,12 +159,12 @@ func TestTheStartPromptNamesWhatIsInTheWay(t *testing.T) {
 	if err := d.SaveNodes(t.Context(), 1, []record.Node{{ClusterID: "demo", NodeID: "node-2", Status: record.StatusUnreachable,
 		StatusReason: "connection refused", Present: true},
 		{ClusterID: "demo", NodeID: "node-1", Status: record.StatusHealthy, StatusReason: "api.advertise is wrong", Present: true},
-		{ClusterID: "demo", NodeID: "node-3", Status: record.StatusHealthy, GoneTS: &now}}); err != nil {
+		{ClusterID: "demo", NodeID: "node-3", Status: record.StatusUnreachable, GoneTS: &now}}); err != nil {
 		t.Fatal(err)
 	}
+	d.Planned(record.Plan{Cluster: "demo", Stages: []record.PlanStage{}, Behind: run.ID})
 	s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader("n\n"), Asks: true}, "run", "start", "restart", "--cluster", "demo")
-	for _, want := range []string{"2 of them unreachable: node-2 (connection refused), node-3",
-		"1 of them with a warning: node-1 (api.advertise is wrong)", run.ID + " of restart is RUNNING", "waits in the queue"} {
+	for _, want := range []string{"would wait now", run.ID, "node-2", "onnection refused", "node-3", "api.advertise is wrong"} {
 		if !strings.Contains(s.err, want) {
 			t.Errorf("no %q in %q", want, s.err)
 		}

@@ -40,8 +40,9 @@ func TestARetrySendsItsRevisionAndItsNodes(t *testing.T) {
 func TestAMistypedClusterIsNotAnsweredAsAPlaybookThatIsMissing(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)
+	d.Fail(&record.RejectedError{Code: record.CodeNoNodes, Data: record.Document{"cluster": "dmeo"}})
 	s := d.runAt(t.Context(), console.Terminal{In: strings.NewReader("y\n"), Asks: true}, "run", "start", "restart", "--cluster", "dmeo")
-	if s.code != exit.Error || !strings.Contains(s.err, "did you mean demo?") || !strings.Contains(s.err, "replictl cluster list") || strings.Contains(s.err, "apply") {
+	if s.code != exit.Error || !strings.Contains(s.err, "id you mean demo?") || strings.Contains(s.err, "Start it?") || !strings.Contains(s.err, "replictl cluster list") || strings.Contains(s.err, "apply") {
 		t.Errorf("want the cluster that was meant, and no advice to apply; got %+v", s)
 	}
 }

@@ -114,6 +114,9 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	if asks {
 		if plan != nil {
 			t.NotePlan(plan)
+		} else {
+			t.NoteWrapped("warning: there is no plan for this run: " + err.Error())
+			t.NoteLines(render.Problems(conditionOf(ctx, c, cluster)))
 		}
 		if refused := refusalOf(plan, typed); refused != nil && at.IsZero() {
 			return refused

@@ -313,3 +313,22 @@ func TestARunSeesAnOutageThatArrivesBeforeTheKeyOfItsNode(t *testing.T) {
 		}
 	}
 }
+
+func TestAHandOverRecordsTheNewPrimaryAndThePauseOfWrites(t *testing.T) {
+	for _, pause := range []time.Duration{0, 4 * time.Second} {
+		w := withDrivers(t, nil)
+		w.does("hand_over")
+		if pause > 0 {
+			w.reportsWrites("node-1", writesDown)
+			w.watch(pause)
+		}
+		w.says("node-1", func(n *record.Node) { n.Role = "SECONDARY" })
+		w.says("node-2", func(n *record.Node) { n.Role = record.RolePrimary })
+		w.reportsWrites("node-2", writesUp)
+		w.does("hand_over restart -")
+		got := w.nodes["node-1"].Actions[0].HandOver
+		if got == nil || got.To != "node-2" || got.PauseMS == nil || (time.Duration(*got.PauseMS)*time.Millisecond-pause).Abs() > pause/2 {
+			t.Errorf("want node-2 after a pause of %s; got %+v\n%s", pause, got, w.story())
+		}
+	}
+}

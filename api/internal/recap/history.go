@@ -165,7 +165,8 @@ func continueProblems(open map[subject]*line, e *record.HistoryEntry, subjects [
 		}
 		if e.Kind == s.kind {
 			delete(open, s)
-			if l.open--; l.open == 0 {
+			l.open--
+			if l.open == 0 {
 				l.End = e
 			}
 		}
@@ -260,7 +261,8 @@ func (h *History) lastingProblem(f *record.ClusterFinding, open map[subject]*lin
 			continue
 		}
 		delete(open, s)
-		if l.open--; l.open == 0 && len(l.Changes) == 0 && !l.merged { // a line that tells more than the beginning stays
+		l.open--
+		if l.open == 0 && len(l.Changes) == 0 && !l.merged { // a line that tells more than the beginning stays
 			shown.Entries, l.merged = append(shown.Entries, *l.First), true
 		}
 	}

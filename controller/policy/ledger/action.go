@@ -127,7 +127,7 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 
 // SaveAction adds an action to a node's record. The action may be sent once the commit is stored.
 func (l *Ledger) SaveAction(n *Node, action record.Action) {
-	if u := n.Fact.Upkeep; action.Kind == record.ActionHandOver && n.Fact.Role == record.RolePrimary && (u == nil || !u.StopsInPlace) {
+	if action.MovesRole(&n.Fact) {
 		action.HandOver = &record.HandOver{}
 	}
 	l.addAction(n, action)

@@ -130,7 +130,7 @@ func TestASourceThatIsAwayStopsTheRunUnlessItMayBeSkipped(t *testing.T) {
 		failed := s.last(t).ID
 
 		warning := s.choose("apt cannot refresh http://10.77.0.1/away ./", "dnf cannot refresh more") + ", so the run has skipped"
-		wantTexts(t, s.follow(t, record.RunDone, upgrade+" -p skip_failed_sources=true"), warning, "skipped: nothing to install", "skipped: not the primary")
+		wantTexts(t, s.follow(t, record.RunDone, upgrade+" -p skip_failed_sources=true -o wide"), warning, "skipped: nothing to install", "skipped: not the primary")
 		wantTexts(t, s.follow(t, record.RunDone, patch+" -p skip_failed_sources=true"), warning)
 		s.wantPatched(t)
 		shown := oneLine(run(t, s.core, "replictl run get last; replictl run nodes last -o json; replictl run nodes "+failed+" -o json"))

@@ -3,6 +3,7 @@
 package commands
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -64,7 +65,7 @@ func rolledBackAndRetried(o *operator) {
 	const first = "apply 1, apply 2, restore 2, restore 1, report 1, report 2, report 3"
 	o.checkStarted(first)
 	run := o.ends(0, []string{"FAILED", "ROLLED_BACK"}, "run", "get", "last")
-	id := strings.Fields(run)[1]
+	id := regexp.MustCompile(`(?m)^run (\S+)`).FindStringSubmatch(run)[1]
 	o.checkNodes(id, record.NodeRolledBack, record.NodeRolledBack, record.NodeNotReached)
 	repair()
 	o.ok("run", "retry", id, "--wait", "--reason", "the disk has space again")

@@ -55,7 +55,7 @@ func TestFromNothingToARestartWithoutRootOrSystemd(t *testing.T) {
 	printed = u.does(second, "If the agent is running, stop it")
 	endSecond(syscall.SIGTERM)
 	endSecond = u.starts(printed)
-	u.awaits("replictl plan builtin.restart -c orders", "stage restart: 2 nodes")
+	u.awaits("replictl plan builtin.restart -c orders", `2 nodes\): ready`)
 	u.does(second, "has joined before")
 	u.fails(line+" --node db-2 --allow restart,patch", "conflicts with the flags")
 	u.does(line+" --node db-2 --allow 'restart, restart'  \r\n", "has joined before") // as pasted from a mail

@@ -43,7 +43,7 @@ func (p *EventPrinter) write(event record.Event) {
 	if rest, ofNode := strings.CutPrefix(line, "node "+event.Node+": "); ofNode && p.brief {
 		line = event.Node + ": " + rest
 	} else if event.Type == record.EventRunCreated && p.brief { // a log that is cut short still names its run
-		line = strings.Replace(line, "run", "run "+event.RunID, 1)
+		line = strings.Replace(line, "created", "created with id "+event.RunID, 1)
 	}
 	if event.Actor != "" {
 		line += " (by " + event.Actor + ")"

@@ -27,7 +27,7 @@ func TestMaintenanceShowsInRunsNodesAndPlans(t *testing.T) {
 		{maintenanceReason(&node), "maintenance.exit/resume FAILED: exit code 1"},
 		{plan, "enter on 1 node: step pause: x\n"},
 		{plan, "step calm: waits for true\n"},
-		{plan, "step sync: x; always runs, even after a failure; its agent may be silent for 1m0s"},
+		{plan, "step sync: x; its agent may be silent for 1m0s; always runs, even after a failure"},
 	} {
 		if !strings.Contains(c.got, c.want) {
 			t.Errorf("%q is not in\n%s", c.want, c.got)

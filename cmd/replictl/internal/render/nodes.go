@@ -58,7 +58,7 @@ func nodeState(n *record.Node) []string {
 	for i := range n.Findings {
 		details = append(details, finding(&n.Findings[i], time.Now())...)
 	}
-	if why := text.NodeStatus(n); why != nil && !strings.Contains(strings.Join(details, "\n"), why.Headline) {
+	if why := text.NodeStatus(n); why != nil && !strings.Contains(strings.Join(details, "\n"), layout.OneLine(why.Headline)) {
 		state.Cause, state.Advice = append([]string{why.Headline}, why.Cause...), why.Advice
 	}
 	// A prediction is fresh, whereas a finding follows an edit only after some seconds.

@@ -175,7 +175,8 @@ func batchNames(st *record.PlanStage, b *record.PlanBatch) []string {
 	names := make([]string, len(b.Nodes))
 	for i := range b.Nodes {
 		n := &b.Nodes[i]
-		switch names[i] = n.Node; {
+		names[i] = n.Node
+		switch {
 		case st.HandsOver(n) && stops:
 			names[i] += " (hands over first)"
 		case st.HandsOver(n):

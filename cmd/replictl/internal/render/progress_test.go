@@ -21,7 +21,7 @@ func logOfBatch(size, failedReads int) (log string, reads int) {
 		}
 		return record.RunNode{Actions: []record.Action{
 			{ID: "of an earlier batch", Kind: record.ActionReboot, StartTS: at(0)},
-			{ID: "1", Kind: record.ActionHandOver, State: record.ActionDone, StartTS: at(1), FinishTS: new(at(2)), HandOver: &record.HandOver{To: "db-2", PauseMS: new(int64(300))}},
+			{ID: "1", Kind: record.ActionHandOver, State: record.ActionDone, StartTS: at(1), FinishTS: new(at(2)), HandOver: &record.HandOver{To: "db-2", PauseMS: new(int64(2000))}},
 			{ID: "2", Kind: record.ActionRestart, StartTS: at(3)},
 		}}, nil
 	})
@@ -42,7 +42,7 @@ func logOfBatch(size, failedReads int) (log string, reads int) {
 
 func TestALogHasOneLineForEachThingThatHappensEvenIfAReadFails(t *testing.T) {
 	const want = `2027-01-01T00:00:01Z  db-1: handing over
-2027-01-01T00:00:02Z  db-1: handed over to db-2; writes paused for 0.3s
+2027-01-01T00:00:02Z  db-1: handed over to db-2; writes paused for about 2s
 2027-01-01T00:00:03Z  db-1: restarting
 2027-01-01T00:00:05Z  db-1: DONE
 `

@@ -313,3 +313,21 @@ func TestADecisionAboutANodeSaysWhatFollows(t *testing.T) {
 		}
 	}
 }
+
+func TestCancellingARunThatHasOnlyWaitedLeavesNothingToUndo(t *testing.T) {
+	run := &record.Run{Counts: map[record.NodeState]int{record.NodeCancelled: 1, record.NodeNotReached: 2}}
+	if got := NotUndone(run, []record.RunNode{{}}); got != "" {
+		t.Errorf("want nothing for a node without actions; got %q", got)
+	}
+	if got := NotUndone(run, []record.RunNode{{Actions: []record.Action{{State: record.ActionDone}}}}); !strings.Contains(got, "1 of 3 nodes") {
+		t.Errorf("want the node counted after an action; got %q", got)
+	}
+}
+
+func TestTheChangedSettingsIncludeThoseOfAnEarlierAttempt(t *testing.T) {
+	node := record.RunNode{Node: "db-1", Actions: []record.Action{
+		{State: record.ActionFailed, Changed: []record.SettingChange{{Name: "databases"}}}, {State: record.ActionDone, StartReport: &record.StartReport{}}}}
+	if got := strings.Join(ChangedSettings(&record.Run{}, []record.RunNode{node}), "\n"); !strings.Contains(got, "databases  db-1") {
+		t.Errorf("want the change of the first attempt; got %q", got)
+	}
+}

@@ -88,7 +88,8 @@ func ReadFacts(ctx context.Context, c *client.Client, v *render.View) {
 	}
 	for i := range v.Working {
 		if n, err := c.Node(ctx, v.Run.Cluster, v.Working[i].Node); err == nil {
-			if v.Roles[n.NodeID] = n.Role; n.Role == "" && n.LastRole != "" {
+			v.Roles[n.NodeID] = n.Role
+			if n.Role == "" && n.LastRole != "" {
 				v.Roles[n.NodeID] = "was " + n.LastRole
 			}
 		}
