@@ -264,6 +264,12 @@ type PlanNode struct {
 	Steps []PlanNodeStep `json:"steps"`
 	// InPlace is true for a primary that is stopped without a hand-over. A step with the action hand_over does nothing on it.
 	InPlace bool `json:"in_place,omitempty"`
+	Down    bool `json:"down,omitempty"` // the node is UNAVAILABLE now
+}
+
+// Revives reports whether the stage would start the server of a node that is down.
+func (s *PlanStage) Revives(n *PlanNode) bool {
+	return n.Down && s.runs(n, func(step PlanStep) bool { return step.Action == ActionRestart })
 }
 
 // HandsOver reports whether the stage would move the primary's role away from one of its nodes.

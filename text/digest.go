@@ -1,6 +1,7 @@
 package text
 
 import (
+	"path"
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
@@ -27,6 +28,9 @@ func differentParts(v values) string {
 // differingAction returns the short name of the action in which nodes differ, and a phrase for the difference.
 func differingAction(v values) (action, difference string) {
 	action, command := strings.CutPrefix(v.text("action"), record.CommandPrefix)
+	if record.AllowedBy[action] != "" {
+		action = path.Base(action)
+	}
 	if !command && v.text("part") == "program" {
 		return action, "different agent versions or programs"
 	}

@@ -7,12 +7,12 @@ import "github.com/replicante-io/playbooks/record"
 var builtinChecks = map[string]explainer{
 	`params.even_unknown || nodes.all(n, n.status != "UNKNOWN")`: func(v values) draft {
 		return v.headline("the datastore cannot be queried on {For}", "the datastore cannot be queried on some nodes").
-			causeLines(v.eachLine("false_for", 0, statusLines)...).
+			causeLines(v.statuses("false_for")...).
 			advice("Fix what the agent reports. If only a restart can cure that, use a new run with the param even_unknown=true.")
 	},
 	`nodes.all(n, n.id != params.to || n.status == "HEALTHY")`: func(v values) draft {
 		return v.headline("node {For} is not ready to become the primary", "the chosen node is not ready to become the primary").
-			causeLines(v.eachLine("false_for", 0, statusLines)...).advice("Repair that node, or choose another one.")
+			causeLines(v.statuses("false_for")...).advice("Repair that node, or choose another one.")
 	},
 	`(node.role == "PRIMARY") == (node.id == params.to)`: func(v values) draft {
 		return v.headline("the primary's role is not where it was requested")

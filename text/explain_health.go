@@ -104,7 +104,7 @@ func explainUndecided(v values) draft {
 	case "when", "wait_for":
 		d = v.headline(`cannot evaluate the "{what}" condition of step {step} on node {node}`, `cannot evaluate the "{what}" condition of step {step}`)
 	}
-	return d.cause("Reason: {error}.").causeLines(statusLines(v)...).causeLines(v.eachLine("undecided_for", 0, statusLines)...).
+	return d.cause("Reason: {error}.").causeLines(statusLines(v)...).causeLines(v.statuses("undecided_for")...).
 		cause("The run waited {waited} for this fact.")
 }
 

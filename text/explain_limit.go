@@ -142,7 +142,7 @@ func explainPrimaryDown(v values) draft {
 			"The run waits up to {wait} for a failover. Then it works on the primary anyway, which loses the primary's unsaved writes.").
 			advice("Make sure that the server is down, and promote another node first.")
 	}
-	return v.headline("the run cannot tell whether a primary is up").causeLines(v.eachLine("uncertain", 0, statusLines)...).
+	return v.headline("the run cannot tell whether a primary is up").causeLines(v.statuses("uncertain")...).
 		cause("No other node has taken over from {Names}.",
 			"The run waits up to {wait} for an answer or a failover. Then it tries the primary anyway, unless a guard blocks it. That can lose writes.").
 		adviceText(uncertainAdvice(uncertain[0]))

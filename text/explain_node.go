@@ -1,6 +1,11 @@
 package text
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
 
 // nodeExplainers returns the explainers that say why a node is in its state.
 func nodeExplainers() map[string]explainer {
@@ -75,4 +80,28 @@ func statusLines(v values) []string {
 		subject = "Node " + v.text("node")
 	}
 	return []string{sentence(subject + " is " + v.text("status") + optional(": ", v.shortReport("status_reason")))}
+}
+
+// statuses returns the status lines of the nodes in v[key]. Nodes whose servers give the same error, such as a wrong password, share a line.
+func (v values) statuses(key string) (lines []string) {
+	nodes := v.objects(key)
+	for len(nodes) > 0 {
+		first, same := nodes[0], []string{}
+		nodes = slices.DeleteFunc(nodes[1:], func(other values) bool {
+			why := queryError(other.text("status_reason"))
+			if why == "" || why != queryError(first.text("status_reason")) || other.text("status") != first.text("status") {
+				return false
+			}
+			same = append(same, other.text("node"))
+			return true
+		})
+		lines = slices.Concat(lines, statusLines(first), values{"Same": List(same)}.sentences("The error is the same on {Same}."))
+	}
+	return lines
+}
+
+// queryError returns a server's error from the message of an agent that cannot query it, or "". The rest of the message is the server's address.
+func queryError(message string) string {
+	_, why, _ := strings.Cut(message, " cannot be queried: ")
+	return why
 }

@@ -10,7 +10,7 @@ func explainServerDown(v values) draft {
 	if known {
 		d = d.causeLines("Read its log on the node: " + command)
 	} else {
-		d = d.cause("Read its log on the node. The agent does not know where that log is, because datastore.log_file is not set.")
+		d = d.advice("Read its log on the node. The agent does not know where that log is, because datastore.log_file is not set.")
 	}
 	return d.advice("Fix the cause, then retry the run. The retry starts the server.")
 }

@@ -26,7 +26,7 @@ func startExplainers() map[string]explainer {
 		record.CodeBadStart: func(v values) draft {
 			v = v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].predicted).with("Others", v.names("others", v.number("count")-1))
 			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not restart correctly (bad_start)").
-				cause("{cause}", "{message}", "This also concerns {Others}.", when(v.text("step") != "", "The server was not stopped.")).advice("{advice}")
+				cause("{cause}", "{message}", "This also concerns {Others}; replictl node get shows the repair for each.", when(v.text("step") != "", "The server was not stopped.")).advice("{advice}")
 		},
 		record.CodeUnpredicted: explainUnpredicted,
 		record.CodeEarlierRevision: func(v values) draft {

@@ -90,7 +90,7 @@ func explainNodesDiffer(v values) draft {
 		variant = "Another"
 		return []string{line}
 	})
-	return v.with("Different", different).with("Action", action).headline("nodes have {Different} for action {Action}").causeLines(groups...).
+	return v.with("Different", different).with("Action", action).headline("nodes have {Different} for action {Action}").causeLines(strings.Join(groups, " ")).
 		cause(whatDiffers(v)).
 		advice("Make the action the same on all nodes, unless the difference is intended.", "This warning does not block the run.")
 }

@@ -31,8 +31,8 @@ func SummarizePlan(plan *record.Plan) *record.PlanSummary {
 	}
 	s.Warnings = append(s.Warnings, seen.addAll(planWarnings(plan))...)
 	urgent, others := planFindings(plan, seen)
-	s.Warnings = slices.Concat(urgent, s.Warnings, others)
-	s.NotChecked = append(notChecked(plan.Forecast, seen), values{"Nodes": List(plan.NoProbe)}.sentences("No probe checks the health of {Nodes}.")...)
+	s.Warnings = slices.Concat(urgent, s.Warnings, others, seen.addAll(passingObjections(plan)))
+	s.NotChecked = append(notChecked(plan.Forecast, "", seen), values{"Nodes": List(plan.NoProbe)}.sentences("No probe checks the health of {Nodes}.")...)
 
 	s.Verdict = cmp.Or(s.Verdict, record.VerdictReady)
 	answer := verdictWords[s.Verdict]
@@ -140,7 +140,11 @@ func planWaits(plan *record.Plan) (waits []*record.Explanation) {
 	if f := plan.Freeze; f != nil && !f.Overridden && plan.RunID != "" {
 		waits = append(waits, explainPlanFreeze(plan))
 	}
-	for _, e := range slices.Concat(plan.OtherWork, plan.Objections) {
+	obstacles := plan.OtherWork
+	if startedFirst(plan) == nil {
+		obstacles = slices.Concat(obstacles, plan.Objections)
+	}
+	for _, e := range obstacles {
 		awaited := w.Cause() == record.WaitCause(e.Code) && w.Node == record.KeyNext.Get(e.Data)
 		if !awaited && !slices.Contains(plan.Overridden, record.Rule(e.Code)) {
 			waits = append(waits, e.Explained())
@@ -153,6 +157,34 @@ func planWaits(plan *record.Plan) (waits []*record.Explanation) {
 		}
 	}
 	return waits
+}
+
+// startedFirst returns the nodes that are down, and whose servers the run would start at once.
+func startedFirst(plan *record.Plan) (nodes []string) {
+	at := slices.IndexFunc(plan.Stages, func(st record.PlanStage) bool { return len(st.Batches) > 0 })
+	if at < 0 || plan.WouldWait != nil {
+		return nil
+	}
+	for _, n := range plan.Stages[at].Batches[0].Nodes {
+		if plan.Stages[at].Revives(&n) {
+			nodes = append(nodes, n.Node)
+		}
+	}
+	return nodes
+}
+
+// passingObjections returns the objections to a stop if the run begins with a node that is down. Its start usually ends them.
+func passingObjections(plan *record.Plan) (warnings []*record.Explanation) {
+	down := startedFirst(plan)
+	if down == nil {
+		return nil
+	}
+	for _, e := range plan.Objections {
+		warning := *e.Explained()
+		warning.Advice, warning.Command = "The run starts "+List(down)+" first. If the objection remains after that, the run waits.", ""
+		warnings = append(warnings, &warning)
+	}
+	return warnings
 }
 
 func planWarnings(plan *record.Plan) (warnings []*record.Explanation) {

@@ -20,7 +20,7 @@ type shownCauses struct {
 
 // mentions reports whether the summary already has a cause as an agent has worded it.
 func (s *shownCauses) mentions(cause string) bool {
-	cause = strings.ToLower(strings.TrimRight(cause, ". "))
+	cause = strings.ToLower(strings.TrimRight(cmp.Or(queryError(cause), cause), ". "))
 	return cause != "" && slices.ContainsFunc(s.whole, func(shown string) bool { return strings.Contains(strings.ToLower(shown), cause) })
 }
 
@@ -31,6 +31,7 @@ func (s *shownCauses) addAll(all []*record.Explanation) (fresh []record.Explanat
 			continue
 		}
 		shown := *e
+		shown.Cause = slices.DeleteFunc(slices.Clone(e.Cause), func(line string) bool { return s.mentions(queryError(line)) })
 		if len(e.Cause) > 1 && !slices.ContainsFunc(e.Cause, func(line string) bool { return !slices.Contains(s.causes, line) }) {
 			shown.Cause = []string{sameCause}
 		}
@@ -55,7 +56,7 @@ func planFindings(plan *record.Plan, seen *shownCauses) (urgent, others []record
 		case !known:
 			others = append(others, seen.addAll([]*record.Explanation{&e})...)
 		case !seen.namesAll(f.Nodes, values(f.Data).text("cause")):
-			others = append(others, record.Explanation{Headline: e.Headline, Cause: []string{sameCause}})
+			others = append(others, record.Explanation{Headline: e.Headline, Cause: []string{sameCause}, Advice: when(!seen.mentions(e.Advice), e.Advice)})
 		}
 	}
 	count := len(urgent) + len(others)
@@ -98,14 +99,14 @@ func (s *shownCauses) namesAll(nodes []string, cause string) bool {
 	return !slices.ContainsFunc(nodes, func(node string) bool { return !slices.Contains(words, node) })
 }
 
-// ForecastGaps says what a forecast could not check, and which changes its run leaves unapplied. The argument may be nil.
+// ForecastGaps says what a forecast could not check before its run, and which changes its run leaves unapplied. The argument may be nil.
 func ForecastGaps(f *record.Forecast) []string {
-	return append(notChecked(f, &shownCauses{}), unappliedChanges(f)...)
+	return append(notChecked(f, " before the run", &shownCauses{}), unappliedChanges(f)...)
 }
 
-func notChecked(f *record.Forecast, seen *shownCauses) (lines []string) {
+func notChecked(f *record.Forecast, moment string, seen *shownCauses) (lines []string) {
 	for _, gap := range cmp.Or(f, &record.Forecast{}).NotChecked {
-		lines = append(lines, "Settings not checked on "+SomeNodes(gap.SomeNodes, f.Nodes)+cmp.Or(when(seen.mentions(gap.Why), ". "+sameCause), ": "+gap.Why))
+		lines = append(lines, "Settings not checked on "+SomeNodes(gap.SomeNodes, f.Nodes)+moment+cmp.Or(when(seen.mentions(gap.Why), ". "+sameCause), ": "+gap.Why))
 	}
 	return lines
 }

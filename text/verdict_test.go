@@ -23,6 +23,7 @@ func conditionWith(code record.FindingCode, cause string, nodes ...string) *reco
 
 func TestTheWorstReasonDecidesTheVerdictAndTheOthersBecomeWarnings(t *testing.T) {
 	badStart := &record.Error{Code: record.CodeBadStart, Data: record.Document{"node": "db-1"}}
+	objections := []record.Error{{Code: record.CauseUnsafeToStop, Data: record.Document{"next": "db-2"}}}
 	work := []record.Error{{Code: string(record.RuleOtherWork), Data: record.Document{"next": "db-1"}}}
 	for name, c := range map[string]struct {
 		change   func(p *record.Plan)
@@ -40,7 +41,11 @@ func TestTheWorstReasonDecidesTheVerdictAndTheOthersBecomeWarnings(t *testing.T)
 		"a slow plan":                   {func(p *record.Plan) { p.Error = &record.Error{Code: record.CodePlanTime} }, "the plan is not complete", 0},
 		"downtime":                      {func(p *record.Plan) { p.Warnings = []record.Error{{Code: record.CodeDowntime}} }, "ready, with 1 warning", 1},
 		"a harm that was just repaired": {func(p *record.Plan) { p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-1") }, "ready", 0},
-		"a harm on another node":        {func(p *record.Plan) { p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-2") }, "ready, with 1 warning", 1},
+		"an objection":                  {func(p *record.Plan) { p.Objections = objections }, "would wait now", 0},
+		"an objection that the start of a dead node may end": {func(p *record.Plan) {
+			p.Objections, p.Stages[0].Batches[0].Nodes[0].Down = objections, true
+		}, "ready, with 1 warning", 1},
+		"a harm on another node": {func(p *record.Plan) { p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-2") }, "ready, with 1 warning", 1},
 		"a harm that the plan could not check": {func(p *record.Plan) {
 			p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-1")
 			p.Forecast.NotChecked = []record.ForecastGap{{Why: "slow", SomeNodes: record.SomeNodes{Nodes: []string{"db-1"}, Count: 1}}}
@@ -65,5 +70,19 @@ func TestAPlanGivesOneCauseOnce(t *testing.T) {
 	plan.Condition = conditionWith(record.FindingNodeUnhealthy, cause, "db-1", "db-2")
 	if got := fmt.Sprint(SummarizePlan(&plan)); strings.Count(got, "rejects the password") != 1 || !strings.Contains(got, "db-2") {
 		t.Errorf("want the cause once, and both nodes; got %s", got)
+	}
+}
+
+func TestTheSameErrorOfSeveralServersIsGivenOnce(t *testing.T) {
+	node := func(name, why string) any {
+		return map[string]any{"node": name, "status": "UNKNOWN", "status_reason": name + ":6379 cannot be queried: " + why}
+	}
+	plan := restartOfOneNode()
+	plan.Warnings = []record.Error{
+		{Code: record.CodePrimaryDown, Data: record.Document{"uncertain": []any{node("db-1", "WRONGPASS"), node("db-2", "NOPERM"), node("db-3", "WRONGPASS")}}},
+		{Code: record.CodePrimaryDown, Data: record.Document{"uncertain": []any{node("db-3", "WRONGPASS")}}}}
+	got := fmt.Sprint(SummarizePlan(new(ForPlan(plan))))
+	if strings.Count(got, "WRONGPASS") != 1 || !strings.Contains(got, "the same on db-3") || !strings.Contains(got, "NOPERM") {
+		t.Errorf("want each error once, with its nodes; got %s", got)
 	}
 }

@@ -219,6 +219,7 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 			addSkippedFollowUps(&batch.Nodes[i], stage.Steps)
 			if fact := seen.Node(batch.Nodes[i].Node); fact != nil {
 				batch.Nodes[i].Role, batch.Nodes[i].InPlace = fact.Role, fact.Upkeep != nil && fact.Upkeep.StopsInPlace
+				batch.Nodes[i].Down = fact.Status == record.StatusUnavailable
 			}
 		}
 		slices.SortFunc(batch.Nodes, func(a, b record.PlanNode) int { return record.CompareIDs(a.Node, b.Node) })

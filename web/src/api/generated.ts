@@ -2405,6 +2405,7 @@ export interface PlanBatch {
 }
 
 export interface PlanNode {
+  down?: boolean
   in_place?: boolean
   node: string
   role?: string

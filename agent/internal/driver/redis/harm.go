@@ -224,7 +224,7 @@ func (p *prediction) judgeData(d data, as role) {
 	}
 	if name := d.evictedBy(now, next, as); name != "" {
 		p.harm(record.HarmLosesData, name, fmt.Sprintf("It holds %s, and would start with %s.", d.size(), eviction(next, as)),
-			p.keep(name)+" If keys may be evicted, apply the new value with CONFIG SET instead.")
+			p.keep(name)+" If keys may be evicted, apply the file's value with CONFIG SET instead.")
 	}
 	for _, r := range d.rejections(now, next, as) {
 		p.harm(r.kind, r.setting, "It would start with "+r.what, p.keep(r.setting))

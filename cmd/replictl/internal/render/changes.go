@@ -23,6 +23,7 @@ type said struct {
 	wait remark
 	// waitSeen is when the wait that began at waitSince was first seen. The two times come from different clocks.
 	waitSince, waitSeen time.Time
+	handOver            time.Time // when the beginning of the last hand-over was printed
 	outages             map[string]remark
 }
 
@@ -93,6 +94,9 @@ func mayBeRoutine(w *record.Wait) bool { return w.Routine(w.Since) }
 
 func (p *EventPrinter) printWrites(run *record.Run, now time.Time) {
 	for _, s := range run.Writes.Down() {
+		if !s.Alarm && now.Sub(p.said.handOver) < quietFor { // the result of the hand-over tells a short pause
+			continue
+		}
 		if e := explainOutage(&s); p.said.outages[s.Shard].outdated(e.String(), now) {
 			p.said.setOutage(s.Shard, remark{e.String(), now})
 			p.writeLines(now, outageLabel(run, &s)+layout.OneLine(e.Headline), e.Details())

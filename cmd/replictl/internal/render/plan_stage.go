@@ -181,6 +181,8 @@ func batchNames(st *record.PlanStage, b *record.PlanBatch) []string {
 			names[i] += " (hands over first)"
 		case st.HandsOver(n):
 			names[i] += " (hands over)"
+		case st.Revives(n):
+			names[i] += " (is down; the run starts it)"
 		case st.StopsPrimary(n):
 			names[i] += " (stops without a hand-over)"
 		}

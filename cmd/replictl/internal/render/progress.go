@@ -29,10 +29,11 @@ type Progress struct {
 }
 
 type followedNode struct {
-	batch   record.Event    // the event that began the node's batch
-	actions []record.Action // as last read
-	readAt  time.Time       // the actions are complete up to this time on the leader's clock
-	printed map[string]bool // the keys of the printed lines
+	batch     record.Event    // the event that began the node's batch
+	actions   []record.Action // as last read
+	readAt    time.Time       // the actions are complete up to this time on the leader's clock
+	handsOver bool            // true once its hand-over has been seen
+	printed   map[string]bool // the keys of the printed lines
 }
 
 // NewProgress returns a Progress for a run. If wide is true, it also prints the events about stages, batches and routine waits.
@@ -69,6 +70,11 @@ func (p *Progress) Print(e record.Event) {
 // PrintChanges prints what has happened without an event. Call it only after all events of the given state of the run have been printed.
 func (p *Progress) PrintChanges(run *record.Run, now time.Time) {
 	p.printActions(nil)
+	for _, n := range p.followed {
+		if last := len(n.actions) - 1; p.printer.brief && last >= 0 && n.actions[last].HandOver != nil && !n.handsOver {
+			n.handsOver, p.printer.said.handOver = true, now
+		}
+	}
 	p.printer.PrintChanges(run, now)
 }
 

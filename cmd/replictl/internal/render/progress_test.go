@@ -58,3 +58,19 @@ func TestALargeBatchTakesTwoLinesAndNoRequests(t *testing.T) {
 		t.Errorf("want two lines and no reads; got %d reads and\n%s", reads, got)
 	}
 }
+
+func TestThePauseOfAHandOverGetsItsOwnLineOnlyIfItLasts(t *testing.T) {
+	var out strings.Builder
+	run := &record.Run{State: record.RunRunning, Writes: &record.RunWrites{Shards: []record.ShardWrites{{State: record.WritesDown}}}}
+	p := NewProgress(&out, run, false, func(string) (record.RunNode, error) {
+		return record.RunNode{Actions: []record.Action{{Kind: record.ActionHandOver, HandOver: &record.HandOver{}}}}, nil
+	})
+	p.Print(record.Event{Type: record.EventBatchStarted, Data: record.Document{"nodes": []any{"db-1"}}})
+	begin := time.Now()
+	for _, after := range []time.Duration{0, time.Second, quietFor} {
+		p.PrintChanges(run, begin.Add(after))
+		if strings.Contains(out.String(), "writes are down") != (after == quietFor) {
+			t.Errorf("after %s, got\n%s", after, &out)
+		}
+	}
+}

@@ -58,7 +58,7 @@ func Overview(v View, width, maxLines int, now time.Time) []string {
 	if w := v.Run.Waiting; w != nil && v.StreamWaits == "" { // truncation may have removed the wait's deadline
 		answer = withDeadline(answer, w.Until, width)
 	}
-	answer = slices.Concat(answer, wrapped(maxLines, problemNodeLines(v), attentionLines(&v.Run), warningLines(v)), v.Next)
+	answer = slices.Concat(answer, wrapped(maxLines, attentionLines(&v.Run), warningLines(v)), v.Next)
 	var progress []string
 	for _, line := range append(stageLines(&v.Run, width, v.Wide), workLines(v, now)...) {
 		progress = append(progress, layout.Cut(line, width))
@@ -98,8 +98,13 @@ func stateLines(v View, now time.Time) []string {
 	if v.Lost != nil {
 		lines = append(lines, "connection lost, connecting again: "+v.Lost.Error())
 	}
+	nodes := problemNodeLines(v)
 	if run.Error != nil {
-		lines = append(lines, Message("error: ", headError(v))...)
+		why := headError(v)
+		if len(why.Cause) < len(run.Error.Explained().Cause) { // the nodes are the cause, and the error only counts them
+			lines, nodes = append(lines, nodes...), nil
+		}
+		lines = append(lines, Message("error: ", why)...)
 	}
 	if c := run.Conclusion; c != nil && c.Message != "" {
 		lines = append(lines, Message("result: ", &record.Explanation{Headline: c.Message, Cause: c.Notes})...)
@@ -108,11 +113,11 @@ func stateLines(v View, now time.Time) []string {
 		lines = append(lines, line)
 	}
 	if v.StreamWaits != "" {
-		return append(lines, WaitingText(v.StreamWaits))
+		lines = append(lines, WaitingText(v.StreamWaits))
 	} else if run.Waiting != nil {
-		return append(lines, waitingLines("waiting: ", run)...)
+		lines = append(lines, waitingLines("waiting: ", run)...)
 	}
-	return lines
+	return append(lines, nodes...)
 }
 
 func pausedByCommand(run *record.Run) bool {

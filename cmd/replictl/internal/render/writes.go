@@ -109,7 +109,7 @@ func nodeWritesLines(n *record.Node) (lines [][]string) {
 		return lines
 	}
 	if report := n.Upkeep.Writes; report != nil {
-		add("Writes:", string(report.State)+optional(": ", report.Cause)+optional(" ", report.Advice))
+		add("Writes:", string(report.State)+optional(" as far as this node can tell: ", report.Cause)+optional(" ", report.Advice))
 	} else {
 		add("Writes:", "unknown to this node")
 	}
