@@ -138,3 +138,31 @@ func TestAPlanNamesTheFreezeThatWouldRefuseItsStart(t *testing.T) {
 		h.kill()
 	})
 }
+
+func TestAPlanWaitsForAHeldNodeAndLocksNothing(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		held := h.granted("ann", "node-1", record.HoldRequest{})
+		request := record.RunRequest{Playbook: "test", Cluster: "c"}
+		if plan, err := h.current.Plan(t.Context(), record.Request{}, request); err != nil || plan.WouldWait == nil || plan.WouldWait.HoldRun() != held.run.ID {
+			t.Errorf("want a wait for the hold; got %+v, %v", plan.WouldWait, err)
+		}
+		h.free(held)
+		h.pass(time.Minute)
+		if plan, err := h.current.Plan(t.Context(), record.Request{}, request); err != nil || plan.WouldWait != nil {
+			t.Errorf("want no wait after the release; got %+v, %v", plan.WouldWait, err)
+		}
+		h.granted("bo", "node-2", record.HoldRequest{})
+	})
+}
+
+func TestTheGateOfAPlanIgnoresNodesThatAreNotRequested(t *testing.T) {
+	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+		h.report("node-1", "UNHEALTHY", "SECONDARY", "")
+		for node, want := range map[string]bool{"node-1": false, "node-2": true} {
+			plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c", Nodes: []string{node}})
+			if err != nil || *plan.Stages[0].Health.Holds != want {
+				t.Errorf("%s: want the gate %t; got %+v, %v", node, want, plan.Stages, err)
+			}
+		}
+	})
+}

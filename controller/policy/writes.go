@@ -70,13 +70,16 @@ func (e *stepper) noteActionEnd(n *ledger.Node) {
 	}
 }
 
-// noteHandOver records the new primary and the pause of writes, if the node's last action is a hand-over and both are known. The
-// result is only shown, so the run never waits for it.
+// noteHandOver records the new primary and the pause of writes for a hand-over in the node's open batch, once both are known. The
+// result is only shown, so the next step does not wait for it.
 func (e *stepper) noteHandOver(n *ledger.Node) {
-	a := n.LastAction()
-	if a == nil || !a.HandedOver() || a.HandOver == nil || a.HandOver.To != "" || n.BatchEntry() == nil || !a.BelongsTo(n.BatchEntry()) {
+	at := slices.IndexFunc(n.Actions, func(a record.Action) bool {
+		return a.HandOver != nil && a.HandOver.To == "" && a.HandedOver() && n.BatchEntry() != nil && a.BelongsTo(n.BatchEntry())
+	})
+	if at < 0 {
 		return
 	}
+	a := &n.Actions[at]
 	shard, successor := e.writes.shards[n.Fact.WriteShard()], choose.Successor(e.Records(), n)
 	if successor == nil || shard.State == record.WritesDown {
 		return
@@ -87,7 +90,7 @@ func (e *stepper) noteHandOver(n *ledger.Node) {
 	} else if shard.State == record.WritesUp {
 		result.PauseMS = new(int64(0))
 	}
-	e.ledger.SetHandOver(n, result)
+	e.ledger.SetHandOver(n, a, result)
 }
 
 // awaitsWrites reports whether the run has to delay its end, to tell the state of writes after its last action. For example, a

@@ -325,6 +325,7 @@ func TestAHandOverRecordsTheNewPrimaryAndThePauseOfWrites(t *testing.T) {
 		w.says("node-1", func(n *record.Node) { n.Role = "SECONDARY" })
 		w.says("node-2", func(n *record.Node) { n.Role = record.RolePrimary })
 		w.reportsWrites("node-2", writesUp)
+		w.reportsWrites("node-1", nil)
 		w.does("hand_over restart -")
 		got := w.nodes["node-1"].Actions[0].HandOver
 		if got == nil || got.To != "node-2" || got.PauseMS == nil || (time.Duration(*got.PauseMS)*time.Millisecond-pause).Abs() > pause/2 {

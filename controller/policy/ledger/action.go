@@ -179,9 +179,9 @@ func (l *nodeWriter) AwaitStop(n *Node, until *time.Time) {
 	l.mark(n)
 }
 
-// SetHandOver records the result of the hand-over that is the node's last action.
-func (l *nodeWriter) SetHandOver(n *Node, result record.HandOver) {
-	n.LastAction().HandOver = &result
+// SetHandOver records the result of a node's hand-over.
+func (l *nodeWriter) SetHandOver(n *Node, a *record.Action, result record.HandOver) {
+	a.HandOver = &result
 	l.mark(n)
 }
 
