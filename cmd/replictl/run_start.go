@@ -222,17 +222,6 @@ func (t *tool) confirm(ctx context.Context, start *render.Start) error {
 	return t.Ask(ctx, "Schedule it? [y/N] ", "not scheduled")
 }
 
-// openStates returns the states of runs that have not ended.
-func openStates() []string {
-	states := []string{}
-	for _, state := range record.RunStates {
-		if !state.Final() {
-			states = append(states, string(state))
-		}
-	}
-	return states
-}
-
 // readAt returns the time of --at, or the zero time if the flag is not given.
 func readAt(flags startFlags, now time.Time) (time.Time, error) {
 	if flags.at == "" {

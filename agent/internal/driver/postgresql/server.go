@@ -127,6 +127,7 @@ func (s *server) unsupported() error {
 	libraries := strings.FieldsFunc(s.Settings["shared_preload_libraries"], func(r rune) bool { return strings.ContainsRune(`, "/.`, r) })
 	switch {
 	case s.Patroni:
+		//lint:ignore ST1005 Patroni is a name
 		return fmt.Errorf("Patroni runs this server; %w", advice.New("use the driver patroni, with the address of its REST API"))
 	case slices.Contains(libraries, "repmgr"):
 		return fmt.Errorf("the server has loaded repmgr, whose daemon may mistake a restart for a failure; %w", byHand)

@@ -17,7 +17,8 @@ import (
 // NoSentinel is the cause of driver.Unsupported if a Sentinel monitors the server, but the config file names no Sentinel.
 var NoSentinel = errWatched.Error()
 
-var errWatched = fmt.Errorf("Sentinel watches this server, and the driver has to ask it; %w", advice.New("set datastore.sentinel")) //nolint:staticcheck // Sentinel is a name
+//lint:ignore ST1005 Sentinel is a name
+var errWatched = fmt.Errorf("Sentinel watches this server, and the driver has to ask it; %w", advice.New("set datastore.sentinel"))
 
 // These errors tell repliagent join to ask the operator for the Sentinel's address, its login or the primary's name.
 var (

@@ -203,7 +203,7 @@ func (s *Set) add(name string, from io.Reader) error {
 	}
 	s.size += len(data)
 	if s.size > maxTotalText {
-		return fmt.Errorf("read %s: the files have more than %d MiB together\n  Name fewer files.", name, maxTotalText>>20)
+		return exit.WithAdvice(fmt.Errorf("read %s: the files have more than %d MiB together", name, maxTotalText>>20), "Name fewer files.")
 	}
 	s.Files = append(s.Files, client.File{Name: sentName(name), Data: data})
 	return nil

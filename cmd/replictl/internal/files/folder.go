@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 )
 
 // folder holds the result of searching a folder.
@@ -52,7 +54,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 		return fmt.Errorf("read %s: folders are nested more than %d deep", path, maxFolderDepth)
 	}
 	if len(f.seen) > maxFolders {
-		return fmt.Errorf("read %s: it contains more than %d folders\n  Name only the folders that contain your documents.", f.root, maxFolders)
+		return exit.WithAdvice(fmt.Errorf("read %s: it contains more than %d folders", f.root, maxFolders), "Name only the folders that contain your documents.")
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -80,9 +82,9 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 			}
 		case !document:
 		case !info.Mode().IsRegular():
-			return fmt.Errorf("read %s: it is not a regular file\n  Name it with -f to read it anyway.", below)
+			return exit.WithAdvice(fmt.Errorf("read %s: it is not a regular file", below), "Name it with -f to read it anyway.")
 		case len(f.paths) == maxFiles:
-			return fmt.Errorf("read %s: it contains more than %d .yaml, .yml and .json files\n  Name only the folders that contain your documents.", f.root, maxFiles)
+			return exit.WithAdvice(fmt.Errorf("read %s: it contains more than %d .yaml, .yml and .json files", f.root, maxFiles), "Name only the folders that contain your documents.")
 		default:
 			f.paths = append(f.paths, below)
 		}

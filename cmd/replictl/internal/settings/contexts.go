@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
@@ -24,7 +25,7 @@ func keysOf(c contexts.Context) map[string]any {
 // SetContext creates or changes a context, and writes the file. The first context becomes the current one.
 func SetContext(file *contexts.File, name string, context contexts.Context, path string) error {
 	if contexts.IsDev(name) {
-		return fmt.Errorf("the context %s belongs to replicore dev\n  Choose another name.", name)
+		return exit.WithAdvice(fmt.Errorf("the context %s belongs to replicore dev", name), "Choose another name.")
 	}
 	file.Set(name, context)
 	if len(file.Contexts) == 1 {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/viper"
 
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
@@ -115,11 +116,11 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	case v.problem != nil:
 		return v.problem
 	case !slices.Contains(Formats, s.Format):
-		return fmt.Errorf("%q is not a valid output\n  Use table, wide, name, json or yaml.", s.Format)
+		return exit.WithAdvice(fmt.Errorf("%q is not a valid output", s.Format), "Use table, wide, name, json or yaml.")
 	case hclog.LevelFromString(s.LogLevel) == hclog.NoLevel:
-		return fmt.Errorf("%q is not a valid log level\n  Use trace, debug, info, warn, error or off.", s.LogLevel)
+		return exit.WithAdvice(fmt.Errorf("%q is not a valid log level", s.LogLevel), "Use trace, debug, info, warn, error or off.")
 	case s.LogFormat != "text" && s.LogFormat != "json":
-		return fmt.Errorf("%q is not a valid log format\n  Use text or json.", s.LogFormat)
+		return exit.WithAdvice(fmt.Errorf("%q is not a valid log format", s.LogFormat), "Use text or json.")
 	}
 	return nil
 }
