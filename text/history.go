@@ -59,7 +59,7 @@ func historyValues(e *record.HistoryEntry) values {
 	v := values{"nodes": "node " + List(e.Nodes), "was": "was", "from": e.From, "to": e.To, "shard": e.Shard, "reason": e.Reason,
 		"times": int64(e.Times), "last": Time(e.LastTS), "length": lengthOf(e.TS, e.LastTS)}
 	if e.NodeCount > 1 {
-		v["nodes"], v["was"], v["each"] = "nodes "+listOf(slices.SortedFunc(slices.Values(e.Nodes), record.CompareIDs), e.NodeCount), "were", "each"
+		v["nodes"], v["was"], v["each"] = "nodes "+listOf(sortedNodesOf(e), e.NodeCount), "were", "each"
 	}
 	if e.To != "" {
 		addConditionValues(v, e)
@@ -67,11 +67,15 @@ func historyValues(e *record.HistoryEntry) values {
 	return v
 }
 
+func sortedNodesOf(e *record.HistoryEntry) []string {
+	return slices.SortedFunc(slices.Values(e.Nodes), record.CompareIDs)
+}
+
 // addConditionValues adds the values for an entry about an outage or a finding.
 func addConditionValues(v values, e *record.HistoryEntry) {
 	switch e.Kind {
 	case record.HistoryFinding, record.HistoryFindingEnded:
-		f := record.ClusterFinding{Code: record.FindingCode(e.To), Shard: e.Shard, Nodes: e.Nodes, MoreNodes: e.NodeCount - len(e.Nodes)}
+		f := record.ClusterFinding{Code: record.FindingCode(e.To), Shard: e.Shard, Nodes: sortedNodesOf(e), MoreNodes: e.NodeCount - len(e.Nodes)}
 		v["finding"] = explainFinding(e.Cluster, &f, e.TS).Headline
 	case record.HistoryWritesDown, record.HistoryWritesUp:
 		pause := when(e.Times > 1, "up to ") + pauseText(e.PauseMS)

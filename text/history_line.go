@@ -17,6 +17,8 @@ type Occurrence struct {
 	Changes []*record.HistoryEntry // what a run has changed, or what followed the beginning of a problem
 	Run     *record.Run            // set if First stands for a run or a hold
 	Parts   []*Occurrence          // the problems that belong to it, such as the outage of a failover
+	// Followers are the nodes that were unhealthy only while they changed roles or turned to a new primary.
+	Followers []string
 }
 
 // OnlyUnhealthy reports whether the occurrence is about servers that were unhealthy, but kept running and answering.
@@ -36,7 +38,11 @@ func (o *Occurrence) Line(now time.Time) string {
 	var unhealthy []string
 	for _, part := range o.Parts {
 		if part.End != nil && part.OnlyUnhealthy() && part.First.From != record.RolePrimary {
-			unhealthy = append(unhealthy, part.First.Nodes...)
+			for _, node := range part.First.Nodes {
+				if !slices.Contains(part.Followers, node) {
+					unhealthy = append(unhealthy, node)
+				}
+			}
 			continue
 		}
 		what, cause := part.describe(now)
@@ -53,7 +59,7 @@ func inBrackets(cause string) string {
 // describe says what has happened and why, without the parts.
 func (o *Occurrence) describe(now time.Time) (what, cause string) {
 	e := o.First
-	what, cause = e.Explanation.Headline, e.Reason
+	what, cause = e.Explanation.Headline, o.causeIn(e)
 	v := historyValues(e)
 	if o.End != nil {
 		v["length"] = lengthOf(e.TS, o.End.LastTS)
@@ -76,21 +82,38 @@ func (o *Occurrence) describe(now time.Time) (what, cause string) {
 	return what + when(e.Late, ", noticed late"), cause
 }
 
+// eachNode precedes a cause that all nodes of a line have reported, each about itself.
+const eachNode = "each node: "
+
+// causeIn returns the reason of an entry. If the occurrence is about several nodes, it says whose reason that is.
+func (o *Occurrence) causeIn(e *record.HistoryEntry) string {
+	nodes := slices.DeleteFunc(sortedNodesOf(e), func(node string) bool { return !slices.Contains(o.First.Nodes, node) })
+	switch {
+	case e.Reason == "", o.First.NodeCount <= 1, e.Kind == record.HistoryWritesDown, e.Kind == record.HistoryWritesUp:
+		return e.Reason
+	case len(nodes) == len(o.First.Nodes):
+		return eachNode + e.Reason
+	case len(nodes) == 1:
+		return "node " + nodes[0] + ": " + e.Reason
+	}
+	return "each of " + List(nodes) + ": " + e.Reason
+}
+
 // describeNodes describes nodes that were not healthy. If their status has changed meanwhile, it gives the last known cause.
 func (o *Occurrence) describeNodes(v values) (what, cause string) {
-	status, cause, restart := cmp.Or(o.First.To, "silent"), o.First.Reason, ""
+	status, cause, restart := cmp.Or(o.First.To, "silent"), o.causeIn(o.First), ""
 	for _, c := range o.Changes {
 		switch c.Kind {
 		case record.HistoryDown, record.HistorySilent:
 			if c.To != o.First.To {
-				status, cause = "not healthy", cmp.Or(when(c.Kind == record.HistoryDown, c.Reason), cause)
+				status, cause = "not healthy", cmp.Or(when(c.Kind == record.HistoryDown, o.causeIn(c)), cause)
 			}
 		case record.HistoryRestart, record.HistoryReboot:
 			restart = ", and " + strings.TrimPrefix(c.Explanation.Headline, v.text("nodes")+" ")
 		}
 	}
 	if o.End == nil {
-		return o.First.Explanation.Headline + restart, o.First.Reason
+		return o.First.Explanation.Headline + restart, o.causeIn(o.First)
 	}
 	return v.with("status", status).headline("{nodes} {was} {status} for "+when(o.First.NodeCount > 1, "up to ")+"{length}").Headline + restart, cause
 }
@@ -124,8 +147,26 @@ func errorInBrief(err *record.Error) string {
 	return strings.Join(append([]string{d.Headline}, d.Cause[:min(1, len(d.Cause))]...), ". ")
 }
 
+// retriesInBrief says that a run was retried, and why it had first failed if a stage has kept that error. It returns "" for any other run.
+func retriesInBrief(run *record.Run) string {
+	retried := "was retried" + when(run.Retries > 1, fmt.Sprintf(" %d times", run.Retries))
+	var failure *record.Error
+	for i := range run.Stages {
+		switch stage := &run.Stages[i]; {
+		case failure != nil && stage.Pass == record.PassRetry && (run.Stages[i-1].Pass != stage.Pass || run.Stages[i-1].PassNumber != stage.PassNumber): // a retry begins
+			return "it had FAILED" + inBrackets(errorInBrief(failure)) + ", and " + retried
+		case stage.State == record.StageFailed:
+			failure = cmp.Or(failure, stage.Error)
+		}
+	}
+	return when(run.Retries > 0, "it "+retried)
+}
+
 // runEffects says what a run has changed in the cluster, and what its clients have noticed.
 func (o *Occurrence) runEffects() (clauses []string) {
+	if retries := retriesInBrief(o.Run); retries != "" {
+		clauses = append(clauses, retries)
+	}
 	if r := o.Run.Rollback; r != nil && o.Run.EndTS != nil {
 		clauses = append(clauses, "its rollback ended "+string(r.State))
 	}
@@ -146,6 +187,9 @@ func (o *Occurrence) runEffects() (clauses []string) {
 // LastingProblem describes a finding in one line, with its age and its cause. The finding must have its explanation.
 func LastingProblem(f *record.ClusterFinding, now time.Time) string {
 	what, cause := f.Explanation.Headline, values(f.Data).text("cause")
+	if len(f.Nodes) > 1 && f.Code != record.FindingWritesDown {
+		cause = optional(eachNode, cause)
+	}
 	if cause == "" && len(f.Explanation.Cause) > 0 {
 		cause = f.Explanation.Cause[0]
 	}

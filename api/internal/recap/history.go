@@ -15,6 +15,8 @@ const (
 	reportDelay = 15 * time.Second
 	// recovery is how long the replicas usually need at most to follow a primary again.
 	recovery = time.Minute
+	// following is how long any change of primary can make a node look unhealthy: the time of two status checks.
+	following = 10 * time.Second
 )
 
 // History has the facts from which the lines of a cluster's history are made.
@@ -45,6 +47,7 @@ func (h *History) Lines() (lasting, past []record.HistoryLine) {
 	slices.SortFunc(h.Entries, func(a, b record.HistoryEntry) int { return byPosition(&a, &b) })
 	h.Entries = slices.CompactFunc(h.Entries, func(a, b record.HistoryEntry) bool { return a.ID == b.ID })
 	lines, open := h.pair()
+	mergePassingRoles(lines)
 	for _, l := range lines {
 		if l.First.IsFailover() && !l.First.Repeats() {
 			l.mergeFailover(lines)
@@ -53,6 +56,7 @@ func (h *History) Lines() (lasting, past []record.HistoryLine) {
 	for _, l := range lines {
 		if !l.merged {
 			l.mergeSymptoms(lines)
+			l.findFollowers()
 		}
 	}
 	for _, f := range h.Condition.Problems() {
@@ -182,6 +186,46 @@ func (l *line) isAboutNodes() bool { return isOneOf(l.First, record.HistoryDown,
 
 func (l *line) names(node string) bool { return slices.Contains(l.First.Nodes, node) }
 
+// mergePassingRoles moves a change of role to the line that tells how that role ended. For example, a Redis replica is RECOVERING until
+// Sentinel confirms its promotion.
+func mergePassingRoles(lines []*line) {
+	type change struct {
+		*record.HistoryEntry
+		in *line
+	}
+	changes := map[string][]change{} // by node
+	for _, l := range lines {
+		for _, e := range l.entries {
+			if !e.Repeats() && (e.Kind == record.HistoryPrimary || e.Kind == record.HistoryRole && l.isAboutNodes()) {
+				for _, node := range e.Nodes {
+					changes[node] = append(changes[node], change{e, l})
+				}
+			}
+		}
+	}
+	for _, l := range lines {
+		e := l.First
+		if e.Kind != record.HistoryRole || e.Repeats() {
+			continue
+		}
+		endsRole := func(c change) bool {
+			if c.Kind == record.HistoryPrimary {
+				return e.From != record.RolePrimary && !c.LastTS.Before(e.TS) && c.TS.Sub(e.LastTS) < recovery
+			}
+			return !c.LastTS.Before(e.TS) && c.in.First.TS.Sub(e.TS).Abs() < reportDelay
+		}
+		var ends []*line
+		for _, node := range e.Nodes {
+			if at := slices.IndexFunc(changes[node], endsRole); at >= 0 {
+				ends = append(ends, changes[node][at].in)
+			}
+		}
+		if len(ends) == max(1, e.NodeCount) {
+			ends[0].entries, l.merged = append(ends[0].entries, e), true
+		}
+	}
+}
+
 // mergeFailover takes the one outage that a failover has ended, and what has happened to the former primary.
 func (l *line) mergeFailover(lines []*line) {
 	e, from, until := l.First, l.First.TS, l.First.TS
@@ -229,6 +273,28 @@ func (l *line) mergeSymptoms(lines []*line) {
 			isCause := l.First.Kind == record.HistoryWritesDown && o.First.From == record.RolePrimary && o.First.TS.Before(e.TS) && slices.ContainsFunc(e.Nodes, o.names)
 			if isCause || o.OnlyUnhealthy() {
 				l.merge(o)
+			}
+		}
+	}
+}
+
+// findFollowers marks the nodes that were unhealthy for hardly longer than the line's change of primary and its outage took.
+func (l *line) findFollowers() {
+	for _, e := range l.entries {
+		if e.Kind != record.HistoryPrimary || e.Repeats() {
+			continue
+		}
+		from := e.TS
+		for _, part := range l.Parts {
+			if part.First.Kind == record.HistoryWritesDown {
+				from = part.First.TS
+			}
+		}
+		for _, part := range l.Parts {
+			for _, c := range part.Changes {
+				if c.Kind == record.HistoryUp && max(0, from.Sub(part.First.TS))+max(0, c.LastTS.Sub(e.LastTS)) < following {
+					part.Followers = append(part.Followers, c.Nodes...)
+				}
 			}
 		}
 	}
