@@ -39,6 +39,7 @@ func SummarizePlan(plan *record.Plan) *record.PlanSummary {
 	switch {
 	case plan.RunID == "":
 		answer += when(s.Verdict == record.VerdictReady && len(s.Warnings) > 0, ", with "+Plural(len(s.Warnings), "warning"))
+		answer += when(s.Verdict == record.VerdictReady, optional("; the run first starts what is down: ", List(startedFirst(plan))))
 	case len(failures)+len(gaps) > 0:
 		answer += " (run " + plan.RunID + ")"
 	case len(plan.Stages) == 0 && (plan.Campaign == nil || len(plan.Campaign.Stages) == 0):

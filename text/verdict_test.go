@@ -44,7 +44,7 @@ func TestTheWorstReasonDecidesTheVerdictAndTheOthersBecomeWarnings(t *testing.T)
 		"an objection":                  {func(p *record.Plan) { p.Objections = objections }, "would wait now", 0},
 		"an objection that the start of a dead node may end": {func(p *record.Plan) {
 			p.Objections, p.Stages[0].Batches[0].Nodes[0].Down = objections, true
-		}, "ready, with 1 warning", 1},
+		}, "ready, with 1 warning; the run first starts what is down: db-1", 1},
 		"a harm on another node": {func(p *record.Plan) { p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-2") }, "ready, with 1 warning", 1},
 		"a harm that the plan could not check": {func(p *record.Plan) {
 			p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-1")

@@ -89,6 +89,7 @@ func byPosition(a, b *record.HistoryEntry) int {
 // pair gives each run its changes, and each problem its end. It also returns the problems that have no end.
 func (h *History) pair() (lines []*line, open map[subject]*line) {
 	open, runs := map[subject]*line{}, map[string]*line{}
+	early := map[subject]*line{} // ends without a known beginning
 	for i := range h.Entries {
 		e := &h.Entries[i]
 		if run := runs[e.RunID]; run != nil && !isOneOf(e, record.HistoryDown, record.HistorySilent, record.HistoryUp) {
@@ -109,13 +110,41 @@ func (h *History) pair() (lines []*line, open map[subject]*line) {
 		if l.Run != nil {
 			runs[e.ID] = l
 		}
-		if isOneOf(e, record.HistoryDown, record.HistorySilent, record.HistoryWritesDown, record.HistoryFinding) {
-			for _, s := range others {
+		for _, s := range others {
+			if e.Kind == s.kind {
+				early[s], l.open = l, l.open+1
+			} else if isOneOf(e, record.HistoryDown, record.HistorySilent, record.HistoryWritesDown, record.HistoryFinding) {
 				open[s], l.open = l, l.open+1
 			}
 		}
+		l.takeEarlyEnds(open, early, others)
 	}
 	return lines, open
+}
+
+// takeEarlyEnds ends the problems that a line has just begun, if their ends are listed earlier. One entry names all nodes that recover
+// within some seconds, so a short problem can begin after that entry's first change, and end with its last.
+func (l *line) takeEarlyEnds(open, early map[subject]*line, subjects []subject) {
+	for _, s := range subjects {
+		if end := early[s]; end != nil && open[s] == l && end.First.LastTS.After(l.First.TS) {
+			continueProblems(open, end.First, []subject{s})
+			delete(early, s)
+			end.open--
+			end.merged = end.open == 0
+		}
+	}
+}
+
+// beginsAnew reports whether an entry shows that its node was well just before, so that the end of the line's problem has been missed.
+// A problem that only changes is recorded if the server goes down, or as a late change after a silence.
+func (l *line) beginsAnew(e *record.HistoryEntry) bool {
+	switch {
+	case e.TS.Equal(l.First.TS): // after a crash, a beginning can be listed twice
+		return false
+	case e.Kind == record.HistoryDown:
+		return !e.Late && e.To != string(record.StatusUnavailable)
+	}
+	return isOneOf(e, record.HistoryWritesDown, record.HistoryFinding)
 }
 
 func isOneOf(e *record.HistoryEntry, kinds ...record.HistoryKind) bool {
@@ -160,7 +189,7 @@ func forgetProblems(open map[subject]*line, e *record.HistoryEntry, subjects []s
 func continueProblems(open map[subject]*line, e *record.HistoryEntry, subjects []subject) (others []subject) {
 	for _, s := range subjects {
 		l := open[s]
-		if l == nil || isOneOf(e, record.HistoryWritesDown, record.HistoryFinding) && !e.TS.Equal(l.First.TS) { // after a crash, a beginning can be listed twice
+		if l == nil || l.beginsAnew(e) {
 			others = append(others, s)
 			continue
 		}
@@ -245,6 +274,9 @@ func (l *line) mergeFailover(lines []*line) {
 		l.merge(outage)
 	}
 	for _, o := range beginning(lines, from.Add(-recovery), e.TS.Add(recovery)) {
+		if o.First.Kind == record.HistoryDown && o.First.TS.Sub(e.TS) > reportDelay { // only a dead machine is noticed that late
+			continue
+		}
 		if !o.merged && o.isAboutNodes() && o.names(e.From) && o.First.From != "SECONDARY" && !o.First.Repeats() && (o.End == nil || !o.End.TS.Before(e.TS)) {
 			until = cmp.Or(o.End, e).TS
 			l.merge(o)
@@ -338,7 +370,10 @@ func (h *History) lastingProblem(f *record.ClusterFinding, open map[subject]*lin
 func (l *line) done(now time.Time) record.HistoryLine {
 	slices.SortFunc(l.entries, byPosition)
 	e := l.First
-	shown := record.HistoryLine{ID: l.entries[0].ID, TS: l.entries[0].TS, Kind: e.Kind, Lasts: l.Run != nil && l.Run.EndTS == nil, Severity: l.severity(),
+	begin := l.entries[slices.IndexFunc(l.entries, func(x *record.HistoryEntry) bool {
+		return x == e || !isOneOf(x, record.HistoryUp, record.HistoryFindingEnded) // see takeEarlyEnds
+	})]
+	shown := record.HistoryLine{ID: begin.ID, TS: begin.TS, Kind: e.Kind, Lasts: l.Run != nil && l.Run.EndTS == nil, Severity: l.severity(),
 		State: e.State, RunID: e.RunID, Nodes: e.Nodes, Text: l.Line(now)}
 	for _, e := range slices.Compact(l.entries) {
 		shown.Entries = append(shown.Entries, *e)

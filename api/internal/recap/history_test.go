@@ -1,6 +1,7 @@
 package recap
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// told returns the lines of a history, the newest first. Each change is "TIME|KIND|NODES|FROM|TO|REASON", and may end early. If there is a
-// run, it has caused the changes of primary.
+// told returns the lines of a history, the newest first. Each change is "TIME|KIND|NODES|FROM|TO|REASON|late", and may end early. TIME may be
+// a period, such as 1s-9s. If there is a run, it has caused the changes of primary.
 func told(t *testing.T, run *record.Run, changes ...string) string {
 	h := History{Condition: &record.Condition{}, Now: noon.Add(time.Hour)}
 	if run != nil {
@@ -19,14 +20,16 @@ func told(t *testing.T, run *record.Run, changes ...string) string {
 		h.Entries, h.Runs = append(h.Entries, text.RunInHistory(run, h.Now)), map[string]*record.Run{run.ID: run}
 	}
 	for i, change := range changes {
-		f := strings.Split(change+"|||", "|")
-		after, err := time.ParseDuration(f[0])
-		if err != nil {
-			t.Fatal(err)
+		f := strings.Split(change+"||||", "|")
+		from, until, _ := strings.Cut(f[0], "-")
+		after, err := time.ParseDuration(from)
+		last, lastErr := time.ParseDuration(cmp.Or(until, from))
+		if err != nil || lastErr != nil {
+			t.Fatal(err, lastErr)
 		}
 		nodes := strings.Fields(f[2])
-		e := record.HistoryEntry{ID: fmt.Sprintf("%03d", i), Kind: record.HistoryKind(f[1]), TS: noon.Add(after), LastTS: noon.Add(after), Nodes: nodes,
-			NodeCount: len(nodes), Times: len(nodes), HistoryDetails: record.HistoryDetails{From: f[3], To: f[4], Reason: f[5], Unplanned: true}}
+		e := record.HistoryEntry{ID: fmt.Sprintf("%03d", i), Kind: record.HistoryKind(f[1]), TS: noon.Add(after), LastTS: noon.Add(last), Nodes: nodes,
+			NodeCount: len(nodes), Times: len(nodes), HistoryDetails: record.HistoryDetails{From: f[3], To: f[4], Reason: f[5], Unplanned: true, Late: f[6] != ""}}
 		if run != nil && e.Kind == record.HistoryPrimary {
 			e.RunID, e.Unplanned = run.ID, false
 		}
@@ -94,7 +97,16 @@ func TestALineAboutSeveralNodesSaysWhoseCauseItGives(t *testing.T) {
 	const silent, up = "0s|silent|c a b|||its agent is gone", "9s|up|a b c"
 	wantLines(t, "nodes a, b, c were silent for up to 9s (each node: its agent is gone)", told(t, nil, silent, up))
 	wantLines(t, "nodes a, b, c were not healthy for up to 9s (node a: port 1 is closed)",
-		told(t, nil, silent, "1s|down|b||UNKNOWN|port 2 is closed", "2s|down|a||UNKNOWN|port 1 is closed", up))
-	wantLines(t, "nodes a, b, c were not healthy for up to 9s (each of a, c: it hangs)", told(t, nil, silent, "1s|down|c a||UNKNOWN|it hangs", up))
+		told(t, nil, silent, "1s|down|b||UNKNOWN|port 2 is closed|late", "2s|down|a||UNKNOWN|port 1 is closed|late", up))
+	wantLines(t, "nodes a, b, c were not healthy for up to 9s (each of a, c: it hangs)", told(t, nil, silent, "1s|down|c a||UNKNOWN|it hangs|late", up))
 	wantLines(t, "found: nodes a, b, c would not come back well from a restart (each node: It is full)", told(t, nil, "0s|finding|c a b||bad_start|It is full."))
+}
+
+func TestAProblemNeverGetsTheEndOrTheCauseOfAnother(t *testing.T) {
+	wantLines(t, "node b was UNHEALTHY for 5s (later)\nnode b was UNHEALTHY for 1s (short)",
+		told(t, nil, "1s-9s|up|b", "8s|down|b||UNHEALTHY|short", "100s|down|b||UNHEALTHY|later", "105s|up|b"))
+	wantLines(t, "node a was UNKNOWN for 10s (wrong password)\nnode a became UNAVAILABLE",
+		told(t, nil, "0s|down|a||UNAVAILABLE", "600s|down|a||UNKNOWN|wrong password", "610s|up|a"))
+	wantLines(t, "node a was UNKNOWN for 10s (wrong password)\nfailover: node b took over from a as primary",
+		told(t, nil, "0s|primary|b|a", "40s|down|a|PRIMARY|UNKNOWN|wrong password", "50s|up|a"))
 }

@@ -53,7 +53,7 @@ func Node(n record.Node, wide bool) string {
 
 // nodeState gives the status of a node, its findings and its hold.
 func nodeState(n *record.Node) []string {
-	state := &record.Explanation{Headline: n.NodeID + " of " + n.ClusterID + ": " + string(n.Status) + optional(", ", n.Role)}
+	state := &record.Explanation{Headline: n.NodeID + " of " + n.ClusterID + ": " + string(n.Status) + cmp.Or(optional(", ", n.Role), optional(", was ", n.LastRole))}
 	var details []string
 	for i := range n.Findings {
 		details = append(details, finding(&n.Findings[i], time.Now())...)

@@ -13,6 +13,7 @@ func TestANodeShowsWhatHoldsRunsBack(t *testing.T) {
 	for want, n := range map[string]record.Node{
 		"Unsafe to stop: a backup runs":         {UnsafeToStop: "a backup runs"},
 		"Hangs: its last two probes":            {Hangs: true},
+		"UNAVAILABLE, was PRIMARY":              {Status: record.StatusUnavailable, LastRole: "PRIMARY"},
 		"Last role: PRIMARY":                    {LastRole: "PRIMARY"},
 		"Copies: the cluster needs 2":           {MinHealthyCopies: 2},
 		"Effect: stop by x/halt":                {Effects: map[string]record.Effect{"x/halt": record.EffectStop}},
