@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -39,7 +39,7 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 	}
 	for _, document := range toPrune(t, stored, labels, inFiles, hidden) {
 		if err := document.remove(ctx, document.name); err != nil {
-			return items, exit.WithAdvice(fmt.Errorf("everything in the files is stored, but %s %s was not deleted: %w", strings.ToLower(document.kind), document.name, err), "Run the command again.")
+			return items, usage.WithAdvice(fmt.Errorf("everything in the files is stored, but %s %s was not deleted: %w", strings.ToLower(document.kind), document.name, err), "Run the command again.")
 		}
 		items = append(items, applied{Applied: client.Applied{Kind: document.kind, Name: document.name}, Deleted: true})
 	}

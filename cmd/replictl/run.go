@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
@@ -45,7 +44,7 @@ If the newest run is a child, "last" means its campaign, unless you give --clust
 // the user might expect it to restrict the command.
 func clusterOnlyWithLast(cmd *cobra.Command, args []string) error {
 	if cmd.Flags().Changed("cluster") && args[0] != lookup.LastRun {
-		return exit.WithAdvice(errors.New("--cluster cannot be used with a run id"), "Remove the flag, or write \"last\" instead of the id.")
+		return usage.WithAdvice(errors.New("--cluster cannot be used with a run id"), "Remove the flag, or write \"last\" instead of the id.")
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ var allowed = map[string][]string{
 	ctl + "connection": {"api/client", ctl + "console", ctl + "exit", ctl + "settings", "internal/transport", "internal/version"},
 	ctl + "console":    {ctl + "exit", ctl + "layout", ctl + "render", "internal/escape", "record"},
 	ctl + "exit":       {ctl + "render", "record"},
-	ctl + "files":      {"api/client", ctl + "console", ctl + "exit", ctl + "layout", "internal/escape", "internal/spelling", "internal/yamltree", "playbook", "record", "text"},
+	ctl + "files":      {"api/client", ctl + "console", ctl + "exit", ctl + "layout", ctl + "usage", "internal/escape", "internal/spelling", "internal/yamltree", "playbook", "record", "text"},
 	ctl + "inventory":  {"record"},
 	ctl + "layout":     {"internal/escape", "internal/yamltree"},
 	ctl + "lookup":     {"api/client", ctl + "connection", ctl + "exit", ctl + "layout", ctl + "render", ctl + "usage", "internal/escape", "record", "text"},

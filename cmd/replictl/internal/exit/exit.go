@@ -61,6 +61,3 @@ func Of(run record.Run) error {
 func Failure(message string, next ...render.Suggestion) error {
 	return &Status{Code: Error, Err: errors.New(message), Next: next}
 }
-
-// WithAdvice adds a line with the next step to an error. The advice is a whole sentence.
-func WithAdvice(err error, advice string) error { return fmt.Errorf("%w\n  %s", err, advice) }

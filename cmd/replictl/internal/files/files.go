@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
@@ -203,7 +204,7 @@ func (s *Set) add(name string, from io.Reader) error {
 	}
 	s.size += len(data)
 	if s.size > maxTotalText {
-		return exit.WithAdvice(fmt.Errorf("read %s: the files have more than %d MiB together", name, maxTotalText>>20), "Name fewer files.")
+		return usage.WithAdvice(fmt.Errorf("read %s: the files have more than %d MiB together", name, maxTotalText>>20), "Name fewer files.")
 	}
 	s.Files = append(s.Files, client.File{Name: sentName(name), Data: data})
 	return nil

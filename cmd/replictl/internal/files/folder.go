@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
 // folder holds the result of searching a folder.
@@ -54,7 +54,7 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 		return fmt.Errorf("read %s: folders are nested more than %d deep", path, maxFolderDepth)
 	}
 	if len(f.seen) > maxFolders {
-		return exit.WithAdvice(fmt.Errorf("read %s: it contains more than %d folders", f.root, maxFolders), "Name only the folders that contain your documents.")
+		return usage.WithAdvice(fmt.Errorf("read %s: it contains more than %d folders", f.root, maxFolders), "Name only the folders that contain your documents.")
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -82,9 +82,9 @@ func (f *folder) search(path, real string, recursive bool, depth int) error {
 			}
 		case !document:
 		case !info.Mode().IsRegular():
-			return exit.WithAdvice(fmt.Errorf("read %s: it is not a regular file", below), "Name it with -f to read it anyway.")
+			return usage.WithAdvice(fmt.Errorf("read %s: it is not a regular file", below), "Name it with -f to read it anyway.")
 		case len(f.paths) == maxFiles:
-			return exit.WithAdvice(fmt.Errorf("read %s: it contains more than %d .yaml, .yml and .json files", f.root, maxFiles), "Name only the folders that contain your documents.")
+			return usage.WithAdvice(fmt.Errorf("read %s: it contains more than %d .yaml, .yml and .json files", f.root, maxFiles), "Name only the folders that contain your documents.")
 		default:
 			f.paths = append(f.paths, below)
 		}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
@@ -25,7 +24,7 @@ func keysOf(c contexts.Context) map[string]any {
 // SetContext creates or changes a context, and writes the file. The first context becomes the current one.
 func SetContext(file *contexts.File, name string, context contexts.Context, path string) error {
 	if contexts.IsDev(name) {
-		return exit.WithAdvice(fmt.Errorf("the context %s belongs to replicore dev", name), "Choose another name.")
+		return usage.WithAdvice(fmt.Errorf("the context %s belongs to replicore dev", name), "Choose another name.")
 	}
 	file.Set(name, context)
 	if len(file.Contexts) == 1 {

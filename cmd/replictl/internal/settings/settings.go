@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/viper"
 
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 )
 
@@ -116,11 +115,11 @@ func (s *Settings) Load(flags *pflag.FlagSet) error {
 	case v.problem != nil:
 		return v.problem
 	case !slices.Contains(Formats, s.Format):
-		return exit.WithAdvice(fmt.Errorf("%q is not a valid output", s.Format), "Use table, wide, name, json or yaml.")
+		return usage.WithAdvice(fmt.Errorf("%q is not a valid output", s.Format), "Use table, wide, name, json or yaml.")
 	case hclog.LevelFromString(s.LogLevel) == hclog.NoLevel:
-		return exit.WithAdvice(fmt.Errorf("%q is not a valid log level", s.LogLevel), "Use trace, debug, info, warn, error or off.")
+		return usage.WithAdvice(fmt.Errorf("%q is not a valid log level", s.LogLevel), "Use trace, debug, info, warn, error or off.")
 	case s.LogFormat != "text" && s.LogFormat != "json":
-		return exit.WithAdvice(fmt.Errorf("%q is not a valid log format", s.LogFormat), "Use text or json.")
+		return usage.WithAdvice(fmt.Errorf("%q is not a valid log format", s.LogFormat), "Use text or json.")
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package usage
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -179,3 +180,6 @@ func NameHint(name string, known []string) string {
 		return !slices.Equal(numbers, numberInName.FindAllString(other, -1))
 	}))
 }
+
+// WithAdvice adds a line with the next step to an error. The advice is a whole sentence.
+func WithAdvice(err error, advice string) error { return fmt.Errorf("%w\n  %s", err, advice) }
