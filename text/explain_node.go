@@ -22,7 +22,10 @@ func nodeExplainers() map[string]explainer {
 		record.CauseNotPicked:    parts("stage {stage} picked enough other nodes", "", ""),
 		record.CauseFailedBefore: parts("the node failed in stage {stage}", "That stage picked another node instead.", ""),
 		record.CauseSubset: func(v values) draft {
-			return v.headline("the run was started for other nodes").cause("The \"where\" filter cannot be evaluated for this node: {error}.").
+			return v.with("Named", when(v.number("named") > 0, Plural(v.number("named"), "named node"))).
+				headline("the run was started for {Named}, of those where {where}", "the run was started for {Named}",
+					"the run was started for the nodes where {where}", "the run was started for other nodes").
+				cause("The \"where\" filter cannot be evaluated for this node: {error}.").
 				causeLines(statusLines(v)...)
 		},
 		record.CauseRunFailed:    unfinished("the run failed after this node passed stage {after}", "the run failed before this node's turn"),
