@@ -23,8 +23,9 @@ func nodeExplainers() map[string]explainer {
 		record.CauseFailedBefore: parts("the node failed in stage {stage}", "That stage picked another node instead.", ""),
 		record.CauseSubset: func(v values) draft {
 			return v.with("Named", when(v.number("named") > 0, Plural(v.number("named"), "named node"))).
-				headline("the run was started for {Named}, of those where {where}", "the run was started for {Named}",
-					"the run was started for the nodes where {where}", "the run was started for other nodes").
+				with("Filter", when(v.text("where") != "", `its "where" filter`)).
+				headline("the run was started for those of {Named} that match {Filter}", "the run was started for {Named}",
+					"the run was started for the nodes that match {Filter}", "the run was started for other nodes").
 				cause("The \"where\" filter cannot be evaluated for this node: {error}.").
 				causeLines(statusLines(v)...)
 		},

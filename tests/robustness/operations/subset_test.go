@@ -35,7 +35,7 @@ spec:
 	})
 	d.clear("sick", "node-2")
 	d.finish(run, record.RunDone, "node-1 DONE, node-2 SKIPPED, node-3 DONE, node-4 SKIPPED", "node-1 node-3")
-	d.checkReason(run, "node-2", `node.attributes.zone == "a"`)
+	d.checkReason(run, "node-2", `the nodes that match its "where" filter`)
 
 	run = d.startRun(d.cluster, "--node", "node-4", "--node", "node-2")
 	d.finish(run, record.RunDone, "node-1 SKIPPED, node-2 DONE, node-3 SKIPPED, node-4 DONE", "node-1 node-3 node-2 node-4")
