@@ -20,7 +20,7 @@ func TestTheProgramThatIsTooOldForACommandIsNamed(t *testing.T) {
 		}
 	}
 	for _, line := range []string{"node hold node-01", "node invite", "playbook list --builtin"} {
-		fails(line, "is too old for this command Upgrade all replicore processes")
+		fails(line, "is too old for this command; upgrade all replicore processes")
 	}
 	for _, line := range []string{"plan builtin.restart", "run start builtin.restart"} {
 		fails(line, "replicore is too old for built-in playbooks")
