@@ -78,12 +78,28 @@ func supersedes(plan *record.Plan, f *record.ClusterFinding) bool {
 	if f.Code != record.FindingBadStart || plan.RunID != "" || plan.Forecast == nil || f.MoreNodes > 0 {
 		return false
 	}
-	stopped := impactOf(plan).stopped
+	asked := forecastNodes(plan)
 	return !slices.ContainsFunc(f.Nodes, func(node string) bool {
-		return !stopped[node] || slices.ContainsFunc(plan.Forecast.NotChecked, func(gap record.ForecastGap) bool {
+		return !asked[node] || slices.ContainsFunc(plan.Forecast.NotChecked, func(gap record.ForecastGap) bool {
 			return gap.Count > len(gap.Nodes) || slices.Contains(gap.Nodes, node)
 		})
 	})
+}
+
+// forecastNodes returns the nodes whose next start a plan asks about. It does not ask about a node that a user's command restarts.
+func forecastNodes(plan *record.Plan) map[string]bool {
+	nodes := map[string]bool{}
+	for _, stage := range plan.Stages {
+		if !slices.ContainsFunc(stage.Steps, func(step record.PlanStep) bool { return slices.Contains(record.StopActions, step.Action) }) {
+			continue
+		}
+		for _, batch := range stage.Batches {
+			for _, n := range batch.Nodes {
+				nodes[n.Node] = true
+			}
+		}
+	}
+	return nodes
 }
 
 // namesAll reports whether each node is named in an explanation with the given cause.

@@ -46,6 +46,10 @@ func TestTheWorstReasonDecidesTheVerdictAndTheOthersBecomeWarnings(t *testing.T)
 			p.Objections, p.Stages[0].Batches[0].Nodes[0].Down = objections, true
 		}, "ready, with 1 warning; the run first starts what is down: db-1", 1},
 		"a harm on another node": {func(p *record.Plan) { p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-2") }, "ready, with 1 warning", 1},
+		"a harm on a node that a user's command restarts": {func(p *record.Plan) {
+			p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-1")
+			p.Stages[0].Steps[0].Action = "external.agent.replicante.io/restart"
+		}, "ready, with 1 warning", 1},
 		"a harm that the plan could not check": {func(p *record.Plan) {
 			p.Condition = conditionWith(record.FindingBadStart, "a typo", "db-1")
 			p.Forecast.NotChecked = []record.ForecastGap{{Why: "slow", SomeNodes: record.SomeNodes{Nodes: []string{"db-1"}, Count: 1}}}
