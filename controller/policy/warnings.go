@@ -121,7 +121,7 @@ func Restarted(run *record.Commit, spec *playbook.Spec, known []record.Node) map
 	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
 	restarted := map[string]bool{}
 	for _, stage := range spec.Stages {
-		if !slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return step.StopsServer() }) {
+		if !stage.StopsServer() {
 			continue
 		}
 		for _, n := range l.Filter(l.TakesPart) {

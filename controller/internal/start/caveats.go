@@ -79,9 +79,7 @@ func caveatData(why string, caveats ...policy.Met) record.Document {
 // Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook has start_check and
 // stops servers.
 func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook.Spec, known []record.Node) forecast.Result {
-	stops := func(stage playbook.Stage) bool {
-		return slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool { return step.StopsServer() })
-	}
+	stops := func(stage playbook.Stage) bool { return stage.StopsServer() }
 	if !spec.StartCheck || !slices.ContainsFunc(spec.Stages, stops) {
 		return forecast.Result{}
 	}
