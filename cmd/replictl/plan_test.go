@@ -2,6 +2,10 @@ package main
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -110,4 +114,20 @@ func TestARefusalComesWithTheProblemsOfItsCluster(t *testing.T) {
 	d.Fail(&record.RejectedError{Code: record.CodeDataLoss})
 	d.fails(exit.Error, "node db-1 is not healthy", "plan", "restart", "-c", "shop")
 	d.fails(exit.Error, "node db-1 is not healthy", "run", "start", "restart", "-c", "shop", "--yes")
+}
+
+func TestAStartDoesNotDependOnItsPlan(t *testing.T) {
+	d := newOperator(t)
+	d.ok("apply", "-f", d.file)
+	server, _ := url.Parse(d.url)
+	routes := http.NewServeMux()
+	routes.Handle("/", httputil.NewSingleHostReverseProxy(server))
+	routes.Handle("/api/v1/plan", http.NotFoundHandler())
+	proxy := httptest.NewServer(routes)
+	defer proxy.Close()
+	t.Setenv("RCTL_SERVER", proxy.URL)
+	d.ok("run", "start", "restart", "-c", "shop", "--yes")
+	if _, starts, _ := d.Received(); len(starts) != 1 {
+		t.Errorf("want the start, and no plan; got %+v", starts)
+	}
 }
