@@ -126,6 +126,8 @@ func install(t *testing.T, s *site) *site {
 	}
 	join := regexp.MustCompile(`(?m)^repliagent join .*`).FindString(run(t, s.core, "replictl node invite -c orders"))
 	for _, m := range s.nodes {
+		// Sentinel looks for new replicas every ten seconds. Until then, join sees plain replication.
+		wait.Until(t, "Sentinel watches "+m.Name, func() bool { return strings.Contains(run(t, m, "redis-cli pubsub channels"), "__sentinel__:hello") })
 		wait.For(t, "join of "+m.Name, func() error {
 			_, err := m.Run(t.Context(), join+" --driver redis --address 127.0.0.1:6379 --allow restart,upgrade,patch,reboot")
 			return err
