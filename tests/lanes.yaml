@@ -89,7 +89,7 @@
       cores: 1
       tags: [integration]
       flags: [-short, -parallel=4]
-      tests: [store/mongo/suite_test.go, tests/robustness/documents_test.go]
+      tests: [store/mongo/suite_test.go, store/mongo/copy_test.go, tests/robustness/documents_test.go]
 
     - {part: outputs, budget: 2m, cores: 1, needs: [programs], tags: [integration], flags: [-parallel=4], tests: [tests/outputs]}
     - {part: compat, budget: 2m, cores: 1, run: make compat}
@@ -294,6 +294,7 @@
   job_limit: 5h
   parts:
     - {part: outages, budget: 20m, cores: 2, tags: [soak], tests: [tests/robustness/failover]}
+    - {part: store-copy, budget: 10m, cores: 2, tags: [soak], tests: [store/mongo]}
     - {part: harm, budget: 1h, cores: 2, tags: [soak], tests: [controller/policy]}
     - {part: histories, budget: 5h, cores: 2, run: make histories}
     - {part: fuzz, budget: 1h, cores: 2, run: make fuzz}

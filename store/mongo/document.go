@@ -80,6 +80,8 @@ type (
 		Fences int64 `bson:"fences"`
 		// Leaders lists the sessions of the most recent leaders, oldest first.
 		Leaders []leaderSessions `bson:"leaders,omitempty"`
+		// CopyID identifies the store.Copy that has filled this store, or is filling it.
+		CopyID string `bson:"copy_id,omitempty"`
 	}
 	leaderSessions struct {
 		Term     int64         `bson:"term"`

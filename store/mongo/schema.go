@@ -91,10 +91,8 @@ func expireAfter(seconds int64) int32 {
 func (s *database) Init(ctx context.Context) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	if wrong, err := s.checkServer(ctx); err != nil {
+	if err := s.requireServer(ctx); err != nil {
 		return fmt.Errorf("set up the store: %w", err)
-	} else if len(wrong) > 0 {
-		return fmt.Errorf("set up the store: %w: %s", store.ErrUnusable, wrong[0])
 	}
 	if err := s.init(ctx); err != nil {
 		return fmt.Errorf("set up the store: %w", translate(err))
@@ -114,7 +112,12 @@ func (s *database) init(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, want := range s.schema(doc.Term) {
+	return s.createMissing(ctx, doc.Term)
+}
+
+// createMissing creates the collections, their indexes and the terms record, as far as they do not exist.
+func (s *database) createMissing(ctx context.Context, term record.Term) error {
+	for _, want := range s.schema(term) {
 		if err := s.createCollection(ctx, want); err != nil {
 			return err
 		}
@@ -128,7 +131,7 @@ func (s *database) init(ctx context.Context) error {
 		{termsID, struct {
 			record.Term `bson:",inline"`
 			Format      int `bson:"format"`
-		}{doc.Term, store.Format}},
+		}{term, store.Format}},
 	} {
 		_, err := s.terms.UpdateOne(ctx, byID(created.id), bson.D{{Key: "$setOnInsert", Value: created.fields}}, options.UpdateOne().SetUpsert(true))
 		if err != nil && !mongo.IsDuplicateKeyError(err) {

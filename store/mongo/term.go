@@ -49,11 +49,15 @@ func (s *database) Ping(ctx context.Context) error {
 	return nil
 }
 
-// readTerms reads the terms record with majority read concern. It fails if the store has a newer schema.
+// readTerms reads the terms record with majority read concern. It fails if the store has a newer schema, or is an unfinished copy.
 func (s *database) readTerms(ctx context.Context) (termDocument, error) {
 	var doc termDocument
 	err := s.terms.FindOne(ctx, byID(termsID)).Decode(&doc)
-	if known := s.config.Schema(); err == nil && doc.Schema > known {
+	switch known := s.config.Schema(); {
+	case err != nil:
+	case doc.Schema == unfinishedSchema:
+		err = errUnfinishedCopy
+	case doc.Schema > known:
 		err = store.NewerSchema(doc.Schema, known)
 	}
 	return doc, translate(err)

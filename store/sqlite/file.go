@@ -35,6 +35,7 @@ type file struct {
 	readers   *sql.DB
 	queries   sync.Map // prepared read statements (*sql.Stmt), by query text
 	ready     atomic.Bool
+	moved     move // set if the store has been copied to another
 }
 
 // openFile locks and opens the database file, and creates it if it is missing. It does not change the contents. It refuses another
@@ -152,6 +153,10 @@ func (f *file) checkContent(ctx context.Context, known int) error {
 		return err
 	}
 	switch {
+	case application == movedID:
+		if err := f.writer.row("SELECT copy_id, target, ts FROM moved", nil, &f.moved.copyID, &f.moved.target, &f.moved.ts); err != nil {
+			return err
+		}
 	case application != applicationID && tables > 0:
 		return fmt.Errorf("it is the database of another program, name another file: %w", store.ErrUnusable)
 	case application != applicationID:

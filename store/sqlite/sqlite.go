@@ -123,6 +123,9 @@ func (s *Store) connect(ctx context.Context) (*file, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.moved.copyID != "" {
+		return nil, errors.Join(f.moved.refusal(s.path), f.close())
+	}
 	s.file = f
 	return f, nil
 }

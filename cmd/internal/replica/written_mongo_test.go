@@ -4,14 +4,20 @@ package replica_test
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/store/sqlite"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
@@ -32,6 +38,35 @@ func TestAMongoDBThatAnEarlierVersionHasWrittenIsContinued(t *testing.T) {
 		c := i.config("core-1", "")
 		c.Store = config.Store{URL: set.URL, Database: fmt.Sprintf("written-%d", n)}
 		restore(t, client.Database(c.Store.Database), text)
+		continues(t, i, c)
+	}
+}
+
+func TestAFileThatAnEarlierVersionHasWrittenIsContinuedInMongoDB(t *testing.T) {
+	written, set := writtenBefore(t, "sqlite.sql"), testenv.MongoSet(t, 1)
+	cluster := etcdtest.Start(t, 1)
+	etcd, _ := etcdtest.Dial(t, cluster)
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for n, statements := range written {
+		path := filepath.Join(t.TempDir(), "core.db")
+		db, err := sql.Open("sqlite", path)
+		must(err)
+		_, err = db.Exec(statements)
+		must(err, db.Close())
+		i := &installation{t: t, cluster: cluster, etcd: etcd, prefix: fmt.Sprintf("/copied-%d", n)}
+		c := i.config("core-1", "")
+		c.Store = config.Store{URL: set.URL, Database: fmt.Sprintf("copied-%d", n)}
+		from, err := sqlite.OpenSource(t.Context(), path)
+		must(err)
+		to, err := replica.OpenStore(c.Core, store.Config{}, nil, etcdtest.Log(t, "store"))
+		must(err)
+		moving := store.Copy{From: from, To: to.(store.CopyTarget), Progress: func(string, string, int, int) {}}
+		must(moving.Run(t.Context()), from.Close(), to.Close())
 		continues(t, i, c)
 	}
 }

@@ -55,14 +55,26 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	s.shell("core-1", "replicore init --host core-1.example --dir /etc/replicante")
 	alone := s.launch("core-1", "replicore", "server --config /etc/replicante/replicore.yaml")
 	s.join("core-1")
-	s.write(walkthrough.Admin, ".config/replictl/config.yaml", s.read(s.path("core-1", ".config/replictl/config.yaml"))) // the old login
+	s.shell("core-1", "replictl node hold db-1 -c orders --reason new-disk")
+	s.shell("core-1", "replictl freeze create sales -c orders --for 1h --reason peak-sales")
 	certificate := s.read(s.path("db-1", "/etc/replicante/tls/node.crt"))
 
 	grow, available := s.steps("install/grow.md"), s.steps("install/high-availability.md")
 	alone.Kill()
-	s.follow(grow[:2]...)
-	s.follow(available[1 : len(available)-1]...)
-	s.follow(grow[2:]...)
+	for i := range grow {
+		grow[i] = grow[i].Replace("/var/lib/replicante/core.db", "/etc/replicante/core.db") // init was given --dir
+	}
+	section := func(title string) int {
+		return slices.IndexFunc(available, func(step walkthrough.Step) bool { return strings.HasSuffix(step.Section, title) })
+	}
+	start := section("Start the replicas")
+	s.follow(slices.Concat(grow[:2], available[1:start], grow[2:3], available[start:section("Log in")], grow[3:])...)
+	for command, want := range map[string]string{"freeze list": "peak-sales", "node get db-1 -c orders": "new-disk", "audit": "invit"} {
+		if got := s.shell("core-1", "replictl "+command); !strings.Contains(got, want) {
+			t.Errorf("want %q in %s; got\n%s", want, command, got)
+		}
+	}
+	s.shell("core-1", "replictl node release db-1 -c orders")
 	if s.read(s.path("db-1", "/etc/replicante/tls/node.crt")) != certificate {
 		t.Error("want the node's certificate unchanged")
 	}

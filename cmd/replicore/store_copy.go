@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/store/sqlite"
+)
+
+func storeCopyCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "copy", Short: "Move the primary store from a SQLite file to MongoDB",
+		Long: `Copy all records from a SQLite file to the configured MongoDB, and compare both sides. Then mark the file as moved, so
+that replicore refuses it. Stop replicore first, and back up the file: going back is a restore.
+
+The database in MongoDB must never have had a leader, and cannot get one until the copy has ended. If the copy is
+interrupted, run the command again.`}
+	from := cmd.Flags().String("from", "", "the SQLite `file`, such as /var/lib/replicante/core.db")
+	return onStore(cmd, config.LoadStore, &store.Config{}, func(_ context.Context, core config.Core, s store.Store) error {
+		ctx := cmd.Context() // a copy may take longer than storeTimeout, and each of its requests has a timeout
+		target, isTarget := s.(store.CopyTarget)
+		switch {
+		case *from == "":
+			return errors.New("--from is missing\n  Name the SQLite file, such as --from /var/lib/replicante/core.db")
+		case !isTarget:
+			return fmt.Errorf("store.url is %s, but the target of a copy must be MongoDB\n  Give the new configuration with --config.", core.Store)
+		}
+		source, err := sqlite.OpenSource(ctx, *from)
+		if err != nil {
+			return fmt.Errorf("--from: %w", err)
+		}
+		defer func() { _ = source.Close() }()
+		name := fmt.Sprintf("database %s of %s", core.Store.Database, core.Store)
+		err = (&store.Copy{From: source, To: target, TargetName: name, Progress: copyProgress(cmd.ErrOrStderr())}).Run(ctx)
+		switch {
+		case ctx.Err() != nil && err != nil:
+			return errors.New("the copy was interrupted\n  Run this command again.")
+		case errors.Is(err, store.ErrUnavailable):
+			return fmt.Errorf("%w\n  Nothing is lost. Run this command again.", err)
+		case err != nil:
+			return err
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "the store has moved to %s\n  If etcd is new, run replicore store adopt-etcd before you start replicore.\n", name)
+		return nil
+	})
+}
+
+// copyProgress returns a function that prints a line at the end of each collection, and every two seconds in between.
+func copyProgress(out io.Writer) func(verb, collection string, done, total int) {
+	printed := time.Now()
+	return func(verb, collection string, done, total int) {
+		if done == total || time.Since(printed) >= 2*time.Second {
+			fmt.Fprintf(out, "%s %s: %d of %d\n", verb, collection, done, total)
+			printed = time.Now()
+		}
+	}
+}
