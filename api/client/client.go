@@ -216,6 +216,10 @@ func (c *Client) call(ctx context.Context, r request, answer any) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
+		if tries < len(c.Servers) {
+			ctx, cancel = withFirstConnectTimeout(ctx)
+			defer cancel()
+		}
 		got, err := c.open(ctx, server, r, nil)
 		if err != nil {
 			return failedCall(server, err)
@@ -334,6 +338,9 @@ func (c *Client) repeat(ctx context.Context, timeout, unreachableTimeout time.Du
 			err := try(server)
 			var retryable retryableError
 			if !errors.As(err, &retryable) {
+				if errors.Is(err, errInterrupted) { // try the other servers before the one whose stream broke
+					index = (index + 1) % len(c.Servers)
+				}
 				c.current.Store(int64(index))
 				return err
 			}

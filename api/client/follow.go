@@ -17,8 +17,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// silenceTimeout is how long a stream may go without data or heartbeats before it counts as interrupted.
-const silenceTimeout = 40 * time.Second
+// silenceTimeout is how long a stream may go without data or heartbeats before it counts as interrupted. Older servers send a
+// heartbeat only every 15 seconds.
+const silenceTimeout = 17 * time.Second
 
 var (
 	// errFinished ends the stream of a run that has finished.
@@ -144,11 +145,12 @@ func (c *Client) stream(ctx context.Context, server, runID string, after *int64,
 	for {
 		silent.Reset(silenceTimeout)
 		line, err := lines.ReadString('\n')
+		silent.Stop() // the time in deliver() is not the server's silence
 		if err != nil {
 			if ctx.Err() != nil && !errors.Is(err, io.EOF) {
 				err = context.Cause(ctx)
 			}
-			return fmt.Errorf("%w: %w", errInterrupted, err)
+			return fmt.Errorf("%s: %w: %w", record.WithoutLogins(server), errInterrupted, err)
 		}
 		name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), ":")
 		value = strings.TrimPrefix(value, " ")

@@ -69,7 +69,6 @@ func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, 
 			return err
 		}
 		c.interrupted(err)
-		c.current.Add(1) // try the other servers before the one whose stream broke
 		if !backoff.Wait(ctx) {
 			return ctx.Err()
 		}

@@ -332,6 +332,23 @@ func TestAWatchReportsThatTheStoreDoesNotAnswerAndContinues(t *testing.T) {
 	}
 }
 
+func TestAWatchSaysThatItHasLostItsServer(t *testing.T) {
+	d := newOperator(t)
+	d.ok("apply", "-f", d.file)
+	first := d.Serve("core-2")
+	t.Setenv("RCTL_SERVER", first.URL+","+d.url)
+	out, notes := &screen{}, &screen{}
+	s := d.during(console.Terminal{Out: out, Err: notes}, func(run record.Run) {
+		wait.ForText(d.t, "run created", out.String)
+		first.CloseClientConnections()
+		wait.ForText(d.t, "connected again", notes.String)
+		d.finish(record.RunDone)(run)
+	}, startAndWait...)
+	if s.code != exit.Done || !strings.Contains(notes.String(), "connection lost, connecting again: "+first.URL) {
+		t.Errorf("want the run DONE, and the lost server named; got exit %d, %q", s.code, notes)
+	}
+}
+
 func TestWaitReturnsWhenTheRunIsPaused(t *testing.T) {
 	d := newOperator(t)
 	d.ok("apply", "-f", d.file)

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	heartbeatInterval = 15 * time.Second
+	heartbeatInterval = 5 * time.Second
 	// staleInterval is the delay before rereading a run that appears unfinished although its run.finished event was sent. The read
 	// may have been stale.
 	staleInterval = 500 * time.Millisecond

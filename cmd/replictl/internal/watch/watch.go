@@ -167,8 +167,12 @@ func (w *watcher) watch(ctx context.Context, stream *connection.Stream) (record.
 		}
 	}
 	*stream = connection.Stream{
-		Interrupted: func(err error) { _ = send(func() { w.streamInterrupted(err) }) }, // send fails only if the watch is ending
-		Waiting:     func(message string) { _ = send(func() { w.streamWaits(message) }) },
+		Interrupted: func(err error) {
+			if ctx.Err() == nil { // Ctrl-C and --wait-timeout break the stream too
+				_ = send(func() { w.streamInterrupted(err) }) // send fails only if the watch is ending
+			}
+		},
+		Waiting: func(message string) { _ = send(func() { w.streamWaits(message) }) },
 	}
 	after := w.lastSeq
 	follower.Go(func() {
@@ -212,11 +216,16 @@ func (w *watcher) event(event record.Event) {
 }
 
 func (w *watcher) streamInterrupted(err error) {
-	w.shown.Lost, w.drawn = err, time.Time{}
-	var answer *client.Error
-	if w.live == nil && errors.As(err, &answer) {
+	switch answer, answered := errors.AsType[*client.Error](err); {
+	case w.live != nil:
+	case answered:
 		w.streamWaits(answer.Message)
+	case err != nil && w.shown.Lost == nil:
+		w.Note("connection lost, connecting again: %v", err)
+	case err == nil && w.shown.Lost != nil && w.shown.StreamWaits == "":
+		w.Note("connected again")
 	}
+	w.shown.Lost, w.drawn = err, time.Time{}
 }
 
 func (w *watcher) streamWaits(message string) {
