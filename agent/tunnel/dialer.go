@@ -35,7 +35,8 @@ const (
 
 // DialerConfig configures a Dialer.
 type DialerConfig struct {
-	Replicas      []string // the initial URLs; the Dialer learns more from announcements
+	Replicas      []string    // the initial URLs; the Dialer learns more from announcements
+	Discovered    *Discovered // may be nil
 	Cluster, Node string
 	Handler       http.Handler // serves the agent's API
 	MaxBody       int64
@@ -128,7 +129,7 @@ func (d *Dialer) reconnect(ctx context.Context, last *session) (*session, error)
 				return s, nil
 			}
 		}
-		urls = append(without(urls, last.url), last.url)
+		urls = append(except(urls, []string{last.url}), last.url)
 	}
 	if !retry.Sleep(ctx, d.jitter()) {
 		return nil, context.Cause(ctx)
@@ -254,7 +255,7 @@ func (d *Dialer) move(s *session, why announcement) bool {
 	if why.Leave {
 		ctx = transport.ExpectAnother(ctx)
 		// Try the current URL last, because it may be a load balancer. If it leads to the same replica, that replica refuses.
-		urls = append(without(without(d.ranked(), s.url), why.Self), s.url)
+		urls = append(except(d.ranked(), []string{s.url, why.Self}), s.url)
 	}
 	next, err := d.openAny(ctx, urls)
 	if err != nil {
@@ -298,6 +299,9 @@ func (d *Dialer) handOver(s, next *session) {
 // learn records the replicas of an announcement. If the list has changed, it resets the backoff for moving.
 func (d *Dialer) learn(a announcement) {
 	replicas := usable(a.Replicas[:min(len(a.Replicas), maxReplicas)])
+	if err := d.config.Discovered.remember(replicas); err != nil {
+		d.config.Log.Warn("cannot save the list of replicore processes, so the agent may not find all of them after a restart", "error", err)
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !slices.Equal(replicas, d.learned) {
@@ -320,9 +324,9 @@ func (d *Dialer) preferred() string {
 // behind a proxy and unable to reach the others.
 func (d *Dialer) ranked() []string {
 	d.mu.Lock()
-	defer d.mu.Unlock()
-	others := slices.DeleteFunc(d.rank(d.learned), func(url string) bool { return slices.Contains(d.config.Replicas, url) })
-	return append(d.rank(d.config.Replicas), others...)
+	others := except(d.rank(d.learned), d.config.Replicas)
+	d.mu.Unlock()
+	return d.config.Discovered.After(append(d.rank(d.config.Replicas), others...))
 }
 
 // rank sorts URLs by rendezvous hashing.
@@ -344,8 +348,4 @@ func usable(urls []string) []string {
 	}
 	slices.Sort(valid)
 	return slices.Compact(valid)
-}
-
-func without(urls []string, url string) []string {
-	return slices.DeleteFunc(urls, func(other string) bool { return other == url })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/join"
 	"github.com/replicante-io/playbooks/internal/ca"
@@ -86,7 +87,7 @@ func enroll(ctx context.Context, c config.Agent, token, pin string) (time.Time, 
 	if err != nil {
 		return time.Time{}, err
 	}
-	replicas, err := clientOfReplicas(c, roots, nil)
+	replicas, err := clientOfReplicas(c.Replicas, roots, nil)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -105,10 +106,15 @@ func enroll(ctx context.Context, c config.Agent, token, pin string) (time.Time, 
 	return issued[0].NotAfter, ca.SavePair(c.TLS.CertFile, certificate, c.TLS.KeyFile, key)
 }
 
+// knownReplicas returns the replicas of the config file, followed by those that the agent has discovered.
+func knownReplicas(c config.Agent) []string {
+	return tunnel.LoadDiscovered(c.DataDir, c.Replicas).After(c.Replicas)
+}
+
 // clientOfReplicas returns an API client that bypasses any proxy, as the agent's registration does. Proxy settings in the
 // environment are meant for the commands that the agent runs.
-func clientOfReplicas(c config.Agent, tls *transport.Credentials, log hclog.Logger) (*client.Client, error) {
-	return client.New(client.Config{Servers: c.Replicas, TLS: tls, Version: version.Text(), Direct: true, Log: log})
+func clientOfReplicas(urls []string, tls *transport.Credentials, log hclog.Logger) (*client.Client, error) {
+	return client.New(client.Config{Servers: urls, TLS: tls, Version: version.Text(), Direct: true, Log: log})
 }
 
 // renewal returns a renewer that requests the agent's new certificates from the replicas.
@@ -116,7 +122,7 @@ func renewal(c config.Agent, own *transport.Credentials, log hclog.Logger) *ca.R
 	return &ca.Renewal{CertificateFile: c.TLS.CertFile, KeyFile: c.TLS.KeyFile, Log: log,
 		Issue: func(ctx context.Context, _ *x509.Certificate, request []byte) ([]byte, error) {
 			// Create a new client each time, because a client keeps the certificate that it was created with.
-			replicas, err := clientOfReplicas(c, own, log)
+			replicas, err := clientOfReplicas(knownReplicas(c), own, log)
 			if err != nil {
 				return nil, err
 			}

@@ -94,7 +94,7 @@ func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Hol
 	if err != nil {
 		return nil, err
 	}
-	replicas, err := clientOfReplicas(c, own.peers, nil)
+	replicas, err := clientOfReplicas(knownReplicas(c), own.peers, nil)
 	say := func(format string, args ...any) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "repliagent: "+format+"\n", args...)
 	}

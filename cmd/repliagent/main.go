@@ -19,6 +19,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
@@ -133,7 +134,7 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 	}
 	nodeConfig := node.Config{
 		Agent: configured, URL: url, CheckURL: listener != nil, TLS: own.peers, Version: version.Text(),
-		Prefix: c.Etcd.Prefix, Replicas: c.Replicas, TTL: c.Etcd.LeaseTTL, Log: log,
+		Prefix: c.Etcd.Prefix, Replicas: c.Replicas, Discovered: tunnel.LoadDiscovered(c.DataDir, c.Replicas), TTL: c.Etcd.LeaseTTL, Log: log,
 	}
 	if len(c.Etcd.Endpoints) > 0 {
 		password, err := c.Etcd.Password()

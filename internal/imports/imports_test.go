@@ -133,7 +133,7 @@ var allowed = map[string][]string{
 	"internal/transport":    {"internal/ca", "internal/failpoint"},
 	"internal/version":      {},
 	"cmd/internal/node":     {"agent", "agent/client", "agent/wire", "internal/failpoint", "internal/retry", "internal/transport", "agent/tunnel", "membership", "record"},
-	"agent/tunnel":          {"agent/wire", "election", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
+	"agent/tunnel":          {"agent/wire", "election", "internal/atomicfile", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
 	"cmd":                   everything,
 	"examples":              everything,
 	"docs":                  everything,

@@ -36,6 +36,8 @@ type Config struct {
 	Prefix   string
 	Replicas []string
 	TTL      time.Duration
+	// Discovered keeps the further replicas that an agent without a port learns of. It may be nil.
+	Discovered *tunnel.Discovered
 	// Version is the version of the agent program.
 	Version string
 	Log     hclog.Logger
@@ -130,7 +132,7 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 		var dialer *tunnel.Dialer
 		if n.config.URL == wire.NoPort {
-			dialer = tunnel.NewDialer(tunnel.DialerConfig{Replicas: n.config.Replicas, Cluster: n.config.Agent.ClusterID,
+			dialer = tunnel.NewDialer(tunnel.DialerConfig{Replicas: n.config.Replicas, Discovered: n.config.Discovered, Cluster: n.config.Agent.ClusterID,
 				Node: n.config.Agent.NodeID, Handler: n.Handler(), MaxBody: agent.MaxBody, TLS: n.config.TLS, Log: n.config.Log.Named("tunnel")})
 			defer dialer.Close()
 		}

@@ -78,6 +78,14 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	if s.read(s.path("db-1", "/etc/replicante/tls/node.crt")) != certificate {
 		t.Error("want the node's certificate unchanged")
 	}
+
+	// The agent restarts while the only replica of its file is down.
+	s.shell("db-1", `grep core-2.example $(find /etc/replicante -name replicas.json) </dev/null`)
+	s.running["db-1"].Kill()
+	s.running["core-1"].Kill()
+	s.write("db-1", "repliagent.log", "")
+	s.launch("db-1", "repliagent", "--config /etc/replicante/repliagent.yaml")
+	s.shell("db-1", "grep 'node registered' repliagent.log")
 }
 
 // join creates an invitation on the given machine. The node db-1 then joins with that invitation.
@@ -130,15 +138,16 @@ type site struct {
 	t         *testing.T
 	programs  string
 	dir       string
-	addresses *strings.Replacer // maps host name prefixes to address prefixes
-	names     *strings.Replacer // from an address to its host name
-	store     string            // URL of MongoDB
+	addresses *strings.Replacer           // maps host name prefixes to address prefixes
+	names     *strings.Replacer           // from an address to its host name
+	store     string                      // URL of MongoDB
+	running   map[string]*cluster.Process // the latest program of each machine
 }
 
 // newSite makes a site. Sites that run at the same time need subnets that are at least 10 apart.
 func newSite(t *testing.T, subnet int) *site {
 	t.Helper()
-	s := &site{t: t, programs: testenv.Programs(t), dir: t.TempDir()}
+	s := &site{t: t, programs: testenv.Programs(t), dir: t.TempDir(), running: map[string]*cluster.Process{}}
 	s.prepare(walkthrough.Admin)
 	var addresses, names []string
 	for i, kind := range []string{"etcd", "core", "redis", "db"} {
@@ -298,6 +307,7 @@ func (s *site) launch(machine, program, args string, env ...string) *cluster.Pro
 			s.t.Logf("%s on %s printed at the end:\n%s", program, machine, process.LogTail())
 		}
 	})
+	s.running[machine] = process
 	return process
 }
 

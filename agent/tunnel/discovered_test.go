@@ -1,0 +1,35 @@
+package tunnel
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+func TestDiscoveredReplicasOutliveTheAgentButNotItsConfiguration(t *testing.T) {
+	dir, own := filepath.Join(t.TempDir(), "data"), []string{"https://b/"}
+	check := func(when string, configured []string, want ...string) {
+		t.Helper()
+		if got := LoadDiscovered(dir, configured).After(configured); !slices.Equal(got, slices.Concat(configured, want)) {
+			t.Errorf("%s: want %v after the configured; got %v", when, want, got)
+		}
+	}
+	d := LoadDiscovered(dir, own)
+	if d.remember([]string{"https://a", "https://b", "https://c"}) == nil {
+		t.Fatal("want an error without the directory")
+	}
+	_ = os.Mkdir(dir, 0o700)
+	_ = d.remember([]string{"https://b"})
+	check("after a failed write, and while two are down", own, "https://a", "https://c")
+	check("with another control plane", []string{"https://other"})
+	for i := range 9 {
+		_ = d.remember([]string{fmt.Sprint("https://n", i)})
+	}
+	check("after many replacements", own, "https://n4", "https://n5", "https://n6", "https://n7", "https://n8")
+	for _, damaged := range []string{"", "{", `{"configured": ["https://b"], "replicas": ["no URL"]}`} {
+		_ = os.WriteFile(d.path, []byte(damaged), 0o600)
+		check(damaged, own)
+	}
+}
