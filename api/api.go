@@ -109,6 +109,8 @@ type Config struct {
 	// Authority returns the current certificate authority, which issues the certificates of nodes. The field is nil if the
 	// installation has no authority.
 	Authority func() (*ca.Authority, error)
+	// EtcdVoters and StoreVoters list the voting members for a checkup. Both are optional, and StoreVoters needs EtcdVoters.
+	EtcdVoters, StoreVoters func(context.Context) ([]record.Voter, error)
 	// StoreKind, Etcd and Certificates are optional, and only checkups use them. Certificates returns an error if the certificate
 	// authority cannot be read.
 	StoreKind    string

@@ -42,7 +42,8 @@ type checkupRoutes struct {
 
 func (s *server) registerCheckup(shared backend) {
 	r := &checkupRoutes{Config: &s.Config, leader: s.leader, slots: make(limit.Slots, maxCheckups),
-		examiner: checkup.Examiner{Store: s.Store, StoreKind: s.StoreKind, Rights: s.rights, Clusters: s.clusters, Etcd: s.Etcd}}
+		examiner: checkup.Examiner{Store: s.Store, StoreKind: s.StoreKind, Rights: s.rights, Clusters: s.clusters, Etcd: s.Etcd,
+			EtcdVoters: s.EtcdVoters, StoreVoters: s.StoreVoters}}
 	register(s, huma.Operation{OperationID: "checkup", Method: http.MethodGet, Path: "/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
 		Summary: "Check the installation, as replictl doctor does"}, somewhere[struct{}](access.Read),
 		func(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) { return r.checkup(ctx, "") })
@@ -72,8 +73,10 @@ func (r *checkupRoutes) checkup(ctx context.Context, cluster string) (*oneOutput
 	replicas := []checkup.Replica{{Name: r.Name, Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.state(ctx), nil }}}
 	if r.Replicas != nil {
 		for _, other := range r.Replicas() {
-			if other.Instance != r.Instance && other.Name != "" {
-				replicas = append(replicas, checkup.Replica{Name: other.Name, Version: other.Version,
+			if other.Instance == r.Instance {
+				replicas[0].URL = other.Advertise
+			} else if other.Name != "" {
+				replicas = append(replicas, checkup.Replica{Name: other.Name, Version: other.Version, URL: other.Advertise,
 					Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.ask(ctx, other) }})
 			}
 		}

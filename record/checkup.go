@@ -17,6 +17,8 @@ type Checkup struct {
 	Findings Findings       `json:"findings"`
 	// Conditions has the 50 worst clusters with findings. Findings lists the same problems by code.
 	Conditions []Condition `json:"conditions,omitempty"`
+	// Redundancy is nil in the report of an older version.
+	Redundancy *Redundancy `json:"redundancy,omitempty"`
 }
 
 // ReplicaState is what a replica says about itself.

@@ -129,6 +129,8 @@ type Node struct {
 	AgentVersion string     `json:"agent_version,omitempty"`
 	StartTS      *time.Time `json:"start_ts,omitempty"`    // when the agent started
 	ObservedTS   *time.Time `json:"observed_ts,omitempty"` // when the facts were observed
+	// KnownServers is the number of replicas, or of etcd endpoints, at which the agent could register after a restart. It is 0 if unknown.
+	KnownServers int `json:"known_servers,omitempty"`
 	// Present is true while the node has a live key in etcd. GoneTS is when the key disappeared.
 	Present bool       `json:"present"`
 	GoneTS  *time.Time `json:"gone_ts,omitempty"`

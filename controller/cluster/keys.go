@@ -19,7 +19,7 @@ func nodeOf(n *membership.Node) record.Node {
 	node := record.Node{
 		NodeID: n.NodeID, ClusterID: n.ClusterID, AgentURL: n.AgentURL, JournalID: n.JournalID, AgentVersion: n.AgentVersion,
 		StoreID: n.StoreID, StoreVersion: n.StoreVersion, Status: record.Status(n.Status), Kinds: n.Kinds,
-		StatusReason: record.CleanText(n.StatusReason, record.MaxReason), Role: n.Role,
+		StatusReason: record.CleanText(n.StatusReason, record.MaxReason), Role: n.Role, KnownServers: n.KnownServers,
 		StartID: record.CleanText(n.StartID, record.MaxName), BootID: record.CleanText(n.BootID, record.MaxName), NoProbe: n.NoProbe,
 		MachineID: record.CleanText(n.MachineID, record.MaxName), Machine: record.CleanText(n.Machine, record.MaxName),
 	}

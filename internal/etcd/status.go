@@ -19,6 +19,7 @@ type Status struct {
 	Version      string
 	Bytes, Quota int64 // the quota is 0 before etcd 3.6, and negative if there is none
 	Alarms       []string
+	member       uint64
 }
 
 // Statuses queries all endpoints, and waits until they respond or ctx ends. Some etcd versions report their status only to root.
@@ -50,6 +51,7 @@ func (s *Status) ask(ctx context.Context, client *clientv3.Client) {
 	case answer.Leader == 0:
 		s.Err = errors.New("it has no leader")
 	}
+	s.member = answer.Header.MemberId
 	s.Version, s.Bytes, s.Quota = answer.Version, answer.DbSize, answer.DbSizeQuota
 	for _, text := range answer.Errors {
 		if _, alarm, found := strings.Cut(text, "alarm:"); found && !slices.Contains(s.Alarms, strings.TrimSpace(alarm)) {
@@ -69,4 +71,33 @@ func Uncompacted(ctx context.Context, client *clientv3.Client, key string, timeo
 		return err
 	})
 	return uncompacted
+}
+
+// Voter is a member of etcd that is not a learner.
+type Voter struct {
+	Name string
+	id   uint64
+	urls []string
+}
+
+// Matches reports whether a status is that of this member.
+func (v Voter) Matches(s Status) bool {
+	return s.member == v.id || slices.Contains(v.urls, strings.TrimRight(s.Endpoint, "/"))
+}
+
+// Voters lists the voting members.
+func Voters(ctx context.Context, client *clientv3.Client, timeout time.Duration) (voters []Voter, err error) {
+	var answer *clientv3.MemberListResponse
+	if err := Ask(ctx, client, timeout, func(ctx context.Context) (err error) {
+		answer, err = client.MemberList(ctx)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	for _, m := range answer.Members {
+		if !m.IsLearner {
+			voters = append(voters, Voter{m.Name, m.ID, m.ClientURLs})
+		}
+	}
+	return voters, nil
 }

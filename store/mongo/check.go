@@ -191,8 +191,8 @@ func (s *database) unreachable(ctx context.Context, err error) error {
 	}
 	var reports []string
 	for _, host := range s.options.Hosts {
-		set, probeErr := s.probe(context.WithoutCancel(ctx), host)
-		switch {
+		hello, probeErr := s.probe(context.WithoutCancel(ctx), host)
+		switch set := hello.Set; {
 		case hasCode(probeErr, codeAuthenticationFailed):
 			return translate(probeErr)
 		case probeErr != nil:
@@ -212,13 +212,13 @@ func (s *database) unreachable(ctx context.Context, err error) error {
 	return fmt.Errorf("%w: %s: %s: %w", store.ErrUnavailable, strings.Join(reports, ", "), advice, err)
 }
 
-// probe asks one host which replica set it belongs to. It uses the store's certificates and credentials.
-func (s *database) probe(ctx context.Context, host string) (set string, err error) {
+// probe asks one host for its replica set and its state. It uses the store's certificates and credentials.
+func (s *database) probe(ctx context.Context, host string) (hello memberHello, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	connection, err := new(net.Dialer).DialContext(ctx, "tcp", host)
 	if err != nil { // fail fast, because the driver would retry until the timeout
-		return "", err
+		return hello, err
 	}
 	connection.Close()
 	// Do not apply the URL again: the driver refuses a direct connection with mongodb+srv.
@@ -226,12 +226,9 @@ func (s *database) probe(ctx context.Context, host string) (set string, err erro
 	opts.Auth, opts.TLSConfig, opts.Dialer = s.options.Auth, s.options.TLSConfig, s.options.Dialer
 	client, err := mongo.Connect(opts)
 	if err != nil {
-		return "", err
+		return hello, err
 	}
 	defer func() { _ = client.Disconnect(ctx) }()
-	var hello struct {
-		Set string `bson:"setName"`
-	}
 	err = client.Database("admin").RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}).Decode(&hello)
-	return hello.Set, err
+	return hello, err
 }

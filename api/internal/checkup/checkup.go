@@ -29,18 +29,21 @@ type Examiner struct {
 	Rights    *auth.Rights
 	Clusters  *view.Clusters
 	Etcd      func(context.Context) record.EtcdState
+
+	EtcdVoters, StoreVoters func(context.Context) ([]record.Voter, error)
 }
 
 // Replica is a replica to examine: a member of the election, with a function that fetches its state.
 type Replica struct {
-	Name, Version string
-	Ask           func(context.Context) (record.ReplicaState, error)
+	Name, Version, URL string
+	Ask                func(context.Context) (record.ReplicaState, error)
 }
 
 // exam is a checkup in progress.
 type exam struct {
-	with *Examiner
-	only string // the only cluster to examine, or ""
+	with   *Examiner
+	only   string // the only cluster to examine, or ""
+	agents agentCount
 	record.Checkup
 }
 
@@ -54,7 +57,7 @@ type answer struct {
 // Examine checks the parts of the installation that the caller may read, and stops early if ctx ends. replicas[0] must be this
 // replica. The leader's name is "" if there is no leader. If a cluster is named, other clusters and their schedules are left out.
 func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader, cluster string) record.Checkup {
-	x := &exam{e, cluster, record.Checkup{TS: record.Now(), Replica: replicas[0].Name, Store: &record.StoreState{Kind: e.StoreKind}}}
+	x := &exam{with: e, only: cluster, Checkup: record.Checkup{TS: record.Now(), Replica: replicas[0].Name, Store: &record.StoreState{Kind: e.StoreKind}}}
 	answers := make([]answer, len(replicas))
 	var problems []string
 	var ofStore error
@@ -69,6 +72,11 @@ func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader, clus
 		all.Go(func() { x.Etcd = new(e.Etcd(asking)) })
 	}
 	all.Go(func() { problems, ofStore = x.askStore(asking) })
+	var etcdGaps, storeGaps []record.RedundancyGap
+	if e.StoreVoters != nil {
+		all.Go(func() { etcdGaps = quorumGaps(asking, record.PartEtcd, e.EtcdVoters) })
+		all.Go(func() { storeGaps = quorumGaps(asking, record.PartMongoDB, e.StoreVoters) })
+	}
 	all.Wait()
 
 	x.judgeStore(ctx, problems, ofStore)
@@ -80,6 +88,15 @@ func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader, clus
 		x.Fleet = &record.FleetState{Statuses: record.Counts{}, Agents: record.Counts{}, Datastores: record.Counts{}}
 		x.incomplete("nodes", x.addClusters(ctx))
 		x.incomplete("schedules", x.judgeSchedules(ctx))
+	}
+	if ofStore != nil || x.Findings.Has(record.FindingIncomplete) {
+		x.agents.notChecked = "the store could not be read"
+	}
+	if e.StoreVoters != nil {
+		gaps := slices.Concat(replicaGaps(replicas, answers), etcdGaps, storeGaps, x.agents.gaps())
+		x.Redundancy = &record.Redundancy{Gaps: append([]record.RedundancyGap{}, gaps...)}
+	} else if e.StoreKind == "sqlite" {
+		x.Redundancy = &record.Redundancy{Gaps: []record.RedundancyGap{{Part: record.PartSQLite}}}
 	}
 	return x.Checkup
 }

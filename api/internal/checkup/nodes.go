@@ -110,6 +110,7 @@ func (x *exam) countNodes(ctx context.Context) (clusters []string, err error) {
 
 func (x *exam) countNode(n *record.Node) {
 	x.Fleet.Nodes++
+	x.agents.add(n)
 	x.Fleet.Statuses.Add(string(n.Status))
 	x.Fleet.Agents.Add(cmp.Or(n.AgentVersion, "unknown"))
 	if n.Upkeep != nil && n.Upkeep.Driver != "" {

@@ -78,6 +78,7 @@ func New(config Config) *Node {
 	n.reported.BootID = n.agent.BootID()
 	n.reportSetup()
 	n.publishCertificate()
+	n.publishKnownServers()
 	return n
 }
 
@@ -143,10 +144,11 @@ func (n *Node) Run(ctx context.Context) error {
 				return nil
 			})
 		}
-		if n.config.TLS != nil {
+		if n.config.TLS != nil || n.config.Discovered != nil {
 			work.Go(func() error {
-				for retry.Sleep(ctx, certificateEvery) {
+				for retry.Sleep(ctx, recheckEvery) {
 					n.publishCertificate()
+					n.publishKnownServers()
 				}
 				return nil
 			})
@@ -180,8 +182,8 @@ func (n *Node) register(dialer *tunnel.Dialer) registrar {
 	return n.registrar
 }
 
-// certificateEvery is how often the node checks whether its certificate has been replaced.
-const certificateEvery = 10 * time.Second
+// recheckEvery is how often the node checks whether its certificate has been replaced, or it has discovered a replica.
+const recheckEvery = 10 * time.Second
 
 // publishCertificate writes the certificate's validity period to the node's key. The control plane then knows the expiry date
 // even while the node is offline.
@@ -193,6 +195,25 @@ func (n *Node) publishCertificate() {
 		return
 	}
 	n.reported.Certificate = &record.Certificate{NotBefore: valid.NotBefore, NotAfter: valid.NotAfter}
+	if n.registrar != nil {
+		n.registrar.UpdateAtOnce(n.reported)
+	}
+}
+
+// publishKnownServers writes to the node's key how many servers the agent could register at.
+func (n *Node) publishKnownServers() {
+	known := n.config.Replicas
+	if n.config.Etcd != nil {
+		known = n.config.Etcd.Endpoints()
+	} else if n.config.URL == wire.NoPort {
+		known = n.config.Discovered.After(known)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.reported.KnownServers == len(known) {
+		return
+	}
+	n.reported.KnownServers = len(known)
 	if n.registrar != nil {
 		n.registrar.UpdateAtOnce(n.reported)
 	}

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"crypto/x509"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -41,6 +42,25 @@ func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
 		state.Members = append(state.Members, member)
 	}
 	return state
+}
+
+// etcdVoters lists the voting members of etcd. It calls only the configured endpoints, and fails if it cannot match a member to one.
+func (r *Replica) etcdVoters(ctx context.Context) (voters []record.Voter, err error) {
+	var members []etcd.Voter
+	var asking sync.WaitGroup
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	asking.Go(func() { members, err = etcd.Voters(ctx, r.etcd, answerTimeout) })
+	statuses := etcd.Statuses(ctx, r.etcd)
+	asking.Wait()
+	for _, member := range members {
+		at := slices.IndexFunc(statuses, member.Matches)
+		if at < 0 {
+			return nil, fmt.Errorf("etcd.endpoints lacks the client URL of member %q", member.Name)
+		}
+		voters = append(voters, record.Voter{Address: statuses[at].Endpoint, Serves: statuses[at].Err == nil})
+	}
+	return voters, err
 }
 
 // certificates lists the certificates that the replica uses or trusts, without duplicates. If the built-in CA cannot be read, it

@@ -79,6 +79,7 @@ type Replica struct {
 	metricsListener net.Listener // nil unless metrics.listen is set
 	url             string
 	store           store.Store
+	storeVoters     func(context.Context) ([]record.Voter, error) // nil unless the store is MongoDB
 	monitor         *storeMonitor
 	embedded        *embedded.Private // nil with an external etcd
 	etcd            *clientv3.Client

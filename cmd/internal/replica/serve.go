@@ -38,7 +38,7 @@ func (r *Replica) serve(ctx context.Context) error {
 			Store: r.store, Leader: r.leader, LeaderChanged: r.candidate.Changed, Replicas: r.candidate.All, NotReady: r.NotReady, StoreUnavailable: r.monitor.Unavailable,
 			Directory: r.directory, Login: login(r.config.TLS), Provider: r.provider, Programs: r.programs, Name: r.config.Name,
 			Proxies: r.config.Auth.Proxies(), Authority: authority(r.config.CA), Instance: r.instance, Version: r.config.Version,
-			StoreKind: r.storeKind(), Etcd: r.etcdState, Certificates: r.certificates,
+			StoreKind: r.storeKind(), Etcd: r.etcdState, EtcdVoters: r.etcdVoters, StoreVoters: r.storeVoters, Certificates: r.certificates,
 			Hub: r.hub, Agents: r.agents.Refusing(r.refuseDisabled),
 			Metrics: r.metrics.handler(), TLS: r.config.Credentials.Peers, Log: r.config.Log.Named("api"),
 		}, r.controller),

@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/store/mongo"
 )
 
 // start opens the listener, the store and the etcd client. If it fails, it closes them again.
@@ -48,6 +49,9 @@ func (r *Replica) start(ctx context.Context) (err error) {
 	opened, err := r.open()
 	if err != nil {
 		return err
+	}
+	if replicated, ok := opened.(*mongo.Store); ok {
+		r.storeVoters = replicated.Voters
 	}
 	r.store = store.WithBuiltins{Store: r.observed(failpoint.Wrap(failpoint.StoreCalls, opened)), Builtins: builtin.All()}
 	if err := r.checkStoreUsable(ctx); err != nil {

@@ -44,6 +44,9 @@ func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	s.refusesStrangers()
 
 	s.follow(s.steps("security.md")...)
+	if readable := s.shell(walkthrough.Admin, "find token alice.token nightly.token -perm /077"); readable != "" {
+		t.Errorf("want tokens that only their owner can read; got %s", readable)
+	}
 	s.follow(s.steps("security/certificates.md")...)
 }
 
@@ -78,6 +81,15 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	if s.read(s.path("db-1", "/etc/replicante/tls/node.crt")) != certificate {
 		t.Error("want the node's certificate unchanged")
 	}
+
+	// All members of this test share one machine. The agent's line goes when it has discovered the other replicas.
+	wait.For(t, "the answer of doctor", func() error {
+		printed, _ := s.try("core-1", "replictl doctor")
+		if strings.Count(printed, "cannot spare localhost\n") != 3 || strings.Contains(printed, "only one server") || strings.Contains(printed, "agents not checked") {
+			return fmt.Errorf("want gaps for replicore, etcd and MongoDB, and none for the agent; got\n%s", printed)
+		}
+		return nil
+	})
 
 	// The agent restarts while the only replica of its file is down.
 	s.shell("db-1", `grep core-2.example $(find /etc/replicante -name replicas.json) </dev/null`)

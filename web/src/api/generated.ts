@@ -800,6 +800,7 @@ export interface Checkup {
   etcd?: EtcdState
   findings: Finding[]
   fleet?: FleetState
+  redundancy?: Redundancy
   replica?: string
   replicas?: ReplicaState[]
   store?: StoreState
@@ -878,6 +879,18 @@ export interface FleetState {
   unchecked?: number
   without_findings?: number
   writes_unknown?: number
+}
+
+export interface Redundancy {
+  gaps: RedundancyGap[]
+}
+
+export interface RedundancyGap {
+  count?: number
+  down?: string[]
+  names?: string[]
+  not_checked?: string
+  part: string
 }
 
 export interface ReplicaState {
@@ -1702,6 +1715,7 @@ export interface Node {
   hold?: Hold
   journal_id?: string
   kinds?: string[]
+  known_servers?: number
   last_role?: string
   last_shards?: Shard[]
   last_version?: string
@@ -2150,6 +2164,7 @@ export interface PictureNode {
   in_run?: RunMark
   journal_id?: string
   kinds?: string[]
+  known_servers?: number
   lag?: Lag
   last_role?: string
   last_shards?: Shard[]

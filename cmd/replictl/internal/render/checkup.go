@@ -22,7 +22,7 @@ func Checkup(c *record.Checkup, width int) string {
 	}
 	if rows := checked(c); rows != nil {
 		for _, row := range rows {
-			paragraph(fmt.Sprintf("%-10s", row[0]), row[1])
+			paragraph(fmt.Sprintf("%-11s", row[0]), row[1])
 		}
 		out.WriteString("\n")
 	}
@@ -84,6 +84,12 @@ func checked(c *record.Checkup) (rows [][2]string) {
 	}
 	if f := c.Fleet; f != nil {
 		rows = append(rows, [2]string{"Fleet:", text.Plural(f.Nodes, "node") + " in " + text.Plural(f.Clusters, "cluster") + ", " + text.Plural(f.Schedules, "schedule")})
+	}
+	if c.Redundancy != nil {
+		label := "Failover:"
+		for _, line := range text.Redundancy(c.Redundancy) {
+			rows, label = append(rows, [2]string{label, line}), ""
+		}
 	}
 	return rows
 }

@@ -1,0 +1,33 @@
+package record
+
+// Redundancy says whether the control plane, as it is now, would survive the loss of any one machine. It would if there are no gaps.
+type Redundancy struct {
+	Gaps []RedundancyGap `json:"gaps"`
+}
+
+// The parts of an installation that need redundancy.
+const (
+	PartReplicore = "replicore"
+	PartEtcd      = "etcd"
+	PartMongoDB   = "mongodb"
+	PartSQLite    = "sqlite"
+	PartAgents    = "agents"
+)
+
+// RedundancyGap is a part that would not survive the loss of one machine, or that could not be checked.
+type RedundancyGap struct {
+	Part string `json:"part"` // replicore, etcd, mongodb, sqlite or agents
+	// NotChecked says why the part could not be checked.
+	NotChecked string `json:"not_checked,omitempty"`
+	// Names has the machines that the part cannot spare, or the first ten agents that know only one server. Count counts them all.
+	Names []string `json:"names,omitempty"`
+	Count int      `json:"count,omitempty"`
+	Down  []string `json:"down,omitempty"` // the members that do not serve now
+}
+
+// Voter is a member of the control plane's etcd or MongoDB, or a replica.
+type Voter struct {
+	Address string // a URL, or HOST:PORT
+	Serves  bool
+	Arbiter bool // it votes, but cannot acknowledge a write
+}
