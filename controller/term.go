@@ -248,3 +248,6 @@ func (t *term) spawn(work func(ctx context.Context) error) bool {
 		return false
 	}
 }
+
+// MovedNote returns the content for the Witness of a store that has moved. If a backup takes that store's place, its open runs pause.
+func MovedNote(installation string) []byte { return runners.MovedNote(installation) }

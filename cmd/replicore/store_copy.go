@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/sqlite"
@@ -31,13 +33,15 @@ interrupted, run the command again.`}
 		case !isTarget:
 			return fmt.Errorf("store.url is %s, but the target of a copy must be MongoDB\n  Give the new configuration with --config.", core.Store)
 		}
-		source, err := sqlite.OpenSource(ctx, *from)
+		path := strings.TrimPrefix(*from, "sqlite://")
+		source, err := sqlite.OpenSource(ctx, path)
 		if err != nil {
 			return fmt.Errorf("--from: %w", err)
 		}
 		defer func() { _ = source.Close() }()
 		name := fmt.Sprintf("database %s of %s", core.Store.Database, core.Store)
-		err = (&store.Copy{From: source, To: target, TargetName: name, Progress: copyProgress(cmd.ErrOrStderr())}).Run(ctx)
+		err = (&store.Copy{From: replica.WitnessedSource{Source: source, Path: path}, To: target,
+			TargetName: name, Progress: copyProgress(cmd.ErrOrStderr())}).Run(ctx)
 		switch {
 		case ctx.Err() != nil && err != nil:
 			return errors.New("the copy was interrupted\n  Run this command again.")

@@ -45,7 +45,9 @@ func (s *database) BeginCopy(ctx context.Context, copyID string, term record.Ter
 		err = nil
 	case errors.Is(err, errUnfinishedCopy):
 		err = s.occupied("an unfinished copy of another installation")
-	case err == nil && (found.Term.Term != 0 || found.CopyID != ""):
+	case err == nil && found.CopyID != "":
+		err = s.occupied("a complete copy of a store")
+	case err == nil && found.Term.Term != 0:
 		err = s.occupied(fmt.Sprintf("a store that has had a leader (term %d)", found.Term.Term))
 	}
 	if err != nil {

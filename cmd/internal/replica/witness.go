@@ -10,7 +10,9 @@ import (
 
 	"github.com/replicante-io/playbooks/controller"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
+	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
 // witness returns the Witness, which records the leader's latest commit outside the store, so that a restore of the store can be
@@ -58,4 +60,19 @@ func (w fileWitness) Read(context.Context) ([]byte, error) {
 
 func (w fileWitness) Write(_ context.Context, note []byte) error {
 	return atomicfile.Write(string(w), note, 0o600)
+}
+
+// WitnessedSource is the source of a copy together with its witness, which will not see the commits in the new store.
+type WitnessedSource struct {
+	*sqlite.Source
+	Path string
+}
+
+// MarkMoved tells the witness first. After a crash in between, open runs pause without need, which does no harm.
+func (s WitnessedSource) MarkMoved(copyID, target string) error {
+	note := controller.MovedNote(s.Term().Installation)
+	if err := atomicfile.WritePrepared(s.Path+sqlite.LastCommitSuffix, note, 0o600, func(draft string) error { return ca.GiveOwner(draft, s.Path) }); err != nil {
+		return err
+	}
+	return s.Source.MarkMoved(copyID, target)
 }

@@ -98,6 +98,14 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	s.write("db-1", "repliagent.log", "")
 	s.launch("db-1", "repliagent", "--config /etc/replicante/repliagent.yaml")
 	s.shell("db-1", "grep 'node registered' repliagent.log")
+
+	// Going back must count as a restore, although the backup has every commit that its own leader has made.
+	s.running["core-2"].Kill()
+	s.running["core-3"].Kill()
+	s.shell("core-1", "cp -a before-growing/* /etc/replicante/")
+	s.launch("core-1", "replicore", "server --config /etc/replicante/replicore.yaml")
+	s.shell("core-1", "grep 'open runs pause' replicore.log")
+	s.shell("core-1", "replictl freeze get sales")
 }
 
 // join creates an invitation on the given machine. The node db-1 then joins with that invitation.

@@ -17,6 +17,9 @@ func TestAMemberOfEtcdWhoseMachineIsLostIsReplaced(t *testing.T) {
 		if _, err := lost.PowerOff(ctx); err != nil {
 			return err
 		}
+		if err := eventually(ctx, s.Admin, "replictl doctor || true", "etcd cannot spare etcd-1.example, etcd-2.example; not serving: https://etcd-3"); err != nil {
+			return err
+		}
 		if err := os.RemoveAll(filepath.Join(lost.Root(), "var/lib/etcd/member")); err != nil {
 			return err
 		}
