@@ -31,7 +31,7 @@ interrupted, run the command again.`}
 		case *from == "":
 			return errors.New("--from is missing\n  Name the SQLite file, such as --from /var/lib/replicante/core.db")
 		case !isTarget:
-			return fmt.Errorf("store.url is %s, but the target of a copy must be MongoDB\n  Give the new configuration with --config.", core.Store)
+			return fmt.Errorf("store.url is %s, but the target of a copy must be MongoDB\n  Give the new configuration with --config", core.Store)
 		}
 		path := strings.TrimPrefix(*from, "sqlite://")
 		source, err := sqlite.OpenSource(ctx, path)
@@ -44,9 +44,9 @@ interrupted, run the command again.`}
 			TargetName: name, Progress: copyProgress(cmd.ErrOrStderr())}).Run(ctx)
 		switch {
 		case ctx.Err() != nil && err != nil:
-			return errors.New("the copy was interrupted\n  Run this command again.")
+			return errors.New("the copy was interrupted\n  Run this command again")
 		case errors.Is(err, store.ErrUnavailable):
-			return fmt.Errorf("%w\n  Nothing is lost. Run this command again.", err)
+			return fmt.Errorf("%w\n  Nothing is lost. Run this command again", err)
 		case err != nil:
 			return err
 		}
