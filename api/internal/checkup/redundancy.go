@@ -39,7 +39,8 @@ func gapsOf(part string, members []record.Voter, enough func(left []record.Voter
 			gap.Names = append(gap.Names, lost)
 		}
 	}
-	if gap.Count = len(gap.Names); gap.Count == 0 {
+	gap.Count = len(gap.Names)
+	if gap.Count == 0 {
 		return nil
 	}
 	slices.Sort(gap.Names)
@@ -80,7 +81,8 @@ func (c *agentCount) add(n *record.Node) {
 	case n.KnownServers <= 0:
 		c.notChecked = "older versions do not report how many servers they know"
 	case n.KnownServers == 1:
-		if c.count++; c.count <= maxNames {
+		c.count++
+		if c.count <= maxNames {
 			c.single = append(c.single, n.ClusterID+"/"+n.NodeID)
 		}
 	}
