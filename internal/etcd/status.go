@@ -73,20 +73,20 @@ func Uncompacted(ctx context.Context, client *clientv3.Client, key string, timeo
 	return uncompacted
 }
 
-// Voter is a member of etcd that is not a learner.
-type Voter struct {
+// VotingMember is a member of etcd that is not a learner.
+type VotingMember struct {
 	Name string
 	id   uint64
 	urls []string
 }
 
 // Matches reports whether a status is that of this member.
-func (v Voter) Matches(s Status) bool {
+func (v VotingMember) Matches(s Status) bool {
 	return s.member == v.id || slices.Contains(v.urls, strings.TrimRight(s.Endpoint, "/"))
 }
 
 // Voters lists the voting members.
-func Voters(ctx context.Context, client *clientv3.Client, timeout time.Duration) (voters []Voter, err error) {
+func Voters(ctx context.Context, client *clientv3.Client, timeout time.Duration) (voters []VotingMember, err error) {
 	var answer *clientv3.MemberListResponse
 	if err := Ask(ctx, client, timeout, func(ctx context.Context) (err error) {
 		answer, err = client.MemberList(ctx)
@@ -96,7 +96,7 @@ func Voters(ctx context.Context, client *clientv3.Client, timeout time.Duration)
 	}
 	for _, m := range answer.Members {
 		if !m.IsLearner {
-			voters = append(voters, Voter{m.Name, m.ID, m.ClientURLs})
+			voters = append(voters, VotingMember{m.Name, m.ID, m.ClientURLs})
 		}
 	}
 	return voters, nil

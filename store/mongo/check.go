@@ -54,11 +54,7 @@ func (s *database) requireServer(ctx context.Context) error {
 // checkServer lists the problems that make the server unusable.
 func (s *database) checkServer(ctx context.Context) ([]string, error) {
 	admin := s.client.Database("admin")
-	var hello struct {
-		Set     string `bson:"setName"`
-		Message string `bson:"msg"`
-		Writes  bool   `bson:"isWritablePrimary"`
-	}
+	var hello memberHello
 	tries := backoff()
 	for {
 		err := admin.RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}).Decode(&hello)
@@ -77,7 +73,7 @@ func (s *database) checkServer(ctx context.Context) ([]string, error) {
 		wrong = append(wrong, "this is a sharded cluster (mongos): name the members of a replica set instead")
 	case hello.Set == "":
 		wrong = append(wrong, standalone)
-	case !hello.Writes:
+	case !hello.Primary:
 		wrong = append(wrong, "the member that the URL names is not the primary: remove directConnection, or name the primary")
 	}
 	var build struct {

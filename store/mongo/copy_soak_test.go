@@ -31,7 +31,7 @@ func TestALargeCopySurvivesKillsInBoundedMemory(t *testing.T) {
 				event.RunID, event.Seq = id, int64(n+1)
 				commit.Nodes, commit.Events = append(commit.Nodes, record.RunNode{RunID: id, Node: fmt.Sprint("db-", n)}), append(commit.Events, event)
 			}
-			noErrors(t, s.Create(t.Context(), 1, commit))
+			must(t, s.Create(t.Context(), 1, commit))
 		}
 	})
 	target, db := emptyTarget(t, store.Config{})

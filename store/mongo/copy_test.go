@@ -26,13 +26,6 @@ import (
 
 var longRetention = store.Config{FinishedTTL: 90 * 24 * time.Hour, AuditTTL: 400 * 24 * time.Hour}
 
-func noErrors(t *testing.T, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func wantError(t *testing.T, err error, words string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), words) {
@@ -43,9 +36,9 @@ func wantError(t *testing.T, err error, words string) {
 // populate writes to every collection, with every field set.
 func populate(t *testing.T, s store.Store) {
 	ctx := t.Context()
-	noErrors(t, s.Init(ctx))
+	must(t, s.Init(ctx))
 	_, err := s.BeginTerm(ctx, 0)
-	noErrors(t, err)
+	must(t, err)
 	for _, id := range []string{"open", "unstamped", "stamped"} {
 		run, node, event := storetest.Filled[record.Run](), storetest.Filled[record.RunNode](), storetest.Filled[record.Event]()
 		delivery := storetest.Filled[record.Delivery]()
@@ -54,12 +47,12 @@ func populate(t *testing.T, s store.Store) {
 		if id == "open" {
 			run.FinishTS = nil
 		}
-		noErrors(t, s.Create(ctx, 1, record.Commit{ID: id, Run: run, Nodes: []record.RunNode{node}, Events: []record.Event{event},
+		must(t, s.Create(ctx, 1, record.Commit{ID: id, Run: run, Nodes: []record.RunNode{node}, Events: []record.Event{event},
 			Deliveries: []record.Delivery{delivery}, Requests: []record.RequestRecord{{Idempotency: &record.IdempotencyRecord{Key: id, RunID: id}}}}))
 	}
-	noErrors(t, s.StampFinished(ctx, 1, "stamped"), s.SaveNodes(ctx, 1, []record.Node{storetest.Filled[record.Node]()}),
+	must(t, s.StampFinished(ctx, 1, "stamped"), s.SaveNodes(ctx, 1, []record.Node{storetest.Filled[record.Node]()}),
 		s.SaveHistory(ctx, 1, []record.HistoryEntry{storetest.Filled[record.HistoryEntry]()}))
-	noErrors(t, s.Write(ctx, store.Write{Term: 1, Do: func(tx store.Tx) error {
+	must(t, s.Write(ctx, store.Write{Term: 1, Do: func(tx store.Tx) error {
 		put := func(table store.Table, value any, key ...string) error {
 			return tx.Put(store.Key{Table: table, Parts: key}, value)
 		}
@@ -78,7 +71,7 @@ func withFile(t *testing.T, path string, do func(store.Store)) {
 	config := longRetention
 	config.URL = "sqlite://" + path
 	s, err := sqlite.Open(t.Context(), sqlite.Config{Config: config})
-	noErrors(t, err)
+	must(t, err)
 	defer s.Close()
 	do(s)
 }
@@ -92,7 +85,7 @@ func populatedFile(t *testing.T) string {
 func emptyTarget(t *testing.T, config store.Config) (*mongo.Store, *driver.Database) {
 	a := newDatabase(t)
 	s, err := mongo.Open(a.configured(config))
-	noErrors(t, err)
+	must(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	return s, a.raw(t)
 }
@@ -114,8 +107,8 @@ func copyFile(ctx context.Context, path string, to store.CopyTarget, progress ..
 func contents(t *testing.T, db *driver.Database, name string) (docs []bson.M) {
 	c := db.Collection(name, options.Collection().SetBSONOptions(&options.BSONOptions{DefaultDocumentM: true}))
 	cursor, err := c.Find(t.Context(), bson.M{}, options.Find().SetSort(bson.M{"_id": 1}))
-	noErrors(t, err)
-	noErrors(t, cursor.All(t.Context(), &docs))
+	must(t, err)
+	must(t, cursor.All(t.Context(), &docs))
 	for _, doc := range docs {
 		delete(doc, "stamps") // only serves to make transactions conflict
 		for _, field := range []string{"expire_ts", "finish_ts"} {
@@ -135,7 +128,7 @@ func TestACopyEqualsAStoreThatWasInMongoDBAllAlong(t *testing.T) {
 	var before record.Term
 	withFile(t, path, func(s store.Store) { before, _ = s.Term(ctx) })
 	target, got := emptyTarget(t, store.Config{FinishedTTL: time.Hour, AuditTTL: time.Hour})
-	noErrors(t, target.Init(ctx), copyFile(ctx, path, target))
+	must(t, target.Init(ctx), copyFile(ctx, path, target))
 
 	names, err := want.ListCollectionNames(ctx, bson.M{"name": bson.M{"$ne": "terms"}})
 	if err != nil || len(names) != len(store.Collections) {
@@ -177,10 +170,10 @@ func TestAnInterruptedCopyNeverLetsBothStoresLead(t *testing.T) {
 		interrupt()
 		wantError(t, target.Init(ctx), "unfinished copy")
 		wantError(t, lead(target), "unfinished copy")
-		withFile(t, path, func(s store.Store) { noErrors(t, lead(s)) })
+		withFile(t, path, func(s store.Store) { must(t, lead(s)) })
 	}
 	wantError(t, copyFile(ctx, populatedFile(t), target), "another installation")
-	withFile(t, path, func(s store.Store) { noErrors(t, store.DeleteBinding(ctx, s, 4, "a", nil)) })
+	withFile(t, path, func(s store.Store) { must(t, store.DeleteBinding(ctx, s, 4, "a", nil)) })
 
 	wantError(t, copyFile(ctx, path, unfinishing{target}), "lost")
 	wantError(t, lead(target), "unfinished copy")
@@ -188,7 +181,7 @@ func TestAnInterruptedCopyNeverLetsBothStoresLead(t *testing.T) {
 	other, _ := emptyTarget(t, store.Config{})
 	wantError(t, copyFile(ctx, path, other), "moved already")
 
-	noErrors(t, copyFile(ctx, path, target), copyFile(ctx, path, target), lead(target))
+	must(t, copyFile(ctx, path, target), copyFile(ctx, path, target), lead(target))
 	wantError(t, copyFile(ctx, path, target), "has had a leader")
 	if term, _ := target.Term(ctx); term.Term != 5 || len(contents(t, db, "bindings")) != 0 {
 		t.Errorf("want term 5, and no binding from an earlier attempt; got term %d, %v", term.Term, contents(t, db, "bindings"))
@@ -199,7 +192,7 @@ func TestARefusedCopyLeavesTheSourceAsItWas(t *testing.T) {
 	t.Parallel()
 	ctx, path := t.Context(), populatedFile(t)
 	before, err := os.ReadFile(path)
-	noErrors(t, err)
+	must(t, err)
 
 	led, _ := emptyTarget(t, longRetention)
 	populate(t, led)
@@ -207,14 +200,14 @@ func TestARefusedCopyLeavesTheSourceAsItWas(t *testing.T) {
 
 	target, db := emptyTarget(t, store.Config{})
 	withFile(t, path, func(s store.Store) {
-		noErrors(t, s.Ping(ctx))
+		must(t, s.Ping(ctx))
 		wantError(t, copyFile(ctx, path, target), "in use")
 	})
 	audit := db.Collection("audit")
 	add := func() { _, _ = audit.InsertOne(ctx, bson.M{}) }
 	add()
 	wantError(t, copyFile(ctx, path, target), "other data")
-	noErrors(t, audit.Drop(ctx))
+	must(t, audit.Drop(ctx))
 
 	for _, damage := range []func(){add,
 		func() { _, _ = audit.DeleteOne(ctx, bson.M{}) },

@@ -14,6 +14,7 @@ import (
 // memberHello is a member's answer to the command hello.
 type memberHello struct {
 	Set       string   `bson:"setName"`
+	Message   string   `bson:"msg"`
 	Primary   bool     `bson:"isWritablePrimary"`
 	Secondary bool     `bson:"secondary"`
 	Arbiter   bool     `bson:"arbiterOnly"`

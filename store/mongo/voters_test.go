@@ -18,7 +18,7 @@ func TestAMemberThatIsDownStillVotesButDoesNotServe(t *testing.T) {
 	t.Parallel()
 	set := testenv.MongoSet(t, 3)
 	s, err := mongo.Open(mongo.Config{Config: store.Config{URL: set.URL, Database: "voters"}})
-	noErrors(t, err)
+	must(t, err)
 	defer s.Close()
 	await := func(want int) {
 		wait.For(t, fmt.Sprint(want, " of 3 members serve"), func() error {

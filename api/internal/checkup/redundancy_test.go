@@ -38,6 +38,11 @@ func TestAQuorumMustOutliveEachMachine(t *testing.T) {
 	}
 }
 
+func TestAQuorumThatCannotBeReadIsNotShownAsFine(t *testing.T) {
+	gaps := quorumGaps(t.Context(), record.PartEtcd, func(context.Context) ([]record.Voter, error) { return nil, context.DeadlineExceeded })
+	checkEnding(t, gaps, "unknown whether "+survives[1:]+"|etcd not checked: context deadline exceeded")
+}
+
 func TestOneReadyReplicaOnAnotherMachineIsEnough(t *testing.T) {
 	replicas := []Replica{{URL: "https://a"}, {URL: "https://b"}}
 	checkEnding(t, replicaGaps(replicas, []answer{{}, {}}), survives)

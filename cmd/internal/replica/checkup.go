@@ -46,7 +46,7 @@ func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
 
 // etcdVoters lists the voting members of etcd. It calls only the configured endpoints, and fails if it cannot match a member to one.
 func (r *Replica) etcdVoters(ctx context.Context) (voters []record.Voter, err error) {
-	var members []etcd.Voter
+	var members []etcd.VotingMember
 	var asking sync.WaitGroup
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
