@@ -21,7 +21,7 @@ func storeCopyCommand() *cobra.Command {
 		Long: `Copy all records from a SQLite file to the configured MongoDB, and compare both sides. Then mark the file as moved, so
 that replicore refuses it. Stop replicore first, and back up the file: going back is a restore.
 
-The database in MongoDB must never have had a leader, and cannot get one until the copy has ended. If the copy is
+The database in MongoDB must never have had a leader, so start replicore on it only after the copy. If the copy is
 interrupted, run the command again.`}
 	from := cmd.Flags().String("from", "", "the SQLite `file`, such as /var/lib/replicante/core.db")
 	return onStore(cmd, config.LoadStore, &store.Config{}, func(_ context.Context, core config.Core, s store.Store) error {
