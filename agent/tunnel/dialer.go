@@ -299,9 +299,11 @@ func (d *Dialer) handOver(s, next *session) {
 // learn records the replicas of an announcement. If the list has changed, it resets the backoff for moving.
 func (d *Dialer) learn(a announcement) {
 	replicas := usable(a.Replicas[:min(len(a.Replicas), maxReplicas)])
-	if err := d.config.Discovered.remember(replicas); err != nil {
-		d.config.Log.Warn("cannot save the list of replicore processes, so the agent may not find all of them after a restart", "error", err)
-	}
+	d.start(func() { // a disk that hangs must not keep the agent from moving
+		if err := d.config.Discovered.remember(replicas); err != nil {
+			d.config.Log.Warn("cannot save the list of replicore processes, so the agent may not find all of them after a restart", "error", err)
+		}
+	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !slices.Equal(replicas, d.learned) {

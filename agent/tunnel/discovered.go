@@ -21,11 +21,13 @@ const (
 
 // Discovered remembers the replicas that were announced to an agent, across its restarts. A nil value remembers nothing.
 type Discovered struct {
-	path string
+	path  string
+	write func(path string, content []byte, mode os.FileMode) error
 
-	mu      sync.Mutex
+	mu      sync.Mutex // not held during a write, because the disk may hang
 	content discoveredFile
 	unsaved bool
+	saving  bool
 }
 
 type discoveredFile struct {
@@ -36,7 +38,7 @@ type discoveredFile struct {
 
 // LoadDiscovered reads the list in an agent's data directory. The list is only a hint, so an unreadable file counts as empty.
 func LoadDiscovered(dataDir string, configured []string) *Discovered {
-	d := &Discovered{path: filepath.Join(dataDir, "replicas.json"), content: discoveredFile{Configured: usable(configured)}}
+	d := &Discovered{path: filepath.Join(dataDir, "replicas.json"), write: atomicfile.Write, content: discoveredFile{Configured: usable(configured)}}
 	file, err := os.Open(d.path)
 	if err != nil {
 		return d
@@ -60,6 +62,7 @@ func (d *Discovered) After(first []string) []string {
 }
 
 // remember adds the replicas of an announcement. It writes the file only if a replica is new, or if the last write has failed.
+// If another call is writing, remember leaves the write to that call.
 func (d *Discovered) remember(announced []string) error {
 	if d == nil {
 		return nil
@@ -71,10 +74,20 @@ func (d *Discovered) remember(announced []string) error {
 	}
 	absent := except(d.content.Replicas, announced)
 	d.content.Replicas = slices.Concat(announced, absent[:min(len(absent), maxAbsent)])
-	encoded, _ := json.Marshal(d.content) // encoding strings cannot fail
-	err := atomicfile.Write(d.path, encoded, 0o600)
-	d.unsaved = err != nil
-	return err
+	d.unsaved = true
+	for d.unsaved && !d.saving {
+		encoded, _ := json.Marshal(d.content) // encoding strings cannot fail
+		d.unsaved, d.saving = false, true
+		d.mu.Unlock()
+		err := d.write(d.path, encoded, 0o600)
+		d.mu.Lock()
+		d.saving = false
+		if err != nil {
+			d.unsaved = true
+			return err
+		}
+	}
+	return nil
 }
 
 func except(urls, unwanted []string) []string {

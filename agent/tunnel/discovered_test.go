@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 func TestDiscoveredReplicasOutliveTheAgentButNotItsConfiguration(t *testing.T) {
@@ -32,4 +33,28 @@ func TestDiscoveredReplicasOutliveTheAgentButNotItsConfiguration(t *testing.T) {
 		_ = os.WriteFile(d.path, []byte(damaged), 0o600)
 		check(damaged, own)
 	}
+}
+
+func TestADiskThatHangsDoesNotDelayAReconnect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir, recovered, want := t.TempDir(), make(chan struct{}), []string{"https://a", "https://b"}
+		discovered := LoadDiscovered(dir, nil)
+		discovered.write = func(path string, content []byte, mode os.FileMode) error {
+			<-recovered
+			return os.WriteFile(path, content, mode)
+		}
+		d := NewDialer(DialerConfig{Discovered: discovered})
+		for _, url := range want {
+			d.learn(announcement{Replicas: []string{url}})
+			synctest.Wait()
+		}
+		if got := usable(d.ranked()); !slices.Equal(got, want) {
+			t.Errorf("want %v to dial; got %v", want, got)
+		}
+		close(recovered)
+		d.Close()
+		if got := LoadDiscovered(dir, nil).After(nil); !slices.Equal(got, want) {
+			t.Errorf("want %v saved in the end; got %v", want, got)
+		}
+	})
 }
