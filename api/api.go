@@ -110,7 +110,9 @@ type Config struct {
 	// installation has no authority.
 	Authority func() (*ca.Authority, error)
 	// EtcdVoters and StoreVoters list the voting members for a checkup. Both are optional, and StoreVoters needs EtcdVoters.
-	EtcdVoters, StoreVoters func(context.Context) ([]record.Voter, error)
+	// EtcdVoters also returns the result of Etcd, so that a checkup asks each member only once.
+	EtcdVoters  func(context.Context) (record.EtcdState, []record.Voter, error)
+	StoreVoters func(context.Context) ([]record.Voter, error)
 	// StoreKind, Etcd and Certificates are optional, and only checkups use them. Certificates returns an error if the certificate
 	// authority cannot be read.
 	StoreKind    string

@@ -58,8 +58,8 @@ type Node struct {
 	// MachineID identifies the machine and the agent's journal on it. Even a clone of the machine has a different ID.
 	MachineID string `json:"machine_id,omitempty"`
 	Machine   string `json:"machine,omitempty"` // the machine's name and addresses, for display
-	// KnownServers is the number of replicas, or of etcd endpoints, at which the agent could register after a restart. It is 0 if unknown.
-	KnownServers int `json:"known_servers,omitempty"`
+	// KnownServers has the HOST:PORT of each replica or etcd endpoint that the agent would try after a restart. It is nil if unknown.
+	KnownServers []string `json:"known_servers,omitempty"`
 	// Connection names the tunnel of an agent that has no port, and is nil for other agents. The relay sets it.
 	Connection *Connection `json:"connection,omitempty"`
 }

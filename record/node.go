@@ -129,8 +129,8 @@ type Node struct {
 	AgentVersion string     `json:"agent_version,omitempty"`
 	StartTS      *time.Time `json:"start_ts,omitempty"`    // when the agent started
 	ObservedTS   *time.Time `json:"observed_ts,omitempty"` // when the facts were observed
-	// KnownServers is the number of replicas, or of etcd endpoints, at which the agent could register after a restart. It is 0 if unknown.
-	KnownServers int `json:"known_servers,omitempty"`
+	// KnownServers has the HOST:PORT of each replica or etcd endpoint that the agent would try after a restart. It is nil if unknown.
+	KnownServers []string `json:"known_servers,omitempty"`
 	// Present is true while the node has a live key in etcd. GoneTS is when the key disappeared.
 	Present bool       `json:"present"`
 	GoneTS  *time.Time `json:"gone_ts,omitempty"`

@@ -1,5 +1,7 @@
 package record
 
+import "strings"
+
 // Redundancy says whether the control plane, as it is now, would survive the loss of any one machine. It would if there are no gaps.
 type Redundancy struct {
 	Gaps []RedundancyGap `json:"gaps"`
@@ -19,7 +21,8 @@ type RedundancyGap struct {
 	Part string `json:"part"` // replicore, etcd, mongodb, sqlite or agents
 	// NotChecked says why the part could not be checked.
 	NotChecked string `json:"not_checked,omitempty"`
-	// Names has the machines that the part cannot spare, or the first ten agents that know only one server. Count counts them all.
+	// Names has the machines that the part cannot spare, or the first ten agents that know running servers on only one machine.
+	// Count counts them all.
 	Names []string `json:"names,omitempty"`
 	Count int      `json:"count,omitempty"`
 	Down  []string `json:"down,omitempty"` // the members that do not serve now
@@ -30,4 +33,13 @@ type Voter struct {
 	Address string // a URL, or HOST:PORT
 	Serves  bool
 	Arbiter bool // it votes, but cannot acknowledge a write
+}
+
+// ServerAddress reduces a URL or HOST:PORT to the form in Node.KnownServers, which has no scheme, login or path.
+func ServerAddress(address string) string {
+	if _, rest, found := strings.Cut(address, "://"); found {
+		address = rest
+	}
+	address, _, _ = strings.Cut(address[strings.LastIndexByte(address, '@')+1:], "/")
+	return strings.ToLower(address)
 }

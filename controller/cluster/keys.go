@@ -19,7 +19,7 @@ func nodeOf(n *membership.Node) record.Node {
 	node := record.Node{
 		NodeID: n.NodeID, ClusterID: n.ClusterID, AgentURL: n.AgentURL, JournalID: n.JournalID, AgentVersion: n.AgentVersion,
 		StoreID: n.StoreID, StoreVersion: n.StoreVersion, Status: record.Status(n.Status), Kinds: n.Kinds,
-		StatusReason: record.CleanText(n.StatusReason, record.MaxReason), Role: n.Role, KnownServers: n.KnownServers,
+		StatusReason: record.CleanText(n.StatusReason, record.MaxReason), Role: n.Role, KnownServers: serversOf(n),
 		StartID: record.CleanText(n.StartID, record.MaxName), BootID: record.CleanText(n.BootID, record.MaxName), NoProbe: n.NoProbe,
 		MachineID: record.CleanText(n.MachineID, record.MaxName), Machine: record.CleanText(n.Machine, record.MaxName),
 	}
@@ -57,6 +57,15 @@ func nodeOf(n *membership.Node) record.Node {
 		}
 	}
 	return node
+}
+
+// serversOf returns the servers that a node's agent knows, in a form that can be stored.
+func serversOf(n *membership.Node) (servers []string) {
+	const maxServers = 64
+	for _, server := range n.KnownServers[:min(len(n.KnownServers), maxServers)] {
+		servers = append(servers, record.CleanText(server, record.MaxName))
+	}
+	return servers
 }
 
 // effectsOf returns the effects of a node's actions, by full action name. It ignores effects that this version does not know.

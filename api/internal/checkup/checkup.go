@@ -30,7 +30,8 @@ type Examiner struct {
 	Clusters  *view.Clusters
 	Etcd      func(context.Context) record.EtcdState
 
-	EtcdVoters, StoreVoters func(context.Context) ([]record.Voter, error)
+	EtcdVoters  func(context.Context) (record.EtcdState, []record.Voter, error)
+	StoreVoters func(context.Context) ([]record.Voter, error)
 }
 
 // Replica is a replica to examine: a member of the election, with a function that fetches its state.
@@ -68,16 +69,23 @@ func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader, clus
 	for i, replica := range replicas {
 		all.Go(func() { answers[i] = ask(asking, replica) })
 	}
-	if e.Etcd != nil {
-		all.Go(func() { x.Etcd = new(e.Etcd(asking)) })
-	}
 	all.Go(func() { problems, ofStore = x.askStore(asking) })
 	var etcdGaps, storeGaps []record.RedundancyGap
 	if e.StoreVoters != nil {
-		all.Go(func() { etcdGaps = quorumGaps(asking, record.PartEtcd, e.EtcdVoters) })
-		all.Go(func() { storeGaps = quorumGaps(asking, record.PartMongoDB, e.StoreVoters) })
+		all.Go(func() {
+			state, voters, err := e.EtcdVoters(asking)
+			x.Etcd, etcdGaps = &state, quorumGaps(record.PartEtcd, voters, err)
+			x.agents.addServers(voters)
+		})
+		all.Go(func() {
+			voters, err := e.StoreVoters(asking)
+			storeGaps = quorumGaps(record.PartMongoDB, voters, err)
+		})
+	} else if e.Etcd != nil {
+		all.Go(func() { x.Etcd = new(e.Etcd(asking)) })
 	}
 	all.Wait()
+	x.agents.addServers(replicaVoters(replicas, answers))
 
 	x.judgeStore(ctx, problems, ofStore)
 	if x.Etcd != nil {

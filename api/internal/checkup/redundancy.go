@@ -1,18 +1,15 @@
 package checkup
 
 import (
-	"context"
 	"net"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 )
 
-// quorumGaps checks etcd or MongoDB. Its result has at most one gap.
-func quorumGaps(ctx context.Context, part string, list func(context.Context) ([]record.Voter, error)) []record.RedundancyGap {
-	voters, err := list(ctx)
+// quorumGaps checks etcd or MongoDB, given the result of listing its voters. Its result has at most one gap.
+func quorumGaps(part string, voters []record.Voter, err error) []record.RedundancyGap {
 	if err != nil {
 		return []record.RedundancyGap{{Part: part, NotChecked: record.CleanText(record.WithoutLogins(err.Error()), 300)}}
 	}
@@ -49,41 +46,74 @@ func gapsOf(part string, members []record.Voter, enough func(left []record.Voter
 
 // machineOf returns the host of a URL or of HOST:PORT. All loopback addresses are one machine.
 func machineOf(address string) string {
-	if !strings.Contains(address, "://") {
-		address = "//" + address
-	}
-	parsed, err := url.Parse(address)
-	if err != nil || parsed.Hostname() == "" || net.ParseIP(parsed.Hostname()).IsLoopback() {
+	host := (&url.URL{Host: record.ServerAddress(address)}).Hostname()
+	if host == "" || net.ParseIP(host).IsLoopback() {
 		return "localhost"
 	}
-	return strings.ToLower(parsed.Hostname())
+	return host
 }
 
-func replicaGaps(replicas []Replica, answers []answer) []record.RedundancyGap {
+func replicaVoters(replicas []Replica, answers []answer) []record.Voter {
 	members := make([]record.Voter, len(replicas))
 	for i, a := range answers {
 		members[i] = record.Voter{Address: replicas[i].URL, Serves: a.err == nil && len(a.NotReady) == 0}
 	}
-	return gapsOf(record.PartReplicore, members, func(left []record.Voter) bool { return len(left) > 0 })
+	return members
+}
+
+func replicaGaps(replicas []Replica, answers []answer) []record.RedundancyGap {
+	return gapsOf(record.PartReplicore, replicaVoters(replicas, answers), func(left []record.Voter) bool { return len(left) > 0 })
 }
 
 // agentCount collects the agents that would not find the control plane after the loss of one machine.
 type agentCount struct {
-	single     []string // the first few
+	servers    map[string]server // by record.ServerAddress
+	single     []string          // the first few
 	count      int
 	notChecked string
 }
 
+// server is a replica or a member of etcd.
+type server struct {
+	machine string
+	serves  bool
+	// alone is true if no other machine serves. That is a gap of the servers, which no agent's file can close.
+	alone bool
+}
+
+// addServers adds all replicas, or all members of etcd. Call it before add.
+func (c *agentCount) addServers(members []record.Voter) {
+	if c.servers == nil {
+		c.servers = map[string]server{}
+	}
+	for _, m := range members {
+		machine := machineOf(m.Address)
+		others := slices.ContainsFunc(members, func(v record.Voter) bool { return v.Serves && machineOf(v.Address) != machine })
+		c.servers[record.ServerAddress(m.Address)] = server{machine: machine, serves: m.Serves, alone: !others}
+	}
+}
+
+// add checks an agent. An address that no server has proves nothing, because it may be dead, or a second name of the same server.
 func (c *agentCount) add(n *record.Node) {
 	const maxNames = 10
-	switch {
-	case !n.Present || n.Disabled:
-	case n.KnownServers <= 0:
-		c.notChecked = "older versions do not report how many servers they know"
-	case n.KnownServers == 1:
+	machines, alone, unmatched := map[string]bool{}, false, ""
+	for _, address := range n.KnownServers {
+		if s, matched := c.servers[address]; !matched {
+			unmatched = address
+		} else if s.serves {
+			machines[s.machine], alone = true, s.alone
+		}
+	}
+	switch name, several := n.ClusterID+"/"+n.NodeID, len(n.KnownServers) > 1; {
+	case !n.Present || n.Disabled || len(machines) > 1 || several && alone:
+	case len(n.KnownServers) == 0:
+		c.notChecked = "older versions do not report which servers they know"
+	case several && unmatched != "":
+		c.notChecked = name + " relies on " + unmatched + ", which no running server advertises"
+	default:
 		c.count++
 		if c.count <= maxNames {
-			c.single = append(c.single, n.ClusterID+"/"+n.NodeID)
+			c.single = append(c.single, name)
 		}
 	}
 }

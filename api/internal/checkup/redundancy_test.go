@@ -29,17 +29,16 @@ func TestAQuorumMustOutliveEachMachine(t *testing.T) {
 		"a:1 b:1 down:1":              "cannot spare a, b; not serving: down:1",
 		"127.0.0.2:1 [::1]:1 other:1": "cannot spare localhost",
 	} {
-		checkEnding(t, quorumGaps(t.Context(), record.PartMongoDB, func(context.Context) (voters []record.Voter, _ error) {
-			for address := range strings.FieldsSeq(members) {
-				voters = append(voters, record.Voter{Address: address, Serves: address != "down:1", Arbiter: address == "arbiter:1"})
-			}
-			return voters, nil
-		}), want)
+		var voters []record.Voter
+		for address := range strings.FieldsSeq(members) {
+			voters = append(voters, record.Voter{Address: address, Serves: address != "down:1", Arbiter: address == "arbiter:1"})
+		}
+		checkEnding(t, quorumGaps(record.PartMongoDB, voters, nil), want)
 	}
 }
 
 func TestAQuorumThatCannotBeReadIsNotShownAsFine(t *testing.T) {
-	gaps := quorumGaps(t.Context(), record.PartEtcd, func(context.Context) ([]record.Voter, error) { return nil, context.DeadlineExceeded })
+	gaps := quorumGaps(record.PartEtcd, nil, context.DeadlineExceeded)
 	checkEnding(t, gaps, "unknown whether "+survives[1:]+"|etcd not checked: context deadline exceeded")
 }
 
@@ -50,10 +49,21 @@ func TestOneReadyReplicaOnAnotherMachineIsEnough(t *testing.T) {
 }
 
 func TestAnAgentMustKnowASecondServer(t *testing.T) {
-	for known, want := range []string{"unknown whether " + survives[1:] + "|agents not checked: older versions do not report how many servers they know",
-		"only one server is known to c/n; list all of them in repliagent.yaml", survives} {
+	const single = "only one server is known to c/n; list all of them in repliagent.yaml"
+	unknown := "unknown whether " + survives[1:] + "|agents not checked: "
+	for known, want := range map[string]string{
+		"":               unknown + "older versions do not report which servers they know",
+		"a:1":            single,
+		"balancer:1":     single,
+		"a:1 a:2":        single,
+		"a:1 down:1":     single,
+		"a:1 alias:1":    unknown + "c/n relies on alias:1, which no running server advertises",
+		"a:1 b:1":        survives,
+		"gone:1 a:1 b:1": survives,
+	} {
 		var agents agentCount
-		agents.add(&record.Node{ClusterID: "c", NodeID: "n", Present: true, KnownServers: known})
+		agents.addServers([]record.Voter{{Address: "https://me:secret@A:1/", Serves: true}, {Address: "a:2", Serves: true}, {Address: "b:1", Serves: true}, {Address: "down:1"}})
+		agents.add(&record.Node{ClusterID: "c", NodeID: "n", Present: true, KnownServers: strings.Fields(known)})
 		checkEnding(t, agents.gaps(), want)
 	}
 }

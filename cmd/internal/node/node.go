@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -200,7 +201,7 @@ func (n *Node) publishCertificate() {
 	}
 }
 
-// publishKnownServers writes to the node's key how many servers the agent could register at.
+// publishKnownServers writes to the node's key which servers the agent could register at.
 func (n *Node) publishKnownServers() {
 	known := n.config.Replicas
 	if n.config.Etcd != nil {
@@ -208,12 +209,16 @@ func (n *Node) publishKnownServers() {
 	} else if n.config.URL == wire.NoPort {
 		known = n.config.Discovered.After(known)
 	}
+	var addresses []string
+	for _, url := range known {
+		addresses = append(addresses, record.ServerAddress(url))
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.reported.KnownServers == len(known) {
+	if slices.Equal(n.reported.KnownServers, addresses) {
 		return
 	}
-	n.reported.KnownServers = len(known)
+	n.reported.KnownServers = addresses
 	if n.registrar != nil {
 		n.registrar.UpdateAtOnce(n.reported)
 	}

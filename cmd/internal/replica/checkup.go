@@ -20,6 +20,11 @@ func (r *Replica) storeKind() string {
 
 // etcdState requests the status of each etcd member. It takes at most answerTimeout.
 func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
+	state, _ := r.askEtcd(ctx)
+	return state
+}
+
+func (r *Replica) askEtcd(ctx context.Context) (record.EtcdState, []etcd.Status) {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	state := record.EtcdState{Embedded: r.config.Alone != nil}
@@ -41,26 +46,27 @@ func (r *Replica) etcdState(ctx context.Context) record.EtcdState {
 		}
 		state.Members = append(state.Members, member)
 	}
-	return state
+	return state, statuses
 }
 
-// etcdVoters lists the voting members of etcd. It calls only the configured endpoints, and fails if it cannot match a member to one.
-func (r *Replica) etcdVoters(ctx context.Context) (voters []record.Voter, err error) {
+// etcdVoters returns the result of etcdState, and the voting members. It calls only the configured endpoints, and
+// fails if it cannot match a member to one.
+func (r *Replica) etcdVoters(ctx context.Context) (state record.EtcdState, voters []record.Voter, err error) {
 	var members []etcd.VotingMember
 	var asking sync.WaitGroup
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	asking.Go(func() { members, err = etcd.Voters(ctx, r.etcd, answerTimeout) })
-	statuses := etcd.Statuses(ctx, r.etcd)
+	state, statuses := r.askEtcd(ctx)
 	asking.Wait()
 	for _, member := range members {
 		at := slices.IndexFunc(statuses, member.Matches)
 		if at < 0 {
-			return nil, fmt.Errorf("etcd.endpoints lacks the client URL of member %q", member.Name)
+			return state, nil, fmt.Errorf("etcd.endpoints lacks the client URL of member %q", member.Name)
 		}
 		voters = append(voters, record.Voter{Address: statuses[at].Endpoint, Serves: statuses[at].Err == nil})
 	}
-	return voters, err
+	return state, voters, err
 }
 
 // certificates lists the certificates that the replica uses or trusts, without duplicates. If the built-in CA cannot be read, it

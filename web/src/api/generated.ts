@@ -1715,7 +1715,7 @@ export interface Node {
   hold?: Hold
   journal_id?: string
   kinds?: string[]
-  known_servers?: number
+  known_servers?: string[]
   last_role?: string
   last_shards?: Shard[]
   last_version?: string
@@ -2164,7 +2164,7 @@ export interface PictureNode {
   in_run?: RunMark
   journal_id?: string
   kinds?: string[]
-  known_servers?: number
+  known_servers?: string[]
   lag?: Lag
   last_role?: string
   last_shards?: Shard[]
