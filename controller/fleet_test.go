@@ -41,6 +41,8 @@ type fleet struct {
 	hangs      map[string]bool            // agents that hang when asked for their actions
 	reports    map[string]wire.NodeInfo   // overrides the usual status response, by node
 	started    map[string]json.RawMessage // the start report of each action, by node
+	relayLeft  time.Time                  // when the replica that holds the tunnel of node-2 has died; see lost_machine_test.go
+	moved      bool                       // true once the key of node-2 no longer names that replica
 	kindsAsked int
 	infosAsked int
 	maxAge     time.Duration // the highest wire.MaxAge of all status requests
@@ -88,6 +90,9 @@ func newFleet() *fleet {
 func (f *fleet) agent(ctx context.Context, url string) (*fakeAgent, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
+	}
+	if url == "http://node-2" && !f.relayLeft.IsZero() && !f.moved {
+		return nil, fmt.Errorf("%w: %w", wire.ErrNotSent, wire.ErrCannotCall)
 	}
 	if f.down[url] {
 		return nil, fmt.Errorf("%w: connection refused", wire.ErrNotSent)
@@ -291,7 +296,8 @@ type installation struct {
 	memory  *storetest.Memory // the store, if the test uses the in-memory store
 	fleet   *fleet
 	nodes   []string
-	keys    map[string][]string // the action kinds that each node's etcd key lists
+	keys    map[string][]string    // the action kinds that each node's etcd key lists
+	editKey func(*membership.Node) // may be nil
 	join    chan membership.Update
 	current *controller.Controller
 	aside   []record.NodeKey // the next leader's Config.SetAside
@@ -400,7 +406,11 @@ func (h *installation) key(name string) membership.Change {
 	if !named {
 		cluster = "c"
 	}
-	return membership.Change{Node: membership.Node{NodeID: name, ClusterID: cluster, AgentURL: "http://" + name, JournalID: "j", Kinds: h.keys[name]}}
+	n := membership.Node{NodeID: name, ClusterID: cluster, AgentURL: "http://" + name, JournalID: "j", Kinds: h.keys[name]}
+	if h.editKey != nil {
+		h.editKey(&n)
+	}
+	return membership.Change{Node: n}
 }
 
 // kill ends the leader, whatever it is doing.

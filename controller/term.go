@@ -91,6 +91,7 @@ func newTerm(config Config, of record.Term) *term {
 		Inventory: cluster.NewInventory(cluster.InventoryConfig{
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
 			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged, History: t.history, WritesChanged: t.runners.WritesChanged,
+			Disconnected: t.runners.Disconnected,
 		}),
 		HigherTerm: t.higherTerm, Rules: t.rules.For, ChildCommitted: t.runners.ChildCommitted,
 	}

@@ -94,6 +94,15 @@ func (c *Client) Refusing(refuse func(cluster, node string) error) *Client {
 	return &Client{http: c.http, tunnels: c.tunnels, refuse: refuse}
 }
 
+// Departed reports whether the replicore process with this instance ID is gone, and whether the agents whose tunnels it held should have
+// moved by now. Both results are false unless the transport given to Through has the same method.
+func (c *Client) Departed(instance string) (gone, overdue bool) {
+	if hub, ok := c.tunnels.(interface{ Departed(string) (bool, bool) }); ok {
+		return hub.Departed(instance)
+	}
+	return false, false
+}
+
 // Close drops the idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 

@@ -49,6 +49,8 @@ type Hub struct {
 	client *http.Client
 	routes routes
 
+	departures departures
+
 	life    context.Context // ends when Run returns
 	end     context.CancelFunc
 	running sync.WaitGroup
@@ -68,7 +70,7 @@ type Hub struct {
 func NewHub(c HubConfig) *Hub {
 	c.CutOffTimeout = cmp.Or(c.CutOffTimeout, CutOffTimeout)
 	h := &Hub{config: c, client: newClient(c.TLS), tunnels: map[address]*tunnel{}, links: map[string]*link{},
-		invited: map[string]chan *transport.Upgraded{}}
+		invited: map[string]chan *transport.Upgraded{}, departures: departures{movedBy: map[string]time.Time{}}}
 	h.life, h.end = context.WithCancel(context.Background())
 	return h
 }
@@ -144,6 +146,7 @@ func (h *Hub) Run(ctx context.Context) {
 	var told audience
 	for ctx.Err() == nil {
 		replicas := h.config.Replicas()
+		h.noteMembers(replicas)
 		h.keepLinks(replicas)
 		h.judgeLeader(replicas)
 		outdated := told.outdated(h, replicas)

@@ -214,6 +214,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 			delete(v.took, n.Key()) // later status checks should wait for this agent again
 			continue
 		}
+		v.tunnels.noteAnswer(known, n)
 		fresh := *known
 		fresh.Status, fresh.StatusReason, fresh.Role, fresh.Shards = n.Status, n.StatusReason, n.Role, n.Shards
 		fresh.StoreID, fresh.StoreVersion, fresh.Attributes, fresh.JournalID = n.StoreID, n.StoreVersion, n.Attributes, n.JournalID
@@ -229,7 +230,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 			if hasNewSide(&fresh, known) {
 				proven[n.NodeID] = true
 			}
-			v.History.Observe(known, &fresh, false)
+			v.History.Observe(v.shown(known), v.shown(&fresh), false)
 			*known = fresh
 			v.dirty[known.Key()] = struct{}{}
 			changed = true

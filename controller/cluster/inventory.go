@@ -50,6 +50,9 @@ type InventoryConfig struct {
 	// WritesChanged is called like Changed when the writes of a cluster's shards change. Conditions is told of all changes. Both may be nil.
 	WritesChanged func(cluster string, shards map[string]outage.Shard)
 	Conditions    conditions
+	// Disconnected is called like Changed with all nodes of a cluster that still have a key, but whose agents have lost their replica and
+	// have not moved. The map has their status reasons, and must not be changed. The function may be nil.
+	Disconnected func(cluster string, reasons map[string]string)
 }
 
 // Inventory is the leader's only source of node records. It builds them from the nodes' keys in etcd and from the responses of
@@ -77,6 +80,7 @@ type Inventory struct {
 	ready      chan struct{} // closed by the first complete snapshot
 	once       sync.Once
 	shared     sharedChecks
+	tunnels    tunnels
 }
 
 // NewInventory makes an inventory that knows no node yet.
@@ -89,7 +93,8 @@ func NewInventory(config InventoryConfig) *Inventory {
 		nodes: map[string]map[string]*record.Node{}, unreadable: map[record.NodeKey]string{}, dirty: map[record.NodeKey]struct{}{}, took: map[record.NodeKey]time.Duration{},
 		due: map[record.NodeKey]time.Time{}, split: map[string]bool{}, confirming: map[record.NodeKey]bool{},
 		writes: map[string]*outage.Tracker{}, witnesses: map[record.NodeKey]bool{},
-		save: make(chan struct{}, 1), refresh: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
+		tunnels: tunnels{byInstance: map[string]*relay{}, byNode: map[record.NodeKey]*relay{}, heard: map[record.NodeKey]*time.Time{}},
+		save:    make(chan struct{}, 1), refresh: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
 	}
 }
 
@@ -194,9 +199,9 @@ func (v *Inventory) Deliver(update membership.Update) error {
 		if unreadable == nil && !change.Gone {
 			unreadable = checkAddress(&known)
 		}
-		var before record.Node
+		var before, shown record.Node
 		if n := v.nodes[key.Cluster][key.Node]; n != nil {
-			before = *n
+			before, shown = *n, *v.shown(n)
 		}
 		switch {
 		case change.Disabled != "":
@@ -213,13 +218,14 @@ func (v *Inventory) Deliver(update membership.Update) error {
 		default:
 			seen[key] = true
 			n := v.appear(known, now)
+			v.noteTunnel(&shown, n, change.Node.Connection, update.Complete)
 			present[key.Cluster] = append(present[key.Cluster], *n)
 			if !update.Complete && hasNewSide(n, &before) { // the keys of a snapshot have no order; of other keys, the last one counts
 				newSides[key.Cluster] = map[string]bool{key.Node: true}
 			}
 		}
 		if n := v.nodes[key.Cluster][key.Node]; n != nil {
-			v.noteKey(&before, n, late, now)
+			v.noteKey(&shown, n, late, now)
 		}
 	}
 	if update.Complete {
@@ -229,7 +235,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 			}
 			for id, n := range nodes {
 				if key := (record.NodeKey{Cluster: cluster, Node: id}); !seen[key] {
-					before := *n
+					before := *v.shown(n)
 					v.vanish(key, now)
 					v.noteKey(&before, n, late, now)
 				}
@@ -293,6 +299,7 @@ func (v *Inventory) drop(key record.NodeKey) {
 	delete(v.dirty, key)
 	delete(v.unreadable, key)
 	delete(v.took, key)
+	delete(v.tunnels.heard, key)
 	v.tell(key.Cluster, v.noteSplits(key.Cluster, nil, nil))
 }
 

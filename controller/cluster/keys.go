@@ -256,6 +256,7 @@ func (v *Inventory) unreachable(known *record.Node, reason string, now time.Time
 	if known.Present || known.GoneTS == nil {
 		known.Present, known.GoneTS = false, &now
 	}
+	v.tunnels.remove(known.Key())
 	*known = Unreachable(*known, reason)
 	v.dirty[known.Key()] = struct{}{}
 }

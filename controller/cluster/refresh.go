@@ -18,6 +18,7 @@ const (
 
 // Refresh polls the nodes whose keys are written by third parties, and returns nil when ctx ends. Such a key has no status, or
 // has no lease and so outlives the agent. Our own agents keep their keys up to date, and are only asked to confirm a split or an outage.
+// Refresh also finds the keys that have outlived their replica.
 func (v *Inventory) Refresh(ctx context.Context) error {
 	var asked sync.WaitGroup
 	defer asked.Wait()
@@ -33,6 +34,7 @@ func (v *Inventory) Refresh(ctx context.Context) error {
 		}
 	}
 	for {
+		v.checkRelays()
 		askEach(v.takeUnconfirmed(), v.confirmSide)
 		askEach(v.takeWitnesses(), v.askWitness)
 		askEach(v.takeDue(), v.poll)

@@ -99,3 +99,24 @@ func TestANodeWhoseKeyDoesNotFollowItIsAskedAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedQueryIsNotShownAsAnObservationOfANodeWithoutAPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		agent := &endingAgent{}
+		v := NewInventory(InventoryConfig{Agents: agent, Clock: record.StartClock(), Concurrency: 4, Log: hclog.NewNullLogger(),
+			Changed: func(string, bool, []record.Node, []string) {}})
+		_ = v.Deliver(membership.Update{Changes: []membership.Change{{Node: membership.Node{ClusterID: "c", NodeID: "n", AgentURL: wire.NoPort, Status: "HEALTHY"}}}})
+		want := v.Clock.Now()
+		for _, ended := range []bool{true, true, false, true} {
+			time.Sleep(time.Minute)
+			agent.ended.Store(ended)
+			if !ended {
+				want = v.Clock.Now()
+			}
+			v.CheckOnce(t.Context(), "c", v.Known("c"))
+			if got := v.takeDirty()[0]; !got.ObservedTS.Equal(want) {
+				t.Errorf("want the %s node observed at %s; got %s", got.Status, want, got.ObservedTS)
+			}
+		}
+	})
+}

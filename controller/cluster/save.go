@@ -129,7 +129,7 @@ func (v *Inventory) takeDirty() []record.Node {
 		}
 		delete(v.dirty, key)
 		if known := v.nodes[key.Cluster][key.Node]; known != nil {
-			batch = append(batch, *known)
+			batch = append(batch, *v.shown(known))
 			bytes += known.Size() + 64*(len(known.LastShards)+len(known.Effects))
 		}
 	}

@@ -19,6 +19,7 @@ func (v *Inventory) Stats(capacity *Capacity) map[string]Stats {
 		s := Stats{Status: map[record.Status]int{}}
 		locked := capacity.locked(cluster)
 		for id, known := range nodes {
+			known = v.shown(known)
 			s.Status[known.Status]++
 			if known.Present {
 				s.Present++

@@ -67,6 +67,7 @@ func (c *StatusCache) Nodes(ctx context.Context, cluster, first string) (nodes [
 	if len(nodes) == 0 {
 		return nil, nil
 	}
+	defer c.inventory.show(nodes) // comes last, because a cached response may be from an agent that has since lost its replica
 	cached, done, begun, due := c.join(cluster, first, nodes)
 	if due != nil && !c.spawn(func(term context.Context) error { c.ask(term, cached, due, done); return nil }) {
 		return nodes, nil

@@ -22,7 +22,7 @@ type conditions interface {
 
 // noteKey passes a change of a node's key on. A cluster without a driver has no tracker. The caller holds mu.
 func (v *Inventory) noteKey(before, n *record.Node, late bool, now time.Time) {
-	v.History.Observe(before, n, late)
+	v.History.Observe(before, v.shown(n), late)
 	if v.tracks(n) {
 		v.tracker(n.ClusterID).Key(n, now)
 	}
@@ -70,12 +70,16 @@ func (v *Inventory) ContinueWrites(cluster string, outages []record.ShardWrites,
 	}
 }
 
-// Inspect calls do() with the nodes of a cluster, in any order, and with its shards. It runs under the inventory's lock, so do() must
-// be quick, and must neither change nor keep a node.
+// Inspect calls do() with the nodes of a cluster as people see them, in any order, and with its shards. It runs under the
+// inventory's lock, so do() must be quick, and must neither change nor keep a node.
 func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]outage.Shard)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	do(slices.AppendSeq(make([]*record.Node, 0, len(v.nodes[cluster])), maps.Values(v.nodes[cluster])), v.writes[cluster].Shards())
+	nodes := make([]*record.Node, 0, len(v.nodes[cluster]))
+	for _, n := range v.nodes[cluster] {
+		nodes = append(nodes, v.shown(n))
+	}
+	do(nodes, v.writes[cluster].Shards())
 }
 
 // takeWitnesses returns the nodes to ask about the writes of their shards. A node is not returned again until askWitness() has asked it.

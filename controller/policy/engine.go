@@ -70,7 +70,8 @@ type Engine struct {
 	timers timers
 	queue  queuePlace
 	// forgotten nodes keep empty facts until they have an etcd key again, so that a response still in flight cannot restore their old facts.
-	forgotten map[*ledger.Node]bool
+	forgotten    map[*ledger.Node]bool
+	disconnected Disconnected
 }
 
 // stepper runs the steps of nodes and of maintenance, and follows their actions.
@@ -242,6 +243,7 @@ func (e *Engine) finish() (record.Commit, Effects) {
 	e.ledger.ReportStates()
 	e.ledger.StampFinish()
 	e.updateQueue()
+	e.view.Disconnected = e.awaitedDisconnected()
 	e.ledger.SetRunWait(choose.Waiting(e.view, e.queue.behind))
 	e.ledger.KeepTime()
 	effects.UnlockNodes = slices.DeleteFunc(effects.UnlockNodes, func(id string) bool { return e.view.Locked[e.ledger.Node(id)] })

@@ -4,10 +4,12 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// This file handles two failures of the control plane itself: the leader stalls, or the store is restored from a backup.
+// This file handles failures of the control plane itself: the leader stalls, the replica of an agent is lost, or
+// the store is restored from a backup.
 
 // staleAfter is how long the leader must stall before earlier agent responses count as stale. With a lower value, a consistently
 // slow store would make every response stale.
@@ -24,6 +26,30 @@ func (e *Engine) onStalled(length time.Duration) {
 		e.view.Silent[n] = choose.Silence{Reason: silence.Reason, Since: silence.Since.Add(length)}
 		e.agenda.add(n)
 	}
+}
+
+// awaitedDisconnected returns the disconnected nodes from which the run needs facts or the result of an action.
+func (e *Engine) awaitedDisconnected() map[*ledger.Node]string {
+	if len(e.disconnected) == 0 {
+		return nil
+	}
+	all, asked := false, map[string]bool{}
+	for key, request := range e.facts.open {
+		if key.Purpose == ForWrites { // that poll runs beside the work
+			continue
+		}
+		all = all || request.All
+		for _, id := range request.Nodes {
+			asked[id] = true
+		}
+	}
+	awaited := map[*ledger.Node]string{}
+	for id, reason := range e.disconnected {
+		if n := e.ledger.Node(id); n != nil && (all || asked[id] || n.Acts()) {
+			awaited[n] = reason
+		}
+	}
+	return awaited
 }
 
 // restored pauses a run after a restore, because its records may lack actions and commands from after the backup.

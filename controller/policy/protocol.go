@@ -81,6 +81,10 @@ type AgentSilent struct{ Node, Reason string }
 // AgentAnswers reports that a silent agent answers again.
 type AgentAnswers struct{ Node string }
 
+// Disconnected replaces the nodes whose agents have lost their replica and have not moved, with the reason for each. Requests to them
+// stall until they move or their keys expire. The input changes only the wait that the run shows, and starts no deadline.
+type Disconnected map[string]string
+
 // ActionWaits reports what a running action waits for on its node. Why is "" if it no longer waits.
 type ActionWaits struct {
 	Node, ActionID, Why string
@@ -151,6 +155,7 @@ func (Accepted) input()     {}
 func (Ended) input()        {}
 func (AgentSilent) input()  {}
 func (AgentAnswers) input() {}
+func (Disconnected) input() {}
 func (ActionWaits) input()  {}
 func (CannotStop) input()   {}
 func (Forgotten) input()    {}
@@ -192,6 +197,8 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.onSilent(in)
 	case AgentAnswers:
 		delete(e.view.Silent, e.ledger.Node(in.Node))
+	case Disconnected:
+		e.disconnected = in
 	case ActionWaits:
 		e.onActionWaits(in)
 	case CannotStop:

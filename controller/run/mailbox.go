@@ -56,6 +56,8 @@ type merged struct {
 	admit    bool
 	behind   cluster.Before
 	queued   bool
+
+	disconnected *policy.Disconnected
 }
 
 func newMailbox() *mailbox {
@@ -145,6 +147,11 @@ func (r *Runner) WritesChanged(shards policy.Writes) {
 	r.mailbox.merge(func(w *merged) { w.writes = shards })
 }
 
+// Disconnected tells the run which agents have lost their replica.
+func (r *Runner) Disconnected(reasons map[string]string) {
+	r.mailbox.merge(func(w *merged) { w.disconnected = new(policy.Disconnected(reasons)) })
+}
+
 // Blocks tells a hold which run's rollback waits for it.
 func (m *mailbox) Blocks(runID string) {
 	m.merge(func(w *merged) { w.blocks = &policy.Blocks{Rollback: runID} })
@@ -168,6 +175,9 @@ func (w *merged) take() []post {
 	}
 	if w.writes != nil {
 		posts = append(posts, post{input: w.writes})
+	}
+	if w.disconnected != nil {
+		posts = append(posts, post{input: *w.disconnected})
 	}
 	if w.holds != nil {
 		posts = append(posts, post{input: *w.holds})

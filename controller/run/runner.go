@@ -157,6 +157,7 @@ func (r *Runner) Run(ctx context.Context) error {
 		r.WritesChanged(shards) // replaces an older state in the mailbox
 	})
 	r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) })
+	r.Inventory.WithDisconnected(r.cluster, r.Disconnected)
 	return r.loop(ctx)
 }
 

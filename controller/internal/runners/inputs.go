@@ -111,6 +111,15 @@ func (p *Pool) WritesChanged(cluster string, shards map[string]outage.Shard) {
 	}
 }
 
+// Disconnected tells the runs of a cluster which agents have lost their replica.
+func (p *Pool) Disconnected(cluster string, reasons map[string]string) {
+	for _, r := range p.All() {
+		if r.Cluster() == cluster && !r.IsCampaign() {
+			r.Disconnected(reasons)
+		}
+	}
+}
+
 // Work returns what runs and holds are doing, for each cluster that has any.
 func (p *Pool) Work() map[string]*condition.Work {
 	all := map[string]*condition.Work{}

@@ -21,7 +21,7 @@ type Queue struct {
 
 // Waiting returns the wait that the run shows to operators, or nil if the run is making progress.
 func Waiting(v *View, queue Queue) *record.Wait {
-	next, old := keepSplitShown(v, mostImportantWait(v, queue)), v.Run.Waiting
+	next, old := keepSplitShown(v, withDisconnected(v, mostImportantWait(v, queue))), v.Run.Waiting
 	next = withBlockedRun(v, besideHolds(v.Records, next))
 	if next == nil || old == nil || next.For != old.For || next.Stage != old.Stage || next.Node != old.Node {
 		return next
@@ -161,11 +161,27 @@ func silentWait(v *View) *record.Wait {
 	if lost := SilenceEnd(v, n); lost != nil && (lost.Before(*until) || n.Acts() && !v.Run.Kill) {
 		until = lost
 	}
-	if old := runWait(v.Records, record.WaitAgent); old != nil && old.Node == n.ID() && !v.Due(old.Until) && old.Until.Before(*until) {
+	if old := runWait(v.Records, record.WaitAgent); old != nil && old.Node == n.ID() && old.Until != nil && !v.Due(old.Until) && old.Until.Before(*until) {
 		until = old.Until
 	}
 	return &record.Wait{For: record.WaitAgent, Since: v.Now, Until: until, Node: n.ID(),
 		Data: record.Document{"error": v.Silent[n].Reason, "nodes": int64(len(v.Silent)), "agent_url": a.AgentURL}}
+}
+
+// withDisconnected names a disconnected agent in place of w, if w is nil or would end with that agent's answer. It keeps the waits that
+// need an operator or stop the run's clock. The new wait has no deadline, because the time limits begin only when the node's key expires.
+func withDisconnected(v *View, w *record.Wait) *record.Wait {
+	if len(v.Disconnected) == 0 || v.Ended() {
+		return w
+	}
+	forAnswers := []record.WaitReason{record.WaitGate, record.WaitEffect, record.WaitStep, record.WaitFacts, record.WaitHealth, record.WaitFinalCheck}
+	settles := w.FollowsHandOver() && !record.KeyOverdue.Get(w.Data) && !w.IsSplit()
+	if w != nil && !settles && !slices.Contains(forAnswers, w.For) {
+		return w
+	}
+	n := nodeToName(v.Records, record.WaitAgent, maps.Keys(v.Disconnected))
+	return &record.Wait{For: record.WaitAgent, Since: v.Now, Node: n.ID(),
+		Data: record.Document{"error": v.Disconnected[n], "nodes": int64(len(v.Disconnected))}}
 }
 
 func togetherWait(r *ledger.Records) *record.Wait {
