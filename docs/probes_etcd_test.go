@@ -72,7 +72,7 @@ type etcdMember struct {
 	process                        interface{ Kill() }
 }
 
-// startEtcd starts three members as install/high-availability.md says: with TLS, and with the configuration file of deploy/examples.
+// startEtcd starts three members as install/by-hand.md says: with TLS, and with the configuration file of deploy/examples.
 func startEtcd(t *testing.T, programs string) []*etcdMember {
 	t.Helper()
 	_, issuing, err := ca.New("etcd", time.Now())

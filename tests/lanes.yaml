@@ -63,6 +63,7 @@
         - cmd/internal/replica
         - cmd/internal/node
         - cmd/internal/dev
+        - cmd/internal/provision
         - cmd/repliagent
         - cmd/replicore
         - cmd/replictl
@@ -133,8 +134,8 @@
 
     # Booted machines.
     - {part: apt-dnf, budget: 26m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
-    - {part: systemd, budget: 13m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
-    - {part: packages, budget: 13m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
+    - {part: systemd, budget: 12m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
+    - {part: packages, budget: 10m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
       budget: 12m
       cores: 0.8
@@ -143,11 +144,12 @@
       env: &lab {PACKAGES: $ROOT/.cache/lab/dist, PROGRAMS: $ROOT/.cache/packages/$GOARCH, TOOLS: $ROOT/.cache/lab}
       tests: [tests/robustness/lab]
     - {part: lab-quickstart, budget: 4m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
+    - {part: lab-three, budget: 6m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/three_test.go]}
     - {part: lab-patching, budget: 6m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
 
     # Whole installations.
     - {part: chaos, budget: 9m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness]}
-    - {part: failover-rest, budget: 9m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-parallel=4], tests: [tests/robustness/failover]}
+    - {part: failover-rest, budget: 7m, cores: 0.8, needs: [programs], tags: [integration, outside], flags: [-parallel=4], tests: [tests/robustness/failover]}
     - {part: store-faults, budget: 3m, cores: 0.8, tags: [integration], flags: [-parallel=4], tests: [store/mongo, tests/testenv]}
     - {part: upgrade, budget: 2m, cores: 0.8, needs: [programs, releases], tags: [outside], tests: [tests/robustness/upgrade]}
     - {part: page-screens, budget: 9m, cores: 0.8, needs: [programs], tags: [integration], flags: [-parallel=3], tests: [tests/page, tests/page TestAxeFindsNothing]}

@@ -36,25 +36,11 @@ root.key is needed only to create a new issuing key. Keep root.key offline.`,
 // dnsLabel matches a valid installation name. The name must be a DNS label because it appears in host names and URIs.
 var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-var hostName = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,251}[a-z0-9])?$`)
-
 func checkInstallationName(name string) error {
 	if !dnsLabel.MatchString(name) {
 		return fmt.Errorf("--installation %q: use at most 63 lower-case letters, digits and hyphens", name)
 	}
 	return nil
-}
-
-// newAuthority creates a root CA and an issuing CA in dir. It returns fs.ErrExist if dir already contains either.
-func newAuthority(dir, installation string) error {
-	root, issuing, err := ca.New(installation, time.Now())
-	if err != nil {
-		return err
-	}
-	if err := root.Save(dir, ca.RootCertificate, ca.RootKey, false); err != nil {
-		return err
-	}
-	return issuing.Save(dir, ca.IssuingCertificate, ca.IssuingKey, false)
 }
 
 func caInitCommand() *cobra.Command {
@@ -69,7 +55,7 @@ func caInitCommand() *cobra.Command {
 			if err := checkInstallationName(installation); err != nil {
 				return err
 			}
-			err := newAuthority(dir, installation)
+			err := ca.Create(dir, installation)
 			if errors.Is(err, fs.ErrExist) {
 				return fmt.Errorf("a certificate authority already exists\n  %w\n"+
 					"  To replace its issuing key and keep its root, add --new-issuing-key", err)
@@ -78,12 +64,12 @@ func caInitCommand() *cobra.Command {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), `The certificate authority of installation %s is in %s:
-  %s     for everyone: tls.ca_file
+  %s     for everyone who has to trust its certificates
   %s     for nobody: move it to a safe place
-  %s  for every replicore process, as %s
-Next, a certificate for each replicore process:
-  replicore ca issue core-1 --host HOSTNAME --dir %s --out /var/lib/replicante/tls
-`, installation, dir, ca.RootCertificate, ca.RootKey, ca.IssuingCertificate, "ca.cert_file, with "+ca.IssuingKey+" as ca.key_file", dir)
+  %s  with %s, for whoever issues certificates
+Next, a certificate for each server:
+  replicore ca issue NAME --host HOSTNAME --dir %s --out DIRECTORY
+`, installation, dir, ca.RootCertificate, ca.RootKey, ca.IssuingCertificate, ca.IssuingKey, dir)
 			return nil
 		}}
 	caDir(cmd, &dir)
@@ -126,7 +112,7 @@ the key on the node, and the key stays there.`,
 		Example: "  replicore ca issue core-1 --host core-1.example --host 10.0.0.1 --out /var/lib/replicante/tls",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			issuing, err := ca.Load(filepath.Join(dir, ca.IssuingCertificate), filepath.Join(dir, ca.IssuingKey))
+			issuing, err := ca.LoadIssuing(dir)
 			if err != nil {
 				return fmt.Errorf("%w\n  To create a certificate authority, run: replicore ca init", err)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/replicante-io/playbooks/cmd/internal/provision"
 	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -27,9 +28,25 @@ import (
 const etcdTimeout = time.Minute
 
 func etcdCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "etcd", Short: "Create the users of etcd", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "etcd", Short: "Renew the certificate of etcd, or create its users", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(etcdInitAuthCommand())
+	cmd.AddCommand(etcdRenewCommand(), etcdInitAuthCommand())
+	return cmd
+}
+
+func etcdRenewCommand() *cobra.Command {
+	var dir string
+	cmd := &cobra.Command{Use: "renew", Short: "Renew the certificate of the etcd that replicore apply has set up on this machine", Args: cobra.NoArgs,
+		Long: `Give this machine's member of etcd a new key, and a certificate for a year. This also works after the old one has expired.
+Run it on each of the three machines. No program needs a restart.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			place, err := corePlace(dir)
+			if err != nil {
+				return err
+			}
+			return provision.RenewEtcd(place, cmd.OutOrStdout())
+		}}
+	cmd.Flags().StringVar(&dir, "dir", "", "the `directory` that replicore apply was given")
 	return cmd
 }
 

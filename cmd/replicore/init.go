@@ -6,10 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,7 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
-	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/cmd/internal/provision"
 	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/ca"
@@ -38,6 +36,7 @@ type initialiser struct {
 
 	out   io.Writer
 	place setup.Place
+	login login
 }
 
 func initCommand() *cobra.Command {
@@ -55,7 +54,7 @@ Repeating the command is safe. It keeps existing files, creates missing files, a
 			return i.run(cmd.Context(), cmd.Flags().Changed("port"))
 		}}
 	cmd.Flags().StringSliceVar(&i.hosts, "host", nil, "the `name` or address by which nodes reach this machine; may be repeated")
-	cmd.Flags().IntVar(&i.port, "port", 16016, "the `port` to listen on")
+	cmd.Flags().IntVar(&i.port, "port", provision.DefaultPort, "the `port` to listen on")
 	cmd.Flags().StringVar(&i.dir, "dir", "", "keep all files in this `directory`, and do not use a systemd service")
 	cmd.Flags().StringVar(&i.installation, "installation", "replicante", "the `name` of the installation, in all its certificates")
 	cmd.Flags().StringVar(&i.user, "user", "", "the `name` of the first administrator (default: yours)")
@@ -64,15 +63,14 @@ Repeating the command is safe. It keeps existing files, creates missing files, a
 }
 
 func (i *initialiser) run(ctx context.Context, portGiven bool) (err error) {
-	if i.place, err = setup.PlaceOf("replicore", i.dir, "/var/lib/replicante", "core"); err != nil {
+	if i.place, err = corePlace(i.dir); err != nil {
 		return err
 	}
-	i.user = cmp.Or(i.user, userName())
-	if access.CheckName(i.user) != nil {
-		return fmt.Errorf("%q is not a valid user name; give --user NAME", i.user)
+	if i.login, err = newLogin(i.user, i.out); err != nil {
+		return err
 	}
 	service, verb := i.place.HasUnit(ctx), "start"
-	if !exists(i.place.File()) {
+	if !setup.Exists(i.place.File()) {
 		if err := i.configure(ctx, service); err != nil {
 			return err
 		}
@@ -86,7 +84,7 @@ func (i *initialiser) run(ctx context.Context, portGiven bool) (err error) {
 		if err := i.checkExisting(&core, portGiven); err != nil {
 			return err
 		}
-		i.report("kept", i.place.File(), "the configuration")
+		setup.Report(i.out, "kept", i.place.File(), "the configuration")
 	}
 	if err := i.openStore(ctx, core); err != nil {
 		return err
@@ -100,17 +98,12 @@ func (i *initialiser) run(ctx context.Context, portGiven bool) (err error) {
 	return nil
 }
 
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return !errors.Is(err, fs.ErrNotExist)
-}
-
-func (i *initialiser) report(verb, path, what string) {
-	fmt.Fprintf(i.out, "%-5s %s: %s\n", verb, path, what)
+func corePlace(dir string) (setup.Place, error) {
+	return setup.PlaceOf("replicore", dir, "/var/lib/replicante", "core")
 }
 
 func (i *initialiser) advise(ctx context.Context, core *config.Core, service bool) {
-	if key := filepath.Join(filepath.Dir(core.CA.KeyFile), ca.RootKey); exists(key) {
+	if key := filepath.Join(filepath.Dir(core.CA.KeyFile), ca.RootKey); setup.Exists(key) {
 		fmt.Fprintf(i.out, "\nMove %s to a safe place on another machine. You need it only for a new issuing key.\n", key)
 	}
 	if hint := i.place.Unused(ctx, i.dir); hint != "" {
@@ -151,26 +144,21 @@ func (i *initialiser) listenAddress(ctx context.Context, service bool) (string, 
 	}
 	for n, host := range i.hosts {
 		i.hosts[n] = strings.ToLower(host)
-		if ip := net.ParseIP(host); ip.IsUnspecified() || ip == nil && !hostName.MatchString(i.hosts[n]) {
+		if !setup.ValidHost(i.hosts[n]) {
 			return "", fmt.Errorf("--host %q is not valid\n  Give a name or an address of this machine, without https:// and port%s", host, ownAddresses())
 		}
 	}
 	if _, err := net.DefaultResolver.LookupHost(ctx, i.hosts[0]); err != nil {
 		return "", fmt.Errorf("--host %s: this machine cannot resolve that name\n  Add the name to DNS, or give an address%s", i.hosts[0], ownAddresses())
 	}
-	port := strconv.Itoa(i.port)
-	listen := net.JoinHostPort(i.hosts[0], port)
-	if !config.Loopback(listen) {
-		listen = net.JoinHostPort("0.0.0.0", port)
-	}
-	if service && setup.Run(ctx, "systemctl", "is-active", "replicore.service") == nil { // the running service may still hold the port
+	listen := setup.ListenAddress(i.hosts[0], i.port)
+	if service && setup.Running(ctx, "replicore") { // the running service may still hold the port
 		return listen, nil
 	}
-	listener, err := net.Listen("tcp", listen)
-	if err != nil {
+	if err := setup.TryListen(listen); err != nil {
 		return "", fmt.Errorf("%w\n  Stop the process that uses the port, or give another --port", err)
 	}
-	return listen, listener.Close()
+	return listen, nil
 }
 
 // ownAddresses returns a suffix for an error message that suggests one of this machine's addresses for --host.
@@ -193,8 +181,8 @@ func (i *initialiser) configure(ctx context.Context, service bool) error {
 	if err != nil {
 		return err
 	}
-	if service { // the package creates the user and the directories, but "make install" does not
-		if err := cmp.Or(setup.Run(ctx, "systemd-sysusers", "replicore.conf"), setup.Run(ctx, "systemd-tmpfiles", "--create", "replicore.conf")); err != nil {
+	if service {
+		if err := setup.CreateUserAndDirectories(ctx, "replicore"); err != nil {
 			return err
 		}
 	}
@@ -203,7 +191,7 @@ func (i *initialiser) configure(ctx context.Context, service bool) error {
 		return err
 	}
 	dir := filepath.Join(i.place.Config, "ca")
-	authority, err := i.authority(dir)
+	authority, err := setup.Authority(i.out, dir, i.installation, "the certificate authority")
 	if err != nil {
 		return err
 	}
@@ -251,38 +239,15 @@ runs:
 	if err := ca.WriteFile(i.place.File(), []byte(text), 0o640); err != nil {
 		return err
 	}
-	i.report("wrote", i.place.File(), "the configuration")
+	setup.Report(i.out, "wrote", i.place.File(), "the configuration")
 	return nil
-}
-
-// authority loads the issuing CA from dir. If dir is missing or empty, it first creates a new CA atomically.
-func (i *initialiser) authority(dir string) (*ca.Authority, error) {
-	verb := "kept"
-	if entries, _ := os.ReadDir(dir); len(entries) == 0 {
-		draft := dir + ".new"
-		if err := cmp.Or(os.RemoveAll(draft), newAuthority(draft, i.installation)); err != nil {
-			return nil, err
-		}
-		_ = os.Remove(dir) // dir is either empty or missing
-		if err := os.Rename(draft, dir); err != nil {
-			return nil, err
-		}
-		verb = "wrote"
-	}
-	authority, err := ca.Load(filepath.Join(dir, ca.IssuingCertificate), filepath.Join(dir, ca.IssuingKey))
-	if err != nil {
-		return nil, fmt.Errorf("cannot load the certificate authority in %s\n  %w\n"+
-			"  Restore that directory. If you move it away instead, all nodes have to join again", dir, err)
-	}
-	i.report(verb, dir, "the certificate authority")
-	return authority, nil
 }
 
 // certificate creates the replica's certificate and key, and returns their path without the extension. It adds a number to the
 // file name if that name is already in use.
 func (i *initialiser) certificate(authority *ca.Authority, dir, name string) (string, error) {
 	base := filepath.Join(dir, name)
-	for n := 2; exists(base + ".crt"); n++ {
+	for n := 2; setup.Exists(base + ".crt"); n++ {
 		base = filepath.Join(dir, name+"."+strconv.Itoa(n))
 	}
 	peer := transport.Peer{Installation: authority.Installation(), Controller: name}
@@ -293,7 +258,7 @@ func (i *initialiser) certificate(authority *ca.Authority, dir, name string) (st
 	if err := ca.SavePair(base+".crt", certificate, base+".key", key); err != nil {
 		return "", err
 	}
-	i.report("wrote", base+".crt", "the certificate for "+strings.Join(i.hosts, ", ")+"; it is renewed by itself")
+	setup.Report(i.out, "wrote", base+".crt", "the certificate for "+strings.Join(i.hosts, ", ")+"; it is renewed by itself")
 	return base, nil
 }
 
@@ -317,6 +282,6 @@ func (i *initialiser) openStore(ctx context.Context, core config.Core) error {
 	if err != nil {
 		return fmt.Errorf("prepare the primary store %s: %w", core.Store, err)
 	}
-	i.report(verb, cmp.Or(core.Store.File(), core.Store.String()), "the store")
-	return i.logIn(ctx, &core, s)
+	setup.Report(i.out, verb, cmp.Or(core.Store.File(), core.Store.String()), "the store")
+	return i.login.save(ctx, &core, s)
 }

@@ -4,16 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/replicante-io/playbooks/cmd/internal/replica"
+	"github.com/replicante-io/playbooks/cmd/internal/provision"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
 func storeCopyCommand() *cobra.Command {
@@ -33,15 +30,8 @@ interrupted, run the command again.`}
 		case !isTarget:
 			return fmt.Errorf("store.url is %s, but the target of a copy must be MongoDB\n  Give the new configuration with --config", core.Store)
 		}
-		path := strings.TrimPrefix(*from, "sqlite://")
-		source, err := sqlite.OpenSource(ctx, path)
-		if err != nil {
-			return fmt.Errorf("--from: %w", err)
-		}
-		defer func() { _ = source.Close() }()
 		name := fmt.Sprintf("database %s of %s", core.Store.Database, core.Store)
-		err = (&store.Copy{From: replica.WitnessedSource{Source: source, Path: path}, To: target,
-			TargetName: name, Progress: copyProgress(cmd.ErrOrStderr())}).Run(ctx)
+		err := provision.CopyStore(ctx, strings.TrimPrefix(*from, "sqlite://"), target, name, cmd.ErrOrStderr())
 		switch {
 		case ctx.Err() != nil && err != nil:
 			return errors.New("the copy was interrupted\n  Run this command again")
@@ -53,15 +43,4 @@ interrupted, run the command again.`}
 		fmt.Fprintf(cmd.OutOrStdout(), "the store has moved to %s\n  If etcd is new, run replicore store adopt-etcd before you start replicore.\n", name)
 		return nil
 	})
-}
-
-// copyProgress returns a function that prints a line at the end of each collection, and every two seconds in between.
-func copyProgress(out io.Writer) func(verb, collection string, done, total int) {
-	printed := time.Now()
-	return func(verb, collection string, done, total int) {
-		if done == total || time.Since(printed) >= 2*time.Second {
-			fmt.Fprintf(out, "%s %s: %d of %d\n", verb, collection, done, total)
-			printed = time.Now()
-		}
-	}
 }

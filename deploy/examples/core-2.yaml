@@ -16,5 +16,5 @@ etcd:
   password_file: /etc/replicante/etcd/replicante
   tls: {ca_file: /etc/replicante/etcd-ca.crt}
 store:
-  url: "mongodb://replicante:PASSWORD@db-1.example:27017,db-2.example:27017,db-3.example:27017/?replicaSet=rs0&tls=true"
-  tls: {ca_file: /etc/replicante/db-ca.crt}
+  url: "mongodb://replicante:PASSWORD@mongo-1.example:27017,mongo-2.example:27017,mongo-3.example:27017/?replicaSet=rs0&tls=true"
+  tls: {ca_file: /etc/replicante/mongo-ca.crt}

@@ -29,6 +29,7 @@ contents:
   - {src: packages/replicore.licenses, dst: /usr/share/licenses/replicante-core/LICENSES, type: license, packager: rpm}
   - {src: packages/lintian-overrides, dst: /usr/share/lintian/overrides/replicante-core, packager: deb}
   - {src: usr/lib/systemd/system/replicore.service, dst: /usr/lib/systemd/system/replicore.service}
+  - {src: usr/lib/systemd/system/replicore-etcd.service, dst: /usr/lib/systemd/system/replicore-etcd.service}
   - {src: usr/lib/sysusers.d/replicore.conf, dst: /usr/lib/sysusers.d/replicore.conf}
   - {src: usr/lib/tmpfiles.d/replicore.conf, dst: /usr/lib/tmpfiles.d/replicore.conf}
   - {src: packages/needrestart/replicore.conf, dst: /etc/needrestart/conf.d/replicore.conf, type: config|noreplace, packager: deb}

@@ -3,8 +3,10 @@
 package atomicfile
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,12 +20,17 @@ func Write(path string, content []byte, mode fs.FileMode) error {
 // WritePrepared creates or replaces a file. Before the rename, it calls prepare with the path of the temporary file, for example to
 // set the owner.
 func WritePrepared(path string, content []byte, mode fs.FileMode, prepare func(draft string) error) error {
+	return Copy(path, bytes.NewReader(content), mode, prepare)
+}
+
+// Copy creates or replaces a file with content that need not fit into memory. It calls prepare as WritePrepared does.
+func Copy(path string, content io.Reader, mode fs.FileMode, prepare func(draft string) error) error {
 	draft, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(draft.Name()) // does nothing after a successful rename
-	_, err = draft.Write(content)
+	_, err = io.Copy(draft, content)
 	if err := errors.Join(err, prepare(draft.Name()), draft.Chmod(mode), draft.Sync(), draft.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}

@@ -2,6 +2,7 @@ package ca
 
 import (
 	"crypto/ecdsa"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // Names of the files of an authority, in its directory.
@@ -18,6 +20,46 @@ const (
 	IssuingCertificate = "issuing.crt"
 	IssuingKey         = "issuing.key"
 )
+
+// Create creates a root CA and an issuing CA in dir. It returns fs.ErrExist if dir already contains either.
+func Create(dir, installation string) error {
+	root, issuing, err := New(installation, time.Now())
+	if err != nil {
+		return err
+	}
+	if err := root.Save(dir, RootCertificate, RootKey, false); err != nil {
+		return err
+	}
+	return issuing.Save(dir, IssuingCertificate, IssuingKey, false)
+}
+
+// LoadIssuing reads the issuing authority in dir.
+func LoadIssuing(dir string) (*Authority, error) {
+	return Load(filepath.Join(dir, IssuingCertificate), filepath.Join(dir, IssuingKey))
+}
+
+// PEM returns the authority's certificate chain and its key.
+func (a *Authority) PEM() (chain, key []byte, err error) {
+	key, err = encodeKey(a.key)
+	return EncodeCertificates(a.chain...), key, err
+}
+
+// Parse reads an authority from a text with both results of PEM.
+func Parse(text []byte) (*Authority, error) {
+	pair, err := tls.X509KeyPair(text, text)
+	if err != nil {
+		return nil, err
+	}
+	chain, err := ParseCertificates(text)
+	if err != nil {
+		return nil, err
+	}
+	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
+	if !ok || !chain[0].IsCA {
+		return nil, errors.New("it is not a CA certificate with an ECDSA key")
+	}
+	return &Authority{chain: chain, key: key}, nil
+}
 
 // Load reads an authority from its key file and its certificate chain. The authority's own certificate must come first.
 func Load(certificateFile, keyFile string) (*Authority, error) {

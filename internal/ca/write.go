@@ -34,7 +34,11 @@ func MakeDirectory(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Mkdir(path, 0o700|info.Mode().Perm()&0o050); err != nil {
+	mode := 0o700 | info.Mode()&(0o050|fs.ModeSetgid)
+	if err := os.Mkdir(path, mode); err != nil {
+		return err
+	}
+	if err := os.Chmod(path, mode); err != nil { // a strict umask would lock the service out
 		return err
 	}
 	return GiveOwner(path, above)

@@ -86,6 +86,9 @@ type Etcd struct {
 	TLS          Files         `key:"tls" usage:"TLS files for connecting to etcd, if its URLs begin with https:// (default: the files in the top-level tls section)"`
 }
 
+// DefaultDatabase is the default of store.database.
+const DefaultDatabase = "replicante"
+
 // Store is the primary store to use.
 type Store struct {
 	URL      string `key:"url" usage:"URL of the primary store: mongodb://…?replicaSet=…, or sqlite:///… for a single replicore process"`
@@ -203,7 +206,7 @@ func defaultCore() Core {
 		TLS:        TLS{Mode: TLSRequired},
 		Auth:       Auth{OIDC: OIDC{Scopes: []string{"profile", "email"}, GroupsClaim: "groups"}},
 		Etcd:       Etcd{Prefix: "/replicante", LeaseTTL: 5 * time.Second},
-		Store:      Store{Database: "replicante"},
+		Store:      Store{Database: DefaultDatabase},
 		Runs:       Runs{FinishedTTL: 336 * time.Hour},
 		Audit:      Audit{TTL: 2160 * time.Hour},
 		Membership: Membership{Grace: 30 * time.Second, ForgetAfter: 72 * time.Hour},

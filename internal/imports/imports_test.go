@@ -111,7 +111,7 @@ var allowed = map[string][]string{
 	"internal/ca":           {"internal/atomicfile"},
 	"cmd/internal/contexts": {"internal/atomicfile"},
 	"cmd/internal/holder":   {"api/client", "internal/retry", "record"},
-	"cmd/internal/setup":    {},
+	"cmd/internal/setup":    {"internal/ca", "internal/config"},
 	"internal/cmdline":      {},
 	"internal/config":       {"internal/cmdline", "internal/expr", "internal/keys", "internal/transport", "internal/yamltree", "record"},
 	"internal/keys":         {"internal/duration", "internal/yamltree"},
@@ -202,7 +202,7 @@ var only = map[string][]string{
 	"github.com/jackc/pgx":                  {drivers + "pg"},
 	"github.com/go-sql-driver/mysql":        {drivers + "mysql"},
 	"github.com/twmb/franz-go":              {drivers + "kafka"},
-	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "internal/yamltree", "tests/lanes", ctl + "layout"},
+	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "cmd/internal/provision", "internal/yamltree", "tests/lanes", ctl + "layout"},
 	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
 }

@@ -42,8 +42,8 @@ func (s *database) Check(ctx context.Context) ([]string, error) {
 	return wrong, nil
 }
 
-// requireServer fails with the first problem that makes the server unusable.
-func (s *database) requireServer(ctx context.Context) error {
+// RequireServer fails with the first problem that makes the server unusable.
+func (s *database) RequireServer(ctx context.Context) error {
 	wrong, err := s.checkServer(ctx)
 	if err == nil && len(wrong) > 0 {
 		return fmt.Errorf("%w: %s", store.ErrUnusable, wrong[0])

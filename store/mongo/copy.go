@@ -26,40 +26,74 @@ const (
 	scanTimeout = time.Hour
 )
 
-var errUnfinishedCopy = fmt.Errorf("%w: it is an unfinished copy: let `replicore store copy` end, or run that command again", store.ErrUnusable)
+// ErrUnfinishedCopy means that the store awaits a copy, or holds a part of one.
+var ErrUnfinishedCopy = fmt.Errorf("%w: it is an unfinished copy: run `replicore apply` or `replicore store copy` to its end on the machine with the old store", store.ErrUnusable)
 
 var _ store.CopyTarget = (*Store)(nil)
 
-// BeginCopy implements store.CopyTarget.
-func (s *database) BeginCopy(ctx context.Context, copyID string, term record.Term) error {
+// ReserveCopy makes every version of replicore refuse the store until an installation has been copied into it. It does not disturb a
+// copy that has begun.
+func (s *database) ReserveCopy(ctx context.Context, installation string) (err error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	if err := s.requireServer(ctx); err != nil {
-		return err
+	for range 2 { // another machine may make the same reservation just now
+		var found termDocument
+		if found, err = s.checkTarget(ctx, installation); err != nil || found.Schema == unfinishedSchema {
+			break
+		}
+		if err = s.markUnfinished(ctx, &found, "reserved", record.Term{Installation: installation}); err == nil {
+			break
+		}
 	}
+	return err
+}
+
+// checkTarget returns the terms record, if there is one. It fails unless a copy may replace all records.
+func (s *database) checkTarget(ctx context.Context, installation string) (termDocument, error) {
 	found, err := s.readTerms(ctx)
 	switch {
 	case errors.Is(err, store.ErrNotFound):
 		err = s.requireEmpty(ctx)
-	case errors.Is(err, errUnfinishedCopy) && found.Installation == term.Installation:
+	case errors.Is(err, ErrUnfinishedCopy) && found.Installation == installation:
 		err = nil
-	case errors.Is(err, errUnfinishedCopy):
+	case errors.Is(err, ErrUnfinishedCopy):
 		err = s.occupied("an unfinished copy of another installation")
-	case err == nil && found.CopyID != "":
+	case err != nil:
+	case found.CopyID != "":
 		err = s.occupied("a complete copy of a store")
-	case err == nil && found.Term.Term != 0:
+	case found.Term.Term != 0:
 		err = s.occupied(fmt.Sprintf("a store that has had a leader (term %d)", found.Term.Term))
+	default:
+		err = s.requireEmpty(ctx)
 	}
-	if err != nil {
-		return err
-	}
+	return found, err
+}
+
+func (s *database) markUnfinished(ctx context.Context, found *termDocument, copyID string, term record.Term) error {
 	term.Term, term.Schema = unfinishedTerm, unfinishedSchema
-	_, err = s.terms.ReplaceOne(ctx, unchangedTerms(&found), termDocument{ID: termsID, Term: term, CopyID: copyID}, options.Replace().SetUpsert(true))
+	_, err := s.terms.ReplaceOne(ctx, unchangedTerms(found), termDocument{ID: termsID, Term: term, CopyID: copyID}, options.Replace().SetUpsert(true))
 	if mongo.IsDuplicateKeyError(err) {
 		return s.occupied("a store that another process has just begun to use")
 	}
 	if err != nil {
 		return fmt.Errorf("begin the copy: %w", translate(err))
+	}
+	return nil
+}
+
+// BeginCopy implements store.CopyTarget.
+func (s *database) BeginCopy(ctx context.Context, copyID string, term record.Term) error {
+	ctx, cancel := withTimeout(ctx)
+	defer cancel()
+	if err := s.RequireServer(ctx); err != nil {
+		return err
+	}
+	found, err := s.checkTarget(ctx, term.Installation)
+	if err != nil {
+		return err
+	}
+	if err := s.markUnfinished(ctx, &found, copyID, term); err != nil {
+		return err
 	}
 	for _, c := range store.Collections {
 		if err := s.db.Collection(c.Name).Drop(ctx); err != nil {
@@ -169,7 +203,7 @@ func (s *database) FinishCopy(ctx context.Context, copyID string, term record.Te
 		return translate(err)
 	}
 	switch found, err := s.readTerms(ctx); {
-	case err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, errUnfinishedCopy):
+	case err != nil && !errors.Is(err, store.ErrNotFound) && !errors.Is(err, ErrUnfinishedCopy):
 		return err
 	case found.CopyID != copyID:
 		return fmt.Errorf("the source has been moved already, and database %s does not hold that copy: check store.url and store.database, "+

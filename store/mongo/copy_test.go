@@ -207,6 +207,10 @@ func TestARefusedCopyLeavesTheSourceAsItWas(t *testing.T) {
 	add := func() { _, _ = audit.InsertOne(ctx, bson.M{}) }
 	add()
 	wantError(t, copyFile(ctx, path, target), "other data")
+	must(t, target.Init(ctx))
+	wantError(t, copyFile(ctx, path, target), "other data")
+	wantError(t, target.ReserveCopy(ctx, "any"), "other data")
+	wantError(t, led.ReserveCopy(ctx, "any"), "has had a leader")
 	must(t, audit.Drop(ctx))
 
 	for _, damage := range []func(){add,
@@ -222,4 +226,26 @@ func TestARefusedCopyLeavesTheSourceAsItWas(t *testing.T) {
 	if after, _ := os.ReadFile(path); !slices.Equal(before, after) {
 		t.Error("want the file unchanged")
 	}
+}
+
+func TestAReservationKeepsLeadersOutAndDoesNotDisturbItsCopy(t *testing.T) {
+	t.Parallel()
+	ctx, path := t.Context(), populatedFile(t)
+	var id string
+	withFile(t, path, func(s store.Store) {
+		term, err := s.Term(ctx)
+		must(t, err)
+		id = term.Installation
+	})
+	target, _ := emptyTarget(t, store.Config{})
+	must(t, target.ReserveCopy(ctx, id))
+	wantError(t, target.Init(ctx), "unfinished copy")
+	wantError(t, target.ReserveCopy(ctx, "other"), "another installation")
+	must(t, copyFile(ctx, path, target, func(at string) {
+		if at == "copied audit" {
+			must(t, target.ReserveCopy(ctx, id))
+		}
+	}))
+	wantError(t, target.ReserveCopy(ctx, id), "complete copy")
+	must(t, target.Ping(ctx))
 }

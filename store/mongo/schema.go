@@ -91,7 +91,7 @@ func expireAfter(seconds int64) int32 {
 func (s *database) Init(ctx context.Context) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	if err := s.requireServer(ctx); err != nil {
+	if err := s.RequireServer(ctx); err != nil {
 		return fmt.Errorf("set up the store: %w", err)
 	}
 	if err := s.init(ctx); err != nil {

@@ -56,7 +56,7 @@ func (s *database) readTerms(ctx context.Context) (termDocument, error) {
 	switch known := s.config.Schema(); {
 	case err != nil:
 	case doc.Schema == unfinishedSchema:
-		err = errUnfinishedCopy
+		err = ErrUnfinishedCopy
 	case doc.Schema > known:
 		err = store.NewerSchema(doc.Schema, known)
 	}

@@ -27,12 +27,15 @@ const (
 	batchBytes   = 4 << 20
 )
 
+// ErrMoved means that the store has been copied to another, and must not be used any more.
+var ErrMoved = errors.New("was moved")
+
 // move is the only row of the table moved.
 type move struct{ copyID, target, ts string }
 
 func (m *move) refusal(path string) error {
-	return fmt.Errorf("%w: %s was moved to %s at %s: set store.url to that store, or see \"Go back\" in docs/install/grow.md",
-		store.ErrUnusable, path, m.target, m.ts)
+	return fmt.Errorf("%w: %s %w to %s at %s: set store.url to that store, or see \"Go back\" in docs/install/grow.md",
+		store.ErrUnusable, path, ErrMoved, m.target, m.ts)
 }
 
 // Source implements store.CopySource. It is not safe for concurrent use.

@@ -41,7 +41,7 @@ func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
 		{"core-3.yaml", "/etc/replicante/replicore.yaml", "3", false},
 		{"repliagent.yaml", "/etc/replicante/repliagent.yaml", "1", true},
 	} {
-		from := "install/high-availability.md"
+		from := "install/by-hand.md"
 		if c.hasMore { // the current guide lets "repliagent join" write this file
 			from = "released/join.md"
 		}

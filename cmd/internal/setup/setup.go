@@ -1,4 +1,4 @@
-// Package setup contains the code that "replicore init" and "repliagent join" share. It chooses directories and starts services.
+// Package setup contains the code that "replicore init", "replicore apply" and "repliagent join" share. It chooses directories and starts services.
 package setup
 
 import (
@@ -72,6 +72,14 @@ func hasSystemd() bool {
 
 func hasUnit(ctx context.Context, program string) bool {
 	return hasSystemd() && Run(ctx, "systemctl", "cat", program+".service") == nil
+}
+
+// Running reports whether a unit has a process, even if that has not yet said that it is ready.
+func Running(ctx context.Context, unit string) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	pid, err := exec.CommandContext(ctx, "systemctl", "show", "--value", "--property=MainPID", unit+".service").Output()
+	return err == nil && strings.TrimSpace(string(pid)) != "0"
 }
 
 // Start enables the program's unit, and then runs "systemctl VERB" on it.

@@ -20,14 +20,14 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// This test follows the high-availability guide from empty machines to a first run. It installs three etcd members, three replicas
+// This test follows the guide for an installation by hand from empty machines to a first run. It installs three etcd members, three replicas
 // and MongoDB, all with TLS and authentication. One node joins as the current guide says, and three join as the released guide said.
 // The test then follows the security pages.
 func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 0)
 	s.mongo()
-	s.follow(s.steps("install/high-availability.md")...)
+	s.follow(s.steps("install/by-hand.md")...)
 
 	nodes := []string{"redis-1", "redis-2", "redis-3"}
 	for _, step := range s.steps("released/join.md") {
@@ -47,10 +47,9 @@ func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	if readable := s.shell(walkthrough.Admin, "find token alice.token nightly.token -perm /077"); readable != "" {
 		t.Errorf("want tokens that only their owner can read; got %s", readable)
 	}
-	s.follow(s.steps("security/certificates.md")...)
 }
 
-// This test follows the guide for growing to three replicas, including the steps that it borrows from the high-availability guide.
+// This test follows the guide for growing to three replicas by hand. tests/robustness/quickstart grows with replicore apply.
 func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 20)
@@ -62,7 +61,8 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	s.shell("core-1", "replictl freeze create sales -c orders --for 1h --reason peak-sales")
 	certificate := s.read(s.path("db-1", "/etc/replicante/tls/node.crt"))
 
-	grow, available := s.steps("install/grow.md"), s.steps("install/high-availability.md")
+	grow, available := s.steps("install/grow.md"), s.steps("install/by-hand.md")
+	grow = slices.DeleteFunc(grow, func(step walkthrough.Step) bool { return step.Section != "With your own etcd or PKI" })
 	alone.Kill()
 	for i := range grow {
 		grow[i] = grow[i].Replace("/var/lib/replicante/core.db", "/etc/replicante/core.db") // init was given --dir
@@ -72,6 +72,7 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	}
 	start := section("Start the replicas")
 	s.follow(slices.Concat(grow[:2], available[1:start], grow[2:3], available[start:section("Log in")], grow[3:])...)
+	s.shell("core-1", "replictl node list -c orders | grep -w HEALTHY")
 	for command, want := range map[string]string{"freeze list": "peak-sales", "node get db-1 -c orders": "new-disk", "audit": "invit"} {
 		if got := s.shell("core-1", "replictl "+command); !strings.Contains(got, want) {
 			t.Errorf("want %q in %s; got\n%s", want, command, got)
@@ -371,5 +372,5 @@ func (s *site) mongo() {
 		s.t.Fatal(err)
 	}
 	s.store = set.URL
-	s.write(walkthrough.Admin, "db-ca.crt", s.read(authority.Roots()))
+	s.write(walkthrough.Admin, "mongo-ca.crt", s.read(authority.Roots()))
 }

@@ -38,7 +38,7 @@ func (g *guide) readInstallation() error {
 		return err
 	}
 	g.repository = first[0]
-	steps, err := walkthrough.Steps("install/high-availability.md")
+	steps, err := walkthrough.Steps("install/by-hand.md")
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ func Prepared(base, mongod string) Config {
 	return Config{Base: base, Packages: os.Getenv("PACKAGES"), Programs: os.Getenv("PROGRAMS"), Tools: os.Getenv("TOOLS"), Mongod: mongod}
 }
 
-// Site is an installation on lab machines, set up as in docs/install/high-availability.md. It has three control machines, each with
+// Site is an installation on lab machines, set up as in docs/install/by-hand.md. It has three control machines, each with
 // an etcd member, and three nodes per datastore. The nodes accept no inbound connections. The test process acts as the
 // administrator's machine, and hosts MongoDB.
 type Site struct {
@@ -70,7 +70,7 @@ func (d datastore) node(i int) string { return fmt.Sprintf("%s-%d", d.server, i)
 func Install(ctx context.Context, config Config) (*Site, error) {
 	hosts := map[string]string{}
 	for i := 1; i <= 3; i++ {
-		hosts[fmt.Sprintf("db-%d.example", i)] = fmt.Sprintf("10.77.0.1%d", i)
+		hosts[fmt.Sprintf("mongo-%d.example", i)] = fmt.Sprintf("10.77.0.1%d", i)
 		hosts[fmt.Sprintf("core-%d.example", i)] = fmt.Sprintf("10.77.1.%d", i)
 		hosts[fmt.Sprintf("etcd-%d.example", i)] = fmt.Sprintf("10.77.1.%d", i)
 		for j, d := range datastores {
@@ -106,7 +106,7 @@ func (s *Site) install(ctx context.Context, hosts map[string]string) error {
 			names = append(names, d.node(1), d.node(2), d.node(3))
 		}
 	}
-	if err := s.startMongo(ctx, hosts["db-1.example"]); err != nil { // start MongoDB first, because it starts slowly while machines boot
+	if err := s.startMongo(ctx, hosts["mongo-1.example"]); err != nil { // start MongoDB first, because it starts slowly while machines boot
 		return err
 	}
 	machines := make([]*Machine, len(names))
@@ -215,15 +215,15 @@ func (s *Site) startMongo(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := authority.Issue(ctx, "db-1", "--host", "db-1.example"); err != nil {
+	if _, err := authority.Issue(ctx, "mongo-1", "--host", "mongo-1.example"); err != nil {
 		return err
 	}
 	if err := s.AddAddress(ctx, address); err != nil {
 		return err
 	}
-	certificate, key := authority.Pair("db-1")
+	certificate, key := authority.Pair("mongo-1")
 	s.Mongo, err = cluster.StartSecureReplicaSet(s.config.Mongod, dir, cluster.TLSFiles{Certificate: certificate, Key: key},
-		"replicante", "replicante", "PASSWORD", "db-1.example:27017")
+		"replicante", "replicante", "PASSWORD", "mongo-1.example:27017")
 	if err != nil {
 		return err
 	}

@@ -73,7 +73,7 @@ func runAll(ctx context.Context, run func(context.Context, string) (string, erro
 
 // installControlPlane installs the control plane, and logs the administrator in. The machines must already have the apt repository.
 func (s *Site) installControlPlane(ctx context.Context) error {
-	if err := run(ctx, "cp", filepath.Join(s.dir, "mongo/ca/ca.crt"), filepath.Join(s.home(), "db-ca.crt")); err != nil {
+	if err := run(ctx, "cp", filepath.Join(s.dir, "mongo/ca/ca.crt"), filepath.Join(s.home(), "mongo-ca.crt")); err != nil {
 		return err
 	}
 	return s.follow(ctx, s.guide.controlPlane...)

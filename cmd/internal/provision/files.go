@@ -1,0 +1,84 @@
+package provision
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/atomicfile"
+	"github.com/replicante-io/playbooks/internal/ca"
+)
+
+const maxFile = 16 << 20
+
+func readFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	if len(text) > maxFile {
+		return nil, fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20)
+	}
+	return text, err
+}
+
+// file is a file to write.
+type file struct {
+	path    string
+	content []byte
+	mode    fs.FileMode
+	what    string // for the report; a file without it is reported only if it replaces another
+}
+
+// write writes the files in order, each atomically. A file that it replaces stays as PATH.old-N.
+func write(out io.Writer, files ...file) error {
+	for _, f := range files {
+		verb := "wrote"
+		switch before, err := readFile(f.path); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return err
+		case bytes.Equal(before, f.content):
+			verb = "kept"
+		default:
+			old := f.path + ".old-1"
+			for n := 2; setup.Exists(old); n++ {
+				old = fmt.Sprintf("%s.old-%d", f.path, n)
+			}
+			if err := atomicfile.Write(old, before, 0o600); err != nil {
+				return err
+			}
+			f.what = cmp.Or(f.what, "replaced") + "; the former file is " + filepath.Base(old)
+		}
+		if verb == "wrote" {
+			if err := ca.MakeDirectory(filepath.Dir(f.path)); err != nil {
+				return err
+			}
+			if err := ca.WriteFile(f.path, f.content, f.mode); err != nil {
+				return err
+			}
+		}
+		if f.what != "" {
+			setup.Report(out, verb, f.path, f.what)
+		}
+	}
+	return nil
+}
+
+// issuingFiles returns the files of an issuing authority in dir.
+func issuingFiles(authority *ca.Authority, dir string, keyMode fs.FileMode) ([]file, error) {
+	chain, key, err := authority.PEM()
+	return []file{
+		{path: filepath.Join(dir, ca.IssuingKey), content: key, mode: keyMode},
+		{path: filepath.Join(dir, ca.RootCertificate), content: ca.EncodeCertificates(authority.Root()), mode: 0o644},
+		{path: filepath.Join(dir, ca.IssuingCertificate), content: chain, mode: 0o644},
+	}, err
+}

@@ -1,0 +1,157 @@
+package provision
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/replicante-io/playbooks/internal/etcd"
+)
+
+// answerTimeout bounds one call of etcd. A member that has never seen a majority accepts connections, but does not answer.
+const answerTimeout = 5 * time.Second
+
+// listed is a member as etcd lists it.
+type listed struct {
+	id        uint64
+	peerURL   string
+	clientURL string // empty until the member has started for the first time
+}
+
+// change is what etcd needs before this machine's member can start.
+type change struct {
+	remove *listed
+	add    bool
+}
+
+// changeFor compares etcd's members with the peer URLs that it should have. A member that has run and has lost its data has forgotten
+// its votes, so it has to leave, and to join as a new member.
+func changeFor(members []listed, want []string, own string, hasData bool) (change, error) {
+	c := change{add: true}
+	staying := 0
+	for _, found := range members {
+		switch {
+		case found.peerURL == own && (hasData || found.clientURL == ""):
+			c.add = false
+		case found.peerURL != own && slices.Contains(want, found.peerURL):
+			staying++
+		default:
+			c.remove = &found
+		}
+	}
+	if staying == len(want)-1 && len(members) <= len(want) && (!hasData || !c.add) {
+		return c, nil
+	}
+	var have []string
+	for _, found := range members {
+		have = append(have, found.peerURL)
+	}
+	return c, fmt.Errorf("etcd has other members than the file names: %s\n"+
+		"  Prepare a current file with --from. Replace one machine at a time, and apply the file on the new, empty machine first", strings.Join(have, ", "))
+}
+
+// ask calls do() with a client of the members on some hosts.
+func (m *member) ask(ctx context.Context, hosts []string, do func(context.Context, *clientv3.Client) error) error {
+	if !anyListens(ctx, hosts, m.machines.EtcdPort) {
+		return fmt.Errorf("no connection to port %d of %s", m.machines.EtcdPort, strings.Join(hosts, " or "))
+	}
+	client, err := etcd.Dial(etcd.DialConfig{Endpoints: urlsOf(hosts, m.machines.EtcdPort), TLS: func() *tls.Config { return m.tls.Clone() }})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = client.Close() }()
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	return do(ctx, client)
+}
+
+func anyListens(ctx context.Context, hosts []string, port int) bool {
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		conn, err := (&net.Dialer{Timeout: 2 * time.Second}).DialContext(ctx, "tcp", address(host, port))
+		return err == nil && conn.Close() == nil
+	})
+}
+
+// list returns etcd's members. It fails unless one of the hosts belongs to a majority.
+func (m *member) list(ctx context.Context, hosts ...string) (members []listed, err error) {
+	err = m.ask(ctx, hosts, func(ctx context.Context, client *clientv3.Client) error {
+		if _, err := client.Get(ctx, "health"); err != nil { // etcd 3.4 lists its members without a majority
+			return err
+		}
+		answer, err := client.MemberList(ctx)
+		if err != nil {
+			return err
+		}
+		for _, found := range answer.Members {
+			members = append(members, listed{found.ID, strings.Join(found.PeerURLs, ","), strings.Join(found.ClientURLs, ",")})
+		}
+		return nil
+	})
+	return members, err
+}
+
+// plan asks the other members how this one can take part. It changes nothing.
+func (m *member) plan(ctx context.Context, replace bool) error {
+	members, err := m.list(ctx, m.machines.others(m.host)...)
+	m.formed = err == nil
+	if !m.formed && replace {
+		return fmt.Errorf("etcd has no majority on the other machines: %w\n  Both have to run while you replace the third", err)
+	}
+	if !m.formed {
+		return ctx.Err()
+	}
+	m.change, err = changeFor(members, urlsOf(m.machines.Hosts, m.machines.peerPort()), m.keys().PeerURL, m.hasData())
+	if err != nil || m.change.remove == nil {
+		return err
+	}
+	lost, _ := splitURL(m.change.remove.peerURL)
+	if !replace {
+		return fmt.Errorf("etcd already has three members, and this machine does not have the data of %s\n"+
+			"  If that machine or its data is lost for good, repeat this command with --replace", lost)
+	}
+	if _, err := m.list(ctx, lost); err == nil {
+		return fmt.Errorf("the member of etcd on %s still works\n  To replace that machine, first run there: systemctl disable --now replicore %s", lost, etcdUnit)
+	}
+	// The removal leaves two members, and etcd then needs both.
+	for _, host := range m.machines.others(m.host) {
+		if _, err := m.list(ctx, host); err != nil {
+			return fmt.Errorf("etcd does not answer on %s: %w\n  Both other machines have to run while you replace the third", host, err)
+		}
+	}
+	return nil
+}
+
+// join carries out the planned change. After a call whose result is unknown, it asks etcd again what is left to do.
+func (m *member) join(ctx context.Context, out io.Writer, replace bool) error {
+	if !m.change.add {
+		return nil
+	}
+	return await(ctx, func() error {
+		if err := m.plan(ctx, replace); err != nil || !m.change.add {
+			return err
+		}
+		if !m.formed {
+			return errors.New("etcd no longer answers on the other machines")
+		}
+		return m.ask(ctx, m.machines.others(m.host), func(ctx context.Context, client *clientv3.Client) error {
+			if lost := m.change.remove; lost != nil {
+				if _, err := client.MemberRemove(ctx, lost.id); err != nil {
+					return fmt.Errorf("remove the lost member from etcd: %w", err)
+				}
+				fmt.Fprintf(out, "removed the lost member %s from etcd\n", lost.peerURL)
+			}
+			if _, err := client.MemberAdd(ctx, []string{m.keys().PeerURL}); err != nil {
+				return fmt.Errorf("add this machine to etcd: %w", err)
+			}
+			return nil
+		})
+	})
+}

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/replicante-io/playbooks/cmd/internal/provision"
+)
+
+func applyCommand() *cobra.Command {
+	var a provision.Application
+	var dir, user string
+	cmd := &cobra.Command{Use: "apply FILE", Short: "Set up this machine as one of three, and start it", Args: cobra.ExactArgs(1),
+		Long: `Set up this machine from the file that replicore prepare has written: its keys, a member of etcd, replicore, and a login
+for replictl. Then start the services replicore-etcd and replicore, or print the commands that start the programs.
+The program etcd has to be installed. Any other etcd on the machine stays as it is.
+
+When you grow from one machine, apply the file there last. The command then stops replicore, backs up its store, and copies
+the store to MongoDB.
+
+The command checks the machine, MongoDB and the other machines before it writes. Repeating it is safe. It keeps your changes
+to replicore.yaml, and keeps each file that it replaces as NAME.old-N.`,
+		Example: "  replicore apply machines.yaml",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			login, err := newLogin(user, cmd.OutOrStdout())
+			if err != nil {
+				return err
+			}
+			if a.Place, err = corePlace(dir); err != nil {
+				return err
+			}
+			if hint := a.Place.Unused(cmd.Context(), dir); hint != "" {
+				return fmt.Errorf("%s\n  To run the programs yourself, give --dir", hint)
+			}
+			a.File, a.Out, a.LogIn = args[0], cmd.OutOrStdout(), login.save
+			return a.Run(cmd.Context())
+		}}
+	cmd.Flags().StringVar(&a.Host, "host", "", "the `name` of this machine in the file (default: the one with an address of this machine)")
+	cmd.Flags().BoolVar(&a.Replace, "replace", false, "take the place of a machine that is lost, and remove its member from etcd")
+	cmd.Flags().StringVar(&dir, "dir", "", "keep all files in this `directory`, and do not use systemd services")
+	cmd.Flags().StringVar(&user, "user", "", "the `name` of the administrator to log in (default: yours)")
+	return cmd
+}

@@ -1,0 +1,328 @@
+//go:build lab
+
+package quickstart
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/robustness/lab"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+	"github.com/replicante-io/playbooks/tests/walkthrough"
+)
+
+const (
+	available = "install/high-availability.md"
+	grow      = "install/grow.md"
+	survives  = "replictl doctor >doctor; cat doctor; grep 'Failover:.*would survive' doctor"
+)
+
+func TestThePageInstallsThreeMachinesRenewsEtcdAndReplacesAMachine(t *testing.T) {
+	t.Parallel()
+	c := newControl(t, "fresh")
+	c.run(2, "systemctl start etcd && etcdctl put theirs untouched") // as Debian's package does
+	theirs := c.run(2, "systemctl show -p InvocationID etcd")
+	c.follow(available, "2.")
+
+	c.run(3, "systemd-run -q --unit squatter -p Type=notify redis-server --port 16020 --supervised systemd --save ''")
+	c.refuses(3, "replicore apply machines.yaml", "16020: bind: address already in use")
+	c.run(3, "systemctl stop squatter")
+	c.refuses(3, "replicore apply machines.yaml --host fresh-2.example", "has the address of fresh-3.example")
+	c.refuses(3, "sed s/:secret@/:wrong@/ machines.yaml | replicore apply /dev/stdin", "cannot use MongoDB")
+
+	c.follow(available, "3.")
+	c.countCommands()
+	c.await(3, survives)
+	c.same("root keys", "", c.run(2, "find /etc /var/lib /root -name root.key"))
+	c.refuses(2, "etcdctl --endpoints https://127.0.0.1:16019 --cacert /etc/replicante/etcd/ca.crt --command-timeout 2s "+
+		"--cert /var/lib/replicante/tls/fresh-2.crt --key /var/lib/replicante/tls/fresh-2.key get x", "deadline")
+
+	const state = "./script state replicore replicore-etcd"
+	before := c.run(1, "echo 'audit: {ttl: 400d}' >>/etc/replicante/replicore.yaml; "+state)
+	c.run(1, "replicore apply control-plane/machines.yaml && rm -r control-plane")
+	c.same("the state after a repeat", before, c.run(1, state))
+
+	c.follow("security/certificates.md", "Renew")
+	c.same("etcd's certificate", c.run(2, "openssl x509 -noout -serial -in /etc/replicante/etcd/member.pem"), c.run(2, "./script served"))
+
+	replace := c.steps(available, "Replace")
+	c.paste(replace[0])
+	c.refuses(4, "replicore apply machines.yaml", "with --replace")
+	c.refuses(4, "replicore apply machines.yaml --replace", "still works")
+	c.refuses(2, "replicore apply machines.yaml", "new, empty machine first")
+	c.powerOff(3)
+	c.await(1, "replictl freeze create one -c orders --for 1h --reason test")
+	c.paste(replace[1:]...)
+	c.await(4, survives+" && grep 400d /etc/replicante/replicore.yaml")
+	c.same("the other etcd", theirs+"theirs\nuntouched\n", c.run(2, "systemctl show -p InvocationID etcd; etcdctl get --prefix ''"))
+
+	// A machine replaces itself. The majority then depends on both new members.
+	const wipe = "systemctl stop replicore-etcd && rm -r /var/lib/replicante-etcd && replicore prepare --from /etc/replicante/replicore.yaml --out ."
+	c.run(2, wipe+" && replicore apply machines.yaml --replace")
+	c.powerOff(1)
+	c.await(4, "replictl freeze create two -c orders --for 1h --reason test")
+
+	// Two machines are lost.
+	c.run(4, "apt-get purge -y replicante-core && apt-get install -y replicante-core")
+	c.run(2, wipe+" && replicore apply machines.yaml")
+	c.copy(2, "machines.yaml", 4)
+	c.run(4, "replicore apply machines.yaml")
+	c.await(4, "replictl freeze create three -c orders --for 1h --reason test && replictl freeze get one")
+}
+
+// All four machines are nodes, and the first three become the control plane.
+func TestOneMachineGrowsLosesNothingSurvivesPowerCutsAndGoesBack(t *testing.T) {
+	t.Parallel()
+	c := newControl(t, "grown")
+	c.run(1, "replicore init --host grown-1.example && ./script settings && ./script playbook")
+	join := func(n int, flags string) {
+		c.run(n, strings.TrimSpace(c.run(1, "replictl node invite -c orders 2>/dev/null "+flags))+" --driver none")
+	}
+	for n := 1; n <= 4; n++ {
+		c.run(n, "./script node")
+		join(n, "")
+	}
+	first := c.startRun()
+	c.run(4, "rm /srv/gate")
+	c.awaitState(first, "DONE")
+	c.run(4, "systemctl stop repliagent && mv /var/lib/replicante-agent/tls old-tls")
+	join(4, "--node grown-4")
+	c.await(1, "replictl node hold grown-2 -c orders --reason new-disk")
+	open := strings.TrimSpace(c.run(1, "replictl run start work -c orders --yes -o name 2>/dev/null"))
+	c.run(1, "replictl freeze create sales -c orders --for 1h --reason peak-sales")
+	agents := func() string {
+		return c.run(1, "./script agent") + c.run(2, "./script agent") + c.run(4, "./script agent")
+	}
+	before := agents()
+
+	c.follow(grow, "1.")
+	c.refuses(1, "replicore apply control-plane/machines.yaml", "Apply the file on grown-2.example and grown-3.example first")
+	c.follow(grow, "2.")
+	c.await(2, "journalctl -u replicore | grep 'unfinished copy'")
+	c.follow(grow, "3.")
+	c.countCommands()
+	c.await(1, survives)
+	c.same("the agents", before, agents())
+	c.run(1, "replictl freeze list | grep peak-sales && replictl node get grown-2 -c orders | grep new-disk && replictl audit | grep invit")
+	c.awaitState(first, "DONE")
+	c.run(2, "cd /etc/replicante; grep 'for the auditors' replicore.yaml && grep shared/chat.url replicore.yaml && grep openid-secret shared/oidc.secret && "+
+		"replicore store init --config replicore.yaml | grep 'kept for 2160h'")
+	for n := 1; n <= 3; n++ {
+		c.refusesOldCertificate(n)
+	}
+	c.run(1, "replictl freeze delete sales && replictl node release grown-2 -c orders")
+	c.await(4, "rm /srv/gate")
+	c.awaitState(open, "DONE")
+
+	for n := 1; n <= 3; n++ {
+		c.run(n, "replicore init && sync")
+	}
+	for n := 1; n <= 3; n++ {
+		c.cutPowerDuringARun(n)
+	}
+	for n := 1; n <= 4; n++ {
+		c.same("the actions of five runs", "5\n", c.run(n, "wc -l </srv/work"))
+	}
+
+	c.follow(grow, "Go back")
+	c.awaitState(open, "PAUSED")
+	c.refuses(1, "replicore apply control-plane/machines.yaml", "holds an earlier copy")
+}
+
+func (c *control) refusesOldCertificate(n int) {
+	c.t.Helper()
+	status := func(dir string) string {
+		return c.run(4, fmt.Sprintf(`printf 'GET /api/v1/whoami HTTP/1.0\r\nHost: localhost\r\n\r\n' | openssl s_client -quiet -connect grown-%d.example:16016 `+
+			`-cert %s/node.crt -cert_chain %[2]s/node.crt -key %[2]s/node.key 2>&1 || true`, n, dir))
+	}
+	for dir, want := range map[string]string{"old-tls": "node_replaced", "/var/lib/replicante-agent/tls": `"name":"orders/grown-4"`} {
+		if got := status(dir); !strings.Contains(got, want) {
+			c.t.Errorf("want %s for the certificate in %s; got\n%s", want, dir, got)
+		}
+	}
+}
+
+// cutPowerDuringARun cuts the power of a machine whose agent is connected to the machine's own replicore.
+func (c *control) cutPowerDuringARun(n int) {
+	c.t.Helper()
+	other, node := n%3+1, fmt.Sprintf("replictl node get -c orders grown-%d -o json | ", n)
+	c.await(other, survives)
+	for _, verb := range []string{"stop", "start"} {
+		c.run(other, "systemctl "+verb+" replicore")
+		c.run(other%3+1, "systemctl "+verb+" replicore")
+		c.await(other, node+fmt.Sprintf(`grep '"replica": *"grown-%d'`, n))
+	}
+	id := c.startRun()
+	off := c.powerOff(n)
+	c.run(4, "rm /srv/gate")
+	c.await(other, fmt.Sprintf("replictl node list -c orders | grep ^grown-%d | grep -vw HEALTHY", n))
+	noticed := time.Since(off)
+	c.await(other, fmt.Sprintf("replictl run get %s | grep -i 'waiting.*grown-%d'", id, n))
+	said := time.Since(off)
+	c.t.Logf("grown-%d was no longer healthy after %s, and the run said so after %s", n, noticed.Round(time.Second), said.Round(time.Second))
+	if said > 40*time.Second { // twice the promise, because the host may be busy
+		c.t.Errorf("want the loss noticed within 20s; got %s", said)
+	}
+	must(c.t, c.machines[n-1].PowerOn(c.t.Context()))
+	c.awaitState(id, "DONE")
+}
+
+// startRun returns the ID of a run that continues when /srv/gate is removed on the fourth machine.
+func (c *control) startRun() string {
+	c.t.Helper()
+	c.await(1, "test $(replictl node list -c orders | grep -cw HEALTHY) = 4")
+	id := strings.TrimSpace(c.run(1, "replictl run start work -c orders --yes -o name 2>/dev/null"))
+	c.await(4, "test -e /srv/gate")
+	return id
+}
+
+func (c *control) awaitState(run, state string) {
+	c.t.Helper()
+	c.await(1, fmt.Sprintf(`replictl run get %s; replictl run get %[1]s -o json | grep '^  "state": "%s"'`, run, state))
+}
+
+// control is four machines with the packages, which stand for core-1 to core-4 of the manual.
+type control struct {
+	t        *testing.T
+	name     string // the prefix of the machines' names, and the database in MongoDB
+	machines []*lab.Machine
+	commands int // how many have been pasted
+}
+
+func newControl(t *testing.T, name string) *control {
+	t.Helper()
+	c := &control{t: t, name: name, machines: boot(t, "three.sh", name+"-1", name+"-2", name+"-3", name+"-4")}
+	for _, m := range c.machines {
+		run(t, m, c.steps("install.md", "")[0].Text+c.steps(available, "")[0].Text+"sync")
+	}
+	must(t, c.machines[0].Write("/root/mongo-ca.crt", startMongo(t), 0o644))
+	return c
+}
+
+var mongo struct {
+	sync.Once
+	roots []byte
+}
+
+// startMongo starts the replica set that the tests share, outside the machines, and returns its root certificate.
+func startMongo(t *testing.T) string {
+	t.Helper()
+	mongo.Do(func() {
+		dir := filepath.Join(network.lab.Shared(), "../mongo")
+		authority, err := cluster.NewAuthority(t.Context(), os.Getenv("PROGRAMS"), filepath.Join(dir, "ca"), "db")
+		must(t, err)
+		var hosts, addresses []string
+		for n := 1; n <= 3; n++ {
+			host := fmt.Sprintf("mongo-%d.example", n)
+			must(t, network.lab.AddAddress(t.Context(), network.hosts[host]))
+			hosts, addresses = append(hosts, host), append(addresses, host+":27017")
+		}
+		_, err = authority.Issue(t.Context(), "mongo", "--host", strings.Join(hosts, ","))
+		must(t, err)
+		certificate, key := authority.Pair("mongo")
+		set, err := cluster.StartSecureReplicaSet(testenv.Mongod(t), dir, cluster.TLSFiles{Certificate: certificate, Key: key}, "fresh", "fresh", "secret", addresses...)
+		must(t, err)
+		must(t, set.AddUser("grown", "secret", map[string]string{"role": "readWrite", "db": "grown"}))
+		mongo.roots, err = os.ReadFile(authority.Roots())
+		must(t, err)
+	})
+	return string(mongo.roots)
+}
+
+// steps returns the steps in the sections whose title has the given prefix.
+func (c *control) steps(page, section string) []walkthrough.Step {
+	c.t.Helper()
+	steps, err := walkthrough.Steps(page)
+	must(c.t, err)
+	steps = slices.DeleteFunc(steps, func(s walkthrough.Step) bool { return !strings.HasPrefix(s.Section, section) })
+	if len(steps) == 0 {
+		c.t.Fatalf("want steps in section %s of %s", section, page)
+	}
+	return steps
+}
+
+func (c *control) follow(page, section string) {
+	c.t.Helper()
+	c.paste(c.steps(page, section)...)
+}
+
+// paste runs steps on one machine after the other, with a strict umask. It copies between the disks in place of scp.
+func (c *control) paste(steps ...walkthrough.Step) {
+	c.t.Helper()
+	number := func(host string) int { return int(host[strings.LastIndexByte(host, '-')+1] - '0') }
+	for _, step := range steps {
+		step = step.Replace("replicore-", "replicore-", "core-", c.name+"-", "\\\n", "", "database replicante", "database "+c.name,
+			"--store-url 'mongodb://replicante", "--store-database "+c.name+" --store-url 'mongodb://"+c.name)
+		commands := step.Commands()
+		step.Text = "umask 077; scp() { :; }\n" + step.Text
+		for _, name := range step.Machines {
+			c.commands += len(commands)
+			paste(c.t, c.machines[number(name)-1], step, "Password for MongoDB: secret")
+			for _, command := range commands {
+				if words := strings.Fields(command); words[0] == "scp" {
+					c.copy(number(name), words[1], number(words[2]))
+				}
+			}
+		}
+	}
+}
+
+func (c *control) copy(from int, file string, to int) {
+	c.t.Helper()
+	must(c.t, c.machines[to-1].Write("/root/"+filepath.Base(file), c.run(from, "cat "+file), 0o600))
+}
+
+func (c *control) countCommands() {
+	c.t.Helper()
+	const inProse = 3 // create MongoDB's user, copy its root certificate, move the root keys away
+	c.t.Logf("the manual takes %d commands", c.commands+inProse)
+	if c.commands+inProse > 12 {
+		c.t.Error("want at most 12 commands")
+	}
+}
+
+func (c *control) run(n int, command string) string {
+	c.t.Helper()
+	return run(c.t, c.machines[n-1], command)
+}
+
+func (c *control) await(n int, command string) {
+	c.t.Helper()
+	wait.For(c.t, command, func() error {
+		_, err := c.machines[n-1].Run(c.t.Context(), command)
+		return err
+	})
+}
+
+// refuses expects a command to fail with a message, and to change nothing.
+func (c *control) refuses(n int, command, want string) {
+	c.t.Helper()
+	const state = "./script state replicore replicore-etcd"
+	before := c.run(n, state)
+	if printed, err := c.machines[n-1].Run(c.t.Context(), command); err == nil || !strings.Contains(printed, want) {
+		c.t.Fatalf("want %s to fail with %q; got\n%s", command, want, printed)
+	}
+	c.same("the state after "+command, before, c.run(n, state))
+}
+
+func (c *control) same(what, want, got string) {
+	c.t.Helper()
+	if got != want {
+		c.t.Errorf("%s: want\n%s\ngot\n%s", what, want, got)
+	}
+}
+
+func (c *control) powerOff(n int) time.Time {
+	c.t.Helper()
+	off, err := c.machines[n-1].PowerOff(c.t.Context())
+	must(c.t, err)
+	return off
+}
