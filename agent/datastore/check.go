@@ -67,7 +67,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	if rights := d.Rights(); rights != "" {
+	if rights := d.Rights(); rights != "" && !errors.Is(err, ErrLoginDelayed) {
 		fmt.Fprintf(out, "\nThe least rights that the driver needs:\n\n  %s\n\n", strings.ReplaceAll(rights, "\n", "\n  "))
 	}
 	return errors.Join(problems...)

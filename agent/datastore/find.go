@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
@@ -69,10 +70,15 @@ var (
 	ErrUnsupported = errors.New("the agent does not support this setup")
 )
 
+// ErrLoginDelayed means that the login is right, and that a delayed replica will accept it later.
+var ErrLoginDelayed = driver.ErrLoginDelayed
+
 // Trial is the result of Try. It describes the inspected datastore.
 type Trial struct {
 	Product string
 	Marks   []string
+	Status  record.Status
+	Reason  record.Reason // why the status is not HEALTHY
 	// Alone is true if the server is a primary without other members, and the config file does not set the "shard" option.
 	Alone bool
 	// Unit is the systemd service that has the server as its main process. Packages are the Debian packages that provide the server.
@@ -82,9 +88,9 @@ type Trial struct {
 	Packages []string
 	// Restarts is true if the driver needs neither a unit nor a command for a restart.
 	Restarts bool
-	// InPlace is true if the server is a primary that cannot hand its role over.
+	// InPlace is true if the server is a primary that cannot hand its role over, or would be one after a failover.
 	InPlace bool
-	// Warnings describe problems that would hinder a run.
+	// Warnings describe other problems that would hinder a run.
 	Warnings []string
 }
 
@@ -107,13 +113,12 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	case !status.answers():
 		return Trial{}, errors.New(status.Reason)
 	}
-	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts, InPlace: status.Duty == driver.CannotHandOver,
-		Alone: status.Duty == driver.Alone && d.file.Options["shard"] == ""}
+	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts,
+		Status: record.Status(status.Status), Reason: advice.Split(status.Reason, status.Advice),
+		InPlace: status.Duty == driver.CannotHandOver || status.PlainReplication && status.Duty == driver.None,
+		Alone:   status.Duty == driver.Alone && d.file.Options["shard"] == ""}
 	if t.Warnings, err = d.tryPeers(ctx); err != nil {
 		return t, err
-	}
-	if status.Status != wire.StatusHealthy {
-		t.Warnings = append(t.Warnings, "it is "+status.Status+": "+status.Reason)
 	}
 	for _, caveat := range d.caveats(ctx, &status) {
 		// A driver's caveat only warns, because its cure may be a key in the file that the join has yet to write.

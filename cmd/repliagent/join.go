@@ -22,7 +22,9 @@ For root, the files go to /etc/replicante and /var/lib/replicante-agent. For oth
 ~/.local/share/replicante/NODE, and join prints the command that starts the agent.
 
 Repeating the command is safe, and does not count as another use of the invitation. If a config file exists, join keeps the
-file and gets a certificate for the node that the file names.`,
+file and gets a certificate for the node that the file names.
+
+Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is not HEALTHY, join warns and exits with 0.`,
 		Example: `  repliagent join https://core.example:16016 --token rpl_…
   repliagent join https://core.example:16016 --token-file token --user replicante --password-file pw --allow restart,patch`,
 		Args: cobra.ArbitraryArgs,

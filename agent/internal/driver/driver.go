@@ -87,6 +87,9 @@ func (e *RequiredPeerError) Error() string { return e.Err.Error() }
 
 func (e *RequiredPeerError) Unwrap() error { return e.Err }
 
+// ErrLoginDelayed is wrapped by the error of Status if a delayed replica rejects a login that its primary accepts.
+var ErrLoginDelayed = errors.New("the driver's login works on the primary, but has not reached this member yet")
+
 // Plain implements the methods of Driver that many datastores do not need, as no-ops. Drivers embed it.
 type Plain struct{}
 
@@ -155,6 +158,8 @@ type Facts struct {
 	//   - Writes is set by WritesUp and WritesDown. Lasting is set by NeedsPerson.
 	Reported
 	Duty Duty
+	// PlainReplication is true if the topology has no hand-over, whichever member is the primary. Replicas report it too.
+	PlainReplication bool
 	// Obstacles lists the reasons not to stop the server. Copies of the facts share it, so change it only with Add, Mark and Remove.
 	Obstacles []record.Obstacle
 	// StartFailed is true while a Manager reports that its last attempt to start the server has failed.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
@@ -71,7 +72,7 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 		}
 	case own.serves():
 		if a.View, err = readView(ctx, m.own(), own); err != nil {
-			return a, err
+			return a, m.explainDelay(peers, own, err)
 		}
 	default:
 		a.View, err = readView(peers, m.own(), own)
@@ -94,6 +95,21 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	}
 	asking.Wait()
 	return a, nil
+}
+
+// explainDelay explains why a delayed member rejects the driver. Users, passwords and roles reach it as late as any other write, so only
+// the primary can tell whether the login is right. Any other error is returned unchanged.
+func (m *mongodb) explainDelay(ctx context.Context, own *hello, err error) error {
+	if own.delay() == 0 || m.config.User == "" || !hasCode(err, codeLoginFailed, codeUnauthorized) {
+		return err
+	}
+	if own.Primary != "" {
+		if _, rejected := readView(ctx, m.loggedIn.Get(own.Primary), own); rejected == nil {
+			return fmt.Errorf("%w, because the member has a delay of %s; %w", driver.ErrLoginDelayed, own.delay(),
+				advice.New("wait until that delay has passed since the user was created or changed"))
+		}
+	}
+	return fmt.Errorf("%w (a new or changed user reaches this member only after its delay of %s)", err, own.delay())
 }
 
 // version returns the server's version, or "" if buildInfo fails. Since MongoDB 8.1, buildInfo needs a login.

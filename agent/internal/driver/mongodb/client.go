@@ -19,6 +19,7 @@ import (
 // MongoDB error codes that the driver recognizes.
 const (
 	codeUnauthorized  = 13
+	codeLoginFailed   = 18 // AuthenticationFailed
 	codeNoSuchCommand = 59
 	codeRemoved       = 93 // InvalidReplicaSetConfig
 	codeNoConfig      = 94 // NotYetInitialized

@@ -22,6 +22,8 @@ type hello struct {
 	Writable        bool   `bson:"isWritablePrimary" json:",omitzero"`
 	Secondary       bool   `bson:"secondary" json:",omitzero"`
 	Arbiter         bool   `bson:"arbiterOnly" json:",omitzero"`
+	DelaySecs       int64  `bson:"secondaryDelaySecs" json:",omitzero"`
+	OldDelay        int64  `bson:"slaveDelay" json:",omitzero"` // see member
 	TopologyVersion struct {
 		ProcessID bson.ObjectID `bson:"processId" json:",omitzero"`
 	} `bson:"topologyVersion" json:",omitzero"`
@@ -32,6 +34,8 @@ type hello struct {
 }
 
 func (h *hello) startID() string { return h.TopologyVersion.ProcessID.Hex() }
+
+func (h *hello) delay() time.Duration { return time.Duration(h.DelaySecs+h.OldDelay) * time.Second }
 
 func (h *hello) standalone() bool { return h.SetName == "" && !h.WithoutConfig }
 

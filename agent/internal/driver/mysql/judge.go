@@ -49,7 +49,7 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 		f.Attributes["flavor"] = "mariadb"
 	}
 	f.SetProduct(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
-	f.MemberID = own.id()
+	f.MemberID, f.PlainReplication = own.id(), !own.isGalera()
 	switch {
 	case own.isGalera():
 		judgeGalera(a, o, &f)

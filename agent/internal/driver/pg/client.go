@@ -114,8 +114,8 @@ func (c *Client) connect(ctx context.Context, session map[string]string) (*pgcon
 	if config.Host, config.Port, err = SplitAddress(c.Address); err != nil {
 		return nil, err
 	}
-	config.User, config.Password, config.TLSConfig = user(c.config), c.config.Password, c.config.TLSFor(c.Address)
-	config.Database = cmp.Or(c.config.Options["database"], "postgres")
+	config.User, config.Password, config.TLSConfig = User(c.config), c.config.Password, c.config.TLSFor(c.Address)
+	config.Database = Database(c.config)
 	config.RuntimeParams = map[string]string{"application_name": "repliagent", "client_encoding": "UTF8"}
 	maps.Copy(config.RuntimeParams, session)
 	conn, err := pgconn.ConnectConfig(ctx, config)
@@ -141,10 +141,14 @@ func StartTLS(conn net.Conn) error {
 	return errors.New("the server refuses TLS")
 }
 
-func user(c driver.Config) string { return cmp.Or(c.User, "replicante") }
+// Database returns the database that the driver logs in to.
+func Database(c driver.Config) string { return cmp.Or(c.Options["database"], "postgres") }
+
+// User returns the name of the driver's user.
+func User(c driver.Config) string { return cmp.Or(c.User, "replicante") }
 
 // QuotedUser returns the driver's user as a SQL identifier.
-func QuotedUser(c driver.Config) string { return `"` + strings.ReplaceAll(user(c), `"`, `""`) + `"` }
+func QuotedUser(c driver.Config) string { return `"` + strings.ReplaceAll(User(c), `"`, `""`) + `"` }
 
 // SplitAddress returns the host and the port of an address. For a Unix socket, the host is the socket's directory.
 func SplitAddress(address string) (host string, port uint16, err error) {
@@ -171,6 +175,7 @@ func JoinAddress(host, port string) string {
 const (
 	CannotConnectNow = "57P03"
 	NotAllowed       = "42501"
+	NotAuthorized    = "28000"
 	cancelled        = "57014"
 	tooManyClients   = "53300"
 	noSuchFile       = "58P01"

@@ -23,7 +23,7 @@ func Ping(ctx context.Context, c driver.Config, address string) error {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	client := pgproto3.NewFrontend(conn, conn)
 	client.SetMaxBodyLen(1 << 16)
-	client.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": user(c), "database": "postgres"}})
+	client.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": User(c), "database": "postgres"}})
 	if err := client.Flush(); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 )
@@ -22,7 +23,7 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 		return &answers{Rejection: &rejection{rejected.Message, rejected.Detail}, Shutdown: p.watchShutdown(rejected.Message)}, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, p.adviseRule(ctx, p.config.Address, err)
 	}
 	a := &answers{Own: own}
 	if own.unsupported() != nil {
@@ -56,7 +57,7 @@ func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	}
 	var err error
 	if a.Chain, err = p.chainAbove(peerCtx, a.Own); err != nil {
-		a.ChainError, a.Outage = err.Error(), p.primaryOutage(err)
+		a.ChainError, a.Advice, a.Outage = err.Error(), advice.In(err), p.primaryOutage(err)
 		return
 	}
 	primary := a.Chain[len(a.Chain)-1]
@@ -149,7 +150,7 @@ func (p *postgresql) measureSenders(ctx context.Context, primary *server, asked 
 func (p *postgresql) askAll(ctx context.Context, addresses []string) []peerAnswer {
 	return driver.Each(addresses, func(address string) peerAnswer {
 		theirs, err := readServer(ctx, p.servers.Get(address))
-		return peerAnswer{address, theirs, err}
+		return peerAnswer{address, theirs, p.adviseRule(ctx, address, err)}
 	})
 }
 

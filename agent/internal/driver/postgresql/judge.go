@@ -29,6 +29,7 @@ type answers struct {
 	// These fields are set only for a standby.
 	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
 	ChainError string     `json:",omitempty"` // why Chain is empty
+	Advice     []string   `json:",omitempty"` // the clauses of ChainError that are advice
 	Outage     string     `json:",omitempty"` // a sentence; set if ChainError proves that the primary serves nobody
 	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
 	Behind     string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
@@ -43,6 +44,7 @@ type rejection struct{ Message, Detail string }
 func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Facts) {
 	if a.Rejection != nil {
 		f = judgeRejection(a.Rejection.Message, a.Rejection.Detail)
+		f.PlainReplication = true
 		judgeWrites(a, &f)
 		return f
 	}
@@ -54,7 +56,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 		Shards:     []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
 		Attributes: map[string]any{"replicas": len(own.standbys()), "wal_bytes": own.Flushed}}
 	f.SetProduct("PostgreSQL", strconv.Itoa(own.Major))
-	f.Marks = []string{own.System}
+	f.Marks, f.PlainReplication = []string{own.System}, true
 	if own.Pending != "" {
 		f.NeedsRestart = "these settings wait for a restart: " + own.Pending
 	}
@@ -150,6 +152,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	if len(chain) == 0 {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.ChainError)
+		f.Advice = slices.Concat(f.Advice, a.Advice)
 		f.Mark(driver.Unsafe, "the primary cannot be queried, so this replica may have writes that no other server has")
 		return
 	}

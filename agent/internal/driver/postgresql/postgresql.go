@@ -182,7 +182,7 @@ func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {
 		case a.server.is(own):
 			continue
 		}
-		if a.err != nil && guessed {
+		if a.err != nil && guessed && advice.In(a.err) == nil {
 			a.err = fmt.Errorf("%w; %w", a.err, advice.New("if the standby has another address, list the members in datastore.options.peers"))
 		}
 		peers[a.address] = a.err

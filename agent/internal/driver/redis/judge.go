@@ -60,6 +60,7 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	}
 	f = judgeReplication(c, a)
 	identify(c, a, &f)
+	f.PlainReplication = !own.Info.is("cluster_enabled") && a.Sentinel == nil
 	var missing absentees
 	switch {
 	case own.Info.is("cluster_enabled"):

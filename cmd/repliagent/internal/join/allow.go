@@ -40,8 +40,9 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 		return fmt.Errorf("--restart-command: %w", err)
 	}
 	if trial.InPlace && i.Primary == "" && i.interactive && store.Allows("restart", "upgrade", "reboot") {
-		i.say("This primary cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
-			"Answer yes only if the cluster has no automatic failover. If you answer no, a run will skip this primary.")
+		i.say("Whenever this server is the primary, it cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
+			"Answer yes only if the cluster has no automatic failover. If you answer no, runs skip this server while it is the primary.\n" +
+			"Give the same answer on all nodes.")
 		inPlace, err := i.confirm(ctx, "Allow stopping the primary in place?")
 		if inPlace {
 			store.Primary = "in_place"

@@ -242,6 +242,8 @@ func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 			return trial, err
 		case errors.Is(err, datastore.ErrDown):
 			return trial, fmt.Errorf("%w\n  Start the datastore, or correct --address", err)
+		case errors.Is(err, datastore.ErrLoginDelayed):
+			return trial, fmt.Errorf("%w\n  Then repeat this command, with a new invitation if this one has expired", err)
 		case errors.Is(err, datastore.ErrNoSentinel):
 			err = i.findSentinel(ctx, err)
 		case errors.Is(err, datastore.ErrSentinelName): // another login would not help

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/ca"
@@ -60,7 +61,8 @@ type joiner struct {
 	plane        *plane
 	place        setup.Place
 	asked        record.JoinRequest
-	replacesFile bool // true if an earlier join wrote a config file that has since been removed
+	trial        datastore.Trial // empty if the datastore was not inspected
+	replacesFile bool            // true if an earlier join wrote a config file that has since been removed
 }
 
 // Run joins the control plane at the URLs in args. It prompts the user only if the input is a terminal.
@@ -127,12 +129,12 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 	if err := cmp.Or(mayWrite(j.place.Config), mayWrite(j.place.Data)); err != nil {
 		return err
 	}
-	trial, err := (&interview{Options: j.Options, terminal: j.terminal, file: file}).run(ctx)
+	j.trial, err = (&interview{Options: j.Options, terminal: j.terminal, file: file}).run(ctx)
 	if err != nil {
 		return fmt.Errorf("%w\nNothing was written, and the invitation was not used", err)
 	}
 	if needsCertificate {
-		j.asked.Driver, j.asked.Marks, j.asked.Alone = file.datastore.Driver, trial.Marks, trial.Alone
+		j.asked.Driver, j.asked.Marks, j.asked.Alone = file.datastore.Driver, j.trial.Marks, j.trial.Alone
 		if invited, err = j.getCertificate(ctx, file.tls()); err != nil {
 			return err
 		}
@@ -177,8 +179,8 @@ func (j *joiner) withExistingFile(ctx context.Context) error {
 		j.say("warning: %s lists none of the given URLs in the setting \"replicas\"", path)
 	}
 	if c.Datastore != nil {
-		trial, _, _ := try(ctx, *c.Datastore, j.Secret) // a node whose datastore is down still needs its certificate
-		j.asked.Driver, j.asked.Marks, j.asked.Alone = c.Datastore.Driver, trial.Marks, trial.Alone
+		j.trial, _, _ = try(ctx, *c.Datastore, j.Secret) // a node whose datastore is down still needs its certificate
+		j.asked.Driver, j.asked.Marks, j.asked.Alone = c.Datastore.Driver, j.trial.Marks, j.trial.Alone
 	}
 	if invited, err = j.getCertificate(ctx, c.TLS); err != nil {
 		return err
@@ -244,6 +246,7 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 	default:
 		j.say("node %s has joined cluster %s", joined.Node, joined.Cluster)
 	}
+	j.warnUnlessHealthy(joined) // before the start command, because the Ansible role drops the last two lines
 	if hint := j.place.Unused(ctx, j.Dir); hint != "" {
 		j.say("%s", hint)
 	}
@@ -256,6 +259,23 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 		j.say("Start the agent:\n  systemctl enable --now repliagent")
 	}
 	return nil
+}
+
+// warnUnlessHealthy says what to do about a node that is not HEALTHY. That is no error: the node has joined, and it may only be waiting
+// for members that a script sets up next.
+func (j *joiner) warnUnlessHealthy(joined record.JoinAnswer) {
+	status := cmp.Or(joined.Status, j.trial.Status)
+	if status == "" || status == record.StatusHealthy {
+		return
+	}
+	j.say("warning: node %s is %s, which can hold up runs on its cluster", joined.Node, status)
+	if cause := j.trial.Reason.Cause; !strings.Contains(joined.StatusReason, cause) {
+		j.say("  Cause: %s", cause)
+	}
+	if advice := j.trial.Reason.Advice; advice != "" {
+		j.say("  To do: %s", advice)
+	}
+	j.say("  You need not join again. To check the node, run: %s", j.place.Command("check"))
 }
 
 // awaitAgent waits for the agent to connect, and returns the node's status. The status is empty after a timeout, or if this
