@@ -1,0 +1,158 @@
+//go:build lab
+
+package quickstart
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/tests/robustness/cluster"
+	"github.com/replicante-io/playbooks/tests/robustness/lab"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+	"github.com/replicante-io/playbooks/tests/walkthrough"
+)
+
+// control is four machines with the packages, which stand for core-1 to core-4 of the manual.
+type control struct {
+	t        *testing.T
+	name     string // the prefix of the machines' names, and the database in MongoDB
+	machines []*lab.Machine
+	commands int // how many have been pasted
+}
+
+func newControl(t *testing.T, name string) *control {
+	t.Helper()
+	c := &control{t: t, name: name, machines: boot(t, "three.sh", name+"-1", name+"-2", name+"-3", name+"-4")}
+	for _, m := range c.machines {
+		run(t, m, c.steps("install.md", "")[0].Text+c.steps(available, "")[0].Text+"sync")
+	}
+	must(t, c.machines[0].Write("/root/mongo-ca.crt", startMongo(t), 0o644))
+	return c
+}
+
+var mongo struct {
+	sync.Once
+	roots []byte
+}
+
+// startMongo starts the replica set that the tests share, outside the machines, and returns its root certificate.
+func startMongo(t *testing.T) string {
+	t.Helper()
+	mongo.Do(func() {
+		dir := filepath.Join(network.lab.Shared(), "../mongo")
+		authority, err := cluster.NewAuthority(t.Context(), os.Getenv("PROGRAMS"), filepath.Join(dir, "ca"), "db")
+		must(t, err)
+		var hosts, addresses []string
+		for n := 1; n <= 3; n++ {
+			host := fmt.Sprintf("mongo-%d.example", n)
+			must(t, network.lab.AddAddress(t.Context(), network.hosts[host]))
+			hosts, addresses = append(hosts, host), append(addresses, host+":27017")
+		}
+		_, err = authority.Issue(t.Context(), "mongo", "--host", strings.Join(hosts, ","))
+		must(t, err)
+		certificate, key := authority.Pair("mongo")
+		set, err := cluster.StartSecureReplicaSet(testenv.Mongod(t), dir, cluster.TLSFiles{Certificate: certificate, Key: key}, "fresh", "fresh", "secret", addresses...)
+		must(t, err)
+		must(t, set.AddUser("grown", "secret", map[string]string{"role": "readWrite", "db": "grown"}))
+		mongo.roots, err = os.ReadFile(authority.Roots())
+		must(t, err)
+	})
+	return string(mongo.roots)
+}
+
+// steps returns the steps in the sections whose title has the given prefix.
+func (c *control) steps(page, section string) []walkthrough.Step {
+	c.t.Helper()
+	steps, err := walkthrough.Steps(page)
+	must(c.t, err)
+	steps = slices.DeleteFunc(steps, func(s walkthrough.Step) bool { return !strings.HasPrefix(s.Section, section) })
+	if len(steps) == 0 {
+		c.t.Fatalf("want steps in section %s of %s", section, page)
+	}
+	return steps
+}
+
+func (c *control) follow(page, section string) {
+	c.t.Helper()
+	c.paste(c.steps(page, section)...)
+}
+
+// paste runs steps on one machine after the other, with a strict umask. It copies between the disks in place of scp.
+func (c *control) paste(steps ...walkthrough.Step) {
+	c.t.Helper()
+	number := func(host string) int { return int(host[strings.LastIndexByte(host, '-')+1] - '0') }
+	for _, step := range steps {
+		step = step.Replace("replicore-", "replicore-", "core-", c.name+"-", "\\\n", "", "database replicante", "database "+c.name,
+			"--store-url 'mongodb://replicante", "--store-database "+c.name+" --store-url 'mongodb://"+c.name)
+		commands := step.Commands()
+		step.Text = "umask 077; scp() { :; }\n" + step.Text
+		for _, name := range step.Machines {
+			c.commands += len(commands)
+			paste(c.t, c.machines[number(name)-1], step, "Password for MongoDB: secret")
+			for _, command := range commands {
+				if words := strings.Fields(command); words[0] == "scp" {
+					c.copy(number(name), words[1], number(words[2]))
+				}
+			}
+		}
+	}
+}
+
+func (c *control) copy(from int, file string, to int) {
+	c.t.Helper()
+	must(c.t, c.machines[to-1].Write("/root/"+filepath.Base(file), c.run(from, "cat "+file), 0o600))
+}
+
+func (c *control) countCommands() {
+	c.t.Helper()
+	const inProse = 3 // create MongoDB's user, copy its root certificate, move the root keys away
+	c.t.Logf("the manual takes %d commands", c.commands+inProse)
+	if c.commands+inProse > 12 {
+		c.t.Error("want at most 12 commands")
+	}
+}
+
+func (c *control) run(n int, command string) string {
+	c.t.Helper()
+	return run(c.t, c.machines[n-1], command)
+}
+
+func (c *control) await(n int, command string) {
+	c.t.Helper()
+	wait.For(c.t, command, func() error {
+		_, err := c.machines[n-1].Run(c.t.Context(), command)
+		return err
+	})
+}
+
+// refuses expects a command to fail with a message, and to change nothing.
+func (c *control) refuses(n int, command, want string) {
+	c.t.Helper()
+	const state = "./script state replicore replicore-etcd"
+	before := c.run(n, state)
+	if printed, err := c.machines[n-1].Run(c.t.Context(), command); err == nil || !strings.Contains(printed, want) {
+		c.t.Fatalf("want %s to fail with %q; got\n%s", command, want, printed)
+	}
+	c.same("the state after "+command, before, c.run(n, state))
+}
+
+func (c *control) same(what, want, got string) {
+	c.t.Helper()
+	if got != want {
+		c.t.Errorf("%s: want\n%s\ngot\n%s", what, want, got)
+	}
+}
+
+func (c *control) powerOff(n int) time.Time {
+	c.t.Helper()
+	off, err := c.machines[n-1].PowerOff(c.t.Context())
+	must(c.t, err)
+	return off
+}
