@@ -95,8 +95,10 @@ func ownHost(ctx context.Context, hosts []string, given string) (string, error) 
 	switch {
 	case given == "" && len(local) == 1:
 		return local[0], nil
-	case !slices.Contains(hosts, given):
+	case given == "":
 		return "", fmt.Errorf("cannot tell which of %s this machine is\n  Name one of them with --host", strings.Join(hosts, ", "))
+	case !slices.Contains(hosts, given):
+		return "", fmt.Errorf("--host %s is not in the file, which names %s", given, strings.Join(hosts, ", "))
 	case len(local) > 0 && !slices.Contains(local, given):
 		return "", fmt.Errorf("this machine has the address of %s, not of %s", local[0], given)
 	}
@@ -171,6 +173,7 @@ func (a *Application) checkControlPlane(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	m := a.machines
+	fmt.Fprintln(a.Out, "checking MongoDB and the other machines")
 	if err := a.store.RequireServer(ctx); err != nil {
 		return fmt.Errorf("cannot use MongoDB at %s\n  %w\n  If its URL or password is wrong, prepare the file again", a.core.Store, err)
 	}

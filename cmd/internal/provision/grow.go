@@ -35,7 +35,7 @@ func (a *Application) checkGrowing(ctx context.Context) error {
 	case !a.uncopied:
 		return fmt.Errorf("%s holds an earlier copy of this store\n  To grow again, prepare the file with an unused --store-database", a.storeName())
 	case !a.member.formed:
-		return fmt.Errorf("etcd does not answer on the other machines\n  Apply the file on %s first. The machines have to reach each other on the ports %d and %d",
+		return fmt.Errorf("etcd has no majority on the other machines\n  Apply the file on both %s first. The machines have to reach each other on the ports %d and %d",
 			strings.Join(a.machines.others(a.Host), " and "), a.machines.EtcdPort, a.machines.peerPort())
 	}
 	return nil

@@ -105,6 +105,10 @@ func (a *Application) startReplicore(ctx context.Context) (err error) {
 			setup.Shell(a.member.path(memberConfig)), a.Place.Command("server"))
 	}
 	switch {
+	case a.uncopied && !a.service:
+		fmt.Fprintf(a.Out, "Start etcd now. Start replicore once the store has been copied: apply the file on %s last.\n", a.machines.GrowsFrom)
+	case a.grows() && !a.service:
+		fmt.Fprintln(a.Out, "Start replicore on the other machines too.")
 	case a.uncopied:
 		fmt.Fprintf(a.Out, "The service replicore keeps restarting until the store has been copied. Apply the file on %s last.\n", a.machines.GrowsFrom)
 	case !a.service:

@@ -94,7 +94,7 @@ func TestOneMachineGrowsLosesNothingSurvivesPowerCutsAndGoesBack(t *testing.T) {
 	before := agents()
 
 	c.follow(grow, "1.")
-	c.refuses(1, "replicore apply control-plane/machines.yaml", "Apply the file on grown-2.example and grown-3.example first")
+	c.refuses(1, "replicore apply control-plane/machines.yaml", "Apply the file on both grown-2.example and grown-3.example first")
 	c.follow(grow, "2.")
 	c.await(2, "journalctl -u replicore | grep 'unfinished copy'")
 	c.follow(grow, "3.")
@@ -124,6 +124,7 @@ func TestOneMachineGrowsLosesNothingSurvivesPowerCutsAndGoesBack(t *testing.T) {
 
 	c.follow(grow, "Go back")
 	c.awaitState(open, "PAUSED")
+	c.run(1, "! replictl doctor | grep server_unreachable")
 	c.refuses(1, "replicore apply control-plane/machines.yaml", "holds an earlier copy")
 }
 
@@ -151,8 +152,8 @@ func (c *control) cutPowerDuringARun(n int) {
 		c.await(other, node+fmt.Sprintf(`grep '"replica": *"grown-%d'`, n))
 	}
 	id := c.startRun()
-	c.run(other, fmt.Sprintf("replictl run watch %s --server https://grown-%d.example:16016,https://grown-%d.example:16016 "+
-		"--ca-file /etc/replicante/ca/root.crt --token-file token >watched 2>&1 &", id, n, other))
+	c.run(other, fmt.Sprintf("RCTL_TOKEN=$(cat token) replictl run watch %s --server https://grown-%d.example:16016,https://grown-%d.example:16016 "+
+		"--ca-file /etc/replicante/ca/root.crt >watched 2>&1 &", id, n, other))
 	c.await(other, "cat watched; grep gate watched")
 	off := c.powerOff(n)
 	c.run(4, "rm /srv/gate")
