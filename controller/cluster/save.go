@@ -130,7 +130,7 @@ func (v *Inventory) takeDirty() []record.Node {
 		delete(v.dirty, key)
 		if known := v.nodes[key.Cluster][key.Node]; known != nil {
 			batch = append(batch, *v.shown(known))
-			bytes += known.Size() + 64*(len(known.LastShards)+len(known.Effects))
+			bytes += known.Size() + 64*(len(known.LastShards)+len(known.Effects)+len(known.KnownServers))
 		}
 	}
 	return batch
