@@ -37,7 +37,7 @@ func explainUnfinished(v values) draft {
 			return explainOutage(writes)
 		}
 		return node.headline("node {node} still needs a {need}", "node {node} is no longer healthy").
-			cause("Its status is {status}.", "The agent reports: {status_reason}.", "The agent reports: {why}.")
+			cause("Its status is {status}.", statusReasonTemplate(node), "The agent reports: {why}.")
 	}
 	if named := v.objects("named"); len(named) == 1 {
 		return draft{one(named[0]).Explanation, v}

@@ -21,7 +21,7 @@ func healthExplainers() map[string]explainer {
 					advice(repairAndRetry)
 			}
 			return v.headline("the node did not stay healthy").cause("It passed stage {stage}, and was then {status} for longer than {timeout}.").
-				reported("status_reason").defaultAdvice(repairAndRetry)
+				statusReason().defaultAdvice(repairAndRetry)
 		},
 		record.CodeNoEffect: func(v values) draft {
 			if d, found := v.builtinCheck("why"); found {
@@ -46,9 +46,9 @@ func healthExplainers() map[string]explainer {
 		record.CodeUndecidable: func(v values) draft { return explainUndecided(v).advice("Repair or disable the node, then retry.") },
 
 		record.CauseCheckFalse: explainFalse,
-		record.CauseStatus:     func(v values) draft { return v.headline("the node is {status}").reported("status_reason") },
+		record.CauseStatus:     func(v values) draft { return v.headline("the node is {status}").statusReason() },
 		record.CauseNotInEffect: func(v values) draft {
-			return v.headline("the node is {status}", "the node reports no change").reported("status_reason")
+			return v.headline("the node is {status}", "the node reports no change").statusReason()
 		},
 		record.CauseNoAnswer:     parts("the agent did not answer in time", "", ""),
 		record.CauseNotRestarted: parts("no restart has been seen yet", "The run waits up to {timeout} for the restart.", ""),

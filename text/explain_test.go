@@ -80,6 +80,16 @@ func TestBracesInDataAreNotTakenForPlaceholders(t *testing.T) {
 	}
 }
 
+func TestTheReasonOfAnUnreachableNodeIsNotAReportOfItsAgent(t *testing.T) {
+	data := record.Document{"status": "UNREACHABLE", "status_reason": "connection timed out"}
+	for _, code := range []string{record.CauseStatus, record.CauseNotInEffect, record.CodeHealthLost} {
+		got := ForError(&record.Error{Code: code, Data: data}).Explanation
+		if text := got.String(); strings.Contains(text, "agent reports") || !strings.Contains(text, "connection timed out") || got.Advice != checkAgent {
+			t.Errorf("%s: want the reason, and the advice to check the agent; got %s", code, got)
+		}
+	}
+}
+
 func TestAdviceIsSplitOffAOneLineError(t *testing.T) {
 	for line, want := range map[string]string{
 		"the disk is full; make room":          "the disk is full\n  Make room.",

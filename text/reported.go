@@ -41,6 +41,22 @@ func (d draft) reported(key string) draft {
 		adviceText(report.Advice)
 }
 
+// statusReason appends why a node has its status, with advice.
+func (d draft) statusReason() draft {
+	if d.data.text("status") == string(record.StatusUnreachable) {
+		return d.cause(statusReasonTemplate(d.data)).advice(checkAgent)
+	}
+	return d.reported("status_reason")
+}
+
+// statusReasonTemplate names the agent as the source of a status reason, unless the control plane has found the node UNREACHABLE.
+func statusReasonTemplate(node values) string {
+	if node.text("status") == string(record.StatusUnreachable) {
+		return "Reason: {status_reason}."
+	}
+	return "The agent reports: {status_reason}."
+}
+
 // quoted works like reported, but keeps the agent's instruction on a line of its own in the cause. Use it if the instruction may end
 // with a command, which further advice would spoil.
 func (d draft) quoted(key string) draft {
