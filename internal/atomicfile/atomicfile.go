@@ -37,7 +37,12 @@ func Copy(path string, content io.Reader, mode fs.FileMode, prepare func(draft s
 	if err := os.Rename(draft.Name(), path); err != nil {
 		return err
 	}
-	dir, err := os.Open(filepath.Dir(path))
+	return SyncDirectory(filepath.Dir(path))
+}
+
+// SyncDirectory makes the new and the renamed entries of a directory survive a power failure.
+func SyncDirectory(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}

@@ -134,15 +134,6 @@ func (f *file) checkInPlace() error {
 	return nil
 }
 
-// syncDirectory syncs the directory that contains path, so that new files survive a crash.
-func syncDirectory(path string) error {
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
-}
-
 // checkContent rejects a file that belongs to another program or to a newer version. It sets f.ready if the file is initialized.
 func (f *file) checkContent(ctx context.Context, known int) error {
 	var application, tables int

@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 
+	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -61,7 +63,7 @@ func (f *file) init(ctx context.Context, settings store.Config) error {
 		return w.putTerm(settings.NewTerm(rand.Text()))
 	})
 	if err == nil {
-		err = syncDirectory(f.path)
+		err = atomicfile.SyncDirectory(filepath.Dir(f.path))
 	}
 	if err == nil {
 		f.ready.Store(true)

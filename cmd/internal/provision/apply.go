@@ -95,6 +95,9 @@ func ownHost(ctx context.Context, hosts []string, given string) (string, error) 
 	switch {
 	case given == "" && len(local) == 1:
 		return local[0], nil
+	case given == "" && len(local) == 0:
+		return "", fmt.Errorf("the file names %s, and none of them has an address of this machine\n"+
+			"  If that list is wrong, prepare the file again, and apply it on all machines. Behind NAT, name this machine with --host", strings.Join(hosts, ", "))
 	case given == "":
 		return "", fmt.Errorf("cannot tell which of %s this machine is\n  Name one of them with --host", strings.Join(hosts, ", "))
 	case !slices.Contains(hosts, given):
@@ -175,7 +178,7 @@ func (a *Application) checkControlPlane(ctx context.Context) error {
 	m := a.machines
 	fmt.Fprintln(a.Out, "checking MongoDB and the other machines")
 	if err := a.store.RequireServer(ctx); err != nil {
-		return fmt.Errorf("cannot use MongoDB at %s\n  %w\n  If its URL or password is wrong, prepare the file again", a.core.Store, err)
+		return fmt.Errorf("cannot use MongoDB at %s\n  %w\n  If the URL, the password or --store-database is wrong, prepare the file again", a.core.Store, err)
 	}
 	term, err := a.store.Term(ctx)
 	switch unused := errors.Is(err, store.ErrNotFound) || err == nil && term.Term == 0 && term.Installation != m.StoreID; {
@@ -187,6 +190,7 @@ func (a *Application) checkControlPlane(ctx context.Context) error {
 		return fmt.Errorf("%s does not hold the store of this control plane\n  To grow, prepare the file with an unused --store-database", a.storeName())
 	}
 	// etcd is asked second: if the store has had a leader by now, etcd has had a majority. If it has none now, a new machine can only help to rebuild it.
+	a.member.neverLed = a.uncopied || term.Term == 0
 	if err := a.member.plan(ctx, a.Replace); err != nil {
 		return err
 	}

@@ -49,10 +49,7 @@ func write(out io.Writer, files ...file) error {
 		case bytes.Equal(before, f.content):
 			verb = "kept"
 		default:
-			old := f.path + ".old-1"
-			for n := 2; setup.Exists(old); n++ {
-				old = fmt.Sprintf("%s.old-%d", f.path, n)
-			}
+			old := backupName(f.path)
 			if err := atomicfile.Write(old, before, 0o600); err != nil {
 				return err
 			}
@@ -71,6 +68,15 @@ func write(out io.Writer, files ...file) error {
 		}
 	}
 	return nil
+}
+
+// backupName returns the first unused name of the form PATH.old-N.
+func backupName(path string) string {
+	for n := 1; ; n++ {
+		if name := fmt.Sprintf("%s.old-%d", path, n); !setup.Exists(name) {
+			return name
+		}
+	}
 }
 
 // issuingFiles returns the files of an issuing authority in dir.

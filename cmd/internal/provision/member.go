@@ -4,17 +4,21 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"gopkg.in/yaml.v3"
 
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/ca"
 )
 
@@ -39,8 +43,10 @@ type member struct {
 	pair      file // a new key and certificate
 	tls       *tls.Config
 
-	formed bool // etcd answers
-	change change
+	neverLed bool // the store in MongoDB has had no leader
+	formed   bool // etcd answers
+	stale    bool // the data belongs to a mistaken list of hosts, and has to be set aside
+	change   change
 }
 
 func newMember(m *machines, host string, authority *ca.Authority, place setup.Place) (*member, error) {
@@ -91,11 +97,12 @@ func RenewEtcd(place setup.Place, out io.Writer) error {
 	return write(out, pair)
 }
 
-// memberKeys are the keys of etcd.yaml that identify a member.
+// memberKeys are the keys of etcd.yaml that identify a member and its cluster.
 type memberKeys struct {
 	Name    string `yaml:"name"` // its host
 	PeerURL string `yaml:"initial-advertise-peer-urls"`
 	Token   string `yaml:"initial-cluster-token"` // the pin of its root certificate
+	Peers   string `yaml:"initial-cluster"`       // the members at its first start
 }
 
 func readMemberKeys(place setup.Place) (keys memberKeys, err error) {
@@ -111,7 +118,11 @@ func readMemberKeys(place setup.Place) (keys memberKeys, err error) {
 }
 
 func (m *member) keys() memberKeys {
-	return memberKeys{m.host, urlOf(m.host, m.machines.peerPort()), ca.Pin(m.authority.Root())}
+	var peers []string
+	for _, host := range slices.Sorted(slices.Values(m.machines.Hosts)) {
+		peers = append(peers, host+"="+urlOf(host, m.machines.peerPort()))
+	}
+	return memberKeys{m.host, urlOf(m.host, m.machines.peerPort()), ca.Pin(m.authority.Root()), strings.Join(peers, ",")}
 }
 
 func (m *member) path(name string) string { return filepath.Join(m.place.Config, name) }
@@ -123,7 +134,33 @@ func (m *member) dataDir() string {
 	return m.place.Data + "-etcd" // the unit's StateDirectory
 }
 
-func (m *member) hasData() bool { return setup.Exists(filepath.Join(m.dataDir(), "member", "wal")) }
+func (m *member) hasData() bool {
+	return !m.stale && setup.Exists(filepath.Join(m.dataDir(), "member", "wal"))
+}
+
+// beganWithOtherHosts reports whether the member has data from a first start with other hosts than the file names.
+func (m *member) beganWithOtherHosts() bool {
+	found, err := readMemberKeys(m.place)
+	return err == nil && m.hasData() && found.Peers != m.keys().Peers
+}
+
+// setDataAside renames stale data, so that the member starts anew. etcd must not run.
+func (m *member) setDataAside(ctx context.Context, out io.Writer) error {
+	if !m.stale {
+		return nil
+	}
+	data := filepath.Join(m.dataDir(), "member")
+	if anyListens(ctx, []string{m.host}, m.machines.peerPort()) {
+		return errors.New("etcd runs with an earlier list of hosts\n  Stop it on this machine, and repeat this command")
+	}
+	old := backupName(data)
+	if err := os.Rename(data, old); err != nil {
+		return err
+	}
+	m.stale = false
+	fmt.Fprintf(out, "etcd starts anew, because the hosts have changed; its former data is in %s\n", old)
+	return atomicfile.SyncDirectory(m.dataDir()) // a new etcd.yaml must not meet the old data
+}
 
 var oldEtcd = regexp.MustCompile(`etcd Version: (2|3\.[0-3])\.`)
 
@@ -140,7 +177,8 @@ func (m *member) checkMachine(ctx context.Context) error {
 	if !m.hasData() && !setup.Exists(m.path(memberConfig)) {
 		return nil
 	}
-	if found, _ := readMemberKeys(m.place); found != m.keys() {
+	found, _ := readMemberKeys(m.place)
+	if own := m.keys(); found.Name != own.Name || found.PeerURL != own.PeerURL || found.Token != own.Token {
 		return fmt.Errorf("this machine has an etcd with another authority, host or port than the file names\n"+
 			"  Use the file that has set it up. If you no longer need that etcd, stop it, and move %s and %s away", m.path(memberConfig), m.dataDir())
 	}
@@ -160,10 +198,6 @@ func (m *member) files() (files []file, err error) {
 }
 
 func (m *member) configuration() []byte {
-	var peers []string
-	for _, host := range m.machines.Hosts {
-		peers = append(peers, host+"="+urlOf(host, m.machines.peerPort()))
-	}
 	state := "new"
 	if m.formed {
 		state = "existing"
@@ -188,5 +222,5 @@ auto-compaction-mode: periodic
 auto-compaction-retention: "5m"
 quota-backend-bytes: 4294967296
 `, quote(keys.Name), quote(m.dataDir()), listen(m.machines.EtcdPort), quote(urlOf(m.host, m.machines.EtcdPort)), listen(m.machines.peerPort()),
-		quote(keys.PeerURL), quote(strings.Join(peers, ",")), quote(keys.Token), state, security)
+		quote(keys.PeerURL), quote(keys.Peers), quote(keys.Token), state, security)
 }

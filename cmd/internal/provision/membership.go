@@ -102,6 +102,9 @@ func (m *member) list(ctx context.Context, hosts ...string) (members []listed, e
 func (m *member) plan(ctx context.Context, replace bool) error {
 	members, err := m.list(ctx, m.machines.others(m.host)...)
 	m.formed = err == nil
+	// A member that began with other hosts is in use if a machine has been replaced since. If it has never been in use, those hosts were a mistake.
+	unused := !m.formed && m.neverLed || slices.ContainsFunc(members, func(l listed) bool { return l.peerURL == m.keys().PeerURL && l.clientURL == "" })
+	m.stale = m.stale || unused && m.beganWithOtherHosts()
 	if !m.formed && replace {
 		return fmt.Errorf("etcd has no majority on the other machines: %w\n  Both have to run while you replace the third", err)
 	}

@@ -43,6 +43,9 @@ func (a *Application) startEtcd(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := m.setDataAside(ctx, a.Out); err != nil {
+		return err
+	}
 	if err := m.join(ctx, a.Out, a.Replace); err != nil {
 		return err
 	}
@@ -53,10 +56,13 @@ func (a *Application) startEtcd(ctx context.Context) error {
 	if err := write(a.Out, files...); err != nil || !a.service {
 		return err
 	}
-	if err := setup.Run(ctx, "systemctl", "enable", "--now", etcdUnit); err != nil {
+	if err := setup.Enable(ctx, etcdUnit, "start"); err != nil {
 		return err
 	}
 	m.formed = m.formed || anyListens(ctx, a.machines.others(a.Host), a.machines.peerPort())
+	if m.formed {
+		fmt.Fprintln(a.Out, "waiting up to a minute for etcd to work with the other machines")
+	}
 	if err := await(ctx, func() (err error) {
 		if m.formed {
 			_, err = m.list(ctx, a.Host)
@@ -65,8 +71,8 @@ func (a *Application) startEtcd(ctx context.Context) error {
 		}
 		return err
 	}); err != nil {
-		return fmt.Errorf("etcd does not work on this machine: %w\n  The machines need the same file, and have to reach each other on the ports %d and %d.\n"+
-			"  See journalctl -u %s, and repeat this command", err, a.machines.EtcdPort, a.machines.peerPort(), etcdUnit)
+		return fmt.Errorf("etcd does not work on this machine: %w\n  If another machine was set up with other hosts, apply this file there too.\n"+
+			"  Otherwise check that the machines reach each other on the ports %d and %d, and see journalctl -u %s. Then repeat this command", err, a.machines.EtcdPort, a.machines.peerPort(), etcdUnit)
 	}
 	fmt.Fprintf(a.Out, "service %s runs, and starts at boot\n", etcdUnit)
 	return nil
@@ -89,7 +95,7 @@ func (a *Application) bindEtcd(ctx context.Context) error {
 func (a *Application) startReplicore(ctx context.Context) (err error) {
 	switch {
 	case a.service && a.uncopied: // the process exits until the copy is complete, and systemd starts it again
-		err = setup.Run(ctx, "systemctl", "enable", "--now", "--no-block", a.Place.Program)
+		err = setup.Enable(ctx, a.Place.Program, "start", "--no-block")
 	case a.service:
 		err = a.Place.Start(ctx, a.Out, "start")
 	}
@@ -110,7 +116,8 @@ func (a *Application) startReplicore(ctx context.Context) (err error) {
 	case a.grows() && !a.service:
 		fmt.Fprintln(a.Out, "Start replicore on the other machines too.")
 	case a.uncopied:
-		fmt.Fprintf(a.Out, "The service replicore keeps restarting until the store has been copied. Apply the file on %s last.\n", a.machines.GrowsFrom)
+		fmt.Fprintf(a.Out, "The service replicore keeps restarting until the store has been copied. Apply the file on %s last.\n"+
+			"To use replictl on this machine, run replicore init after the copy.\n", a.machines.GrowsFrom)
 	case !a.service:
 	case !a.member.formed:
 		fmt.Fprintf(a.Out, "The control plane waits for a second machine. None answers on port %d yet: apply the file on %s.\n",

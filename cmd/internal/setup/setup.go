@@ -4,14 +4,18 @@ package setup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
 
 // systemConfig is the config directory of the systemd units.
@@ -84,14 +88,24 @@ func Running(ctx context.Context, unit string) bool {
 
 // Start enables the program's unit, and then runs "systemctl VERB" on it.
 func (p Place) Start(ctx context.Context, out io.Writer, verb string) error {
-	unit := p.Program + ".service"
-	for _, verb := range []string{"enable", verb} {
-		if err := Run(ctx, "systemctl", verb, unit); err != nil {
-			return fmt.Errorf("%w\nThe files are complete. See journalctl -u %s, and repeat this command", err, p.Program)
-		}
+	if err := Enable(ctx, p.Program, verb); err != nil {
+		return fmt.Errorf("%w\nThe files are complete. See journalctl -u %s, and repeat this command", err, p.Program)
 	}
 	fmt.Fprintf(out, "service %s runs, and starts at boot\n", p.Program)
 	return nil
+}
+
+// Enable makes a service start at boot, even if the power fails at once. It then runs systemctl with the arguments and the unit's name.
+func Enable(ctx context.Context, service string, args ...string) error {
+	unit := service + ".service"
+	if err := Run(ctx, "systemctl", "enable", unit); err != nil {
+		return err
+	}
+	// systemctl does not sync its link. The directory may be missing if the user has changed the unit's target.
+	if err := atomicfile.SyncDirectory("/etc/systemd/system/multi-user.target.wants"); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return Run(ctx, "systemctl", append(args, unit)...)
 }
 
 // Command returns the command line that starts the program, with words such as "server" before its flags.

@@ -95,7 +95,12 @@ func TestOneMachineGrowsLosesNothingSurvivesPowerCutsAndGoesBack(t *testing.T) {
 
 	c.follow(grow, "1.")
 	c.refuses(1, "replicore apply control-plane/machines.yaml", "Apply the file on both grown-2.example and grown-3.example first")
+	c.run(2, "sed s/grown-3/grown-4/ machines.yaml | replicore apply /dev/stdin") // a mistake, which the right file corrects
 	c.follow(grow, "2.")
+	c.powerOff(3)
+	must(t, c.machines[2].PowerOn(t.Context()))
+	c.same("the services after a power cut", "enabled\nenabled\n", c.run(3, "systemctl is-enabled replicore replicore-etcd || true"))
+	c.run(2, "test -d /var/lib/replicante-etcd/member.old-1/wal")
 	c.await(2, "journalctl -u replicore | grep 'unfinished copy'")
 	c.follow(grow, "3.")
 	c.countCommands()
