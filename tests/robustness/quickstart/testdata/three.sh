@@ -14,7 +14,7 @@ node)
   printf '#!/bin/sh\necho done >>/srv/work\nsync\n' | install -D /dev/stdin /etc/replicante/actions.d/work
   printf '#!/bin/sh\ntouch /srv/gate\nwhile [ -e /srv/gate ]; do sleep 0.1; done\n' | install /dev/stdin /etc/replicante/actions.d/gate ;;
 playbook)
-  cat >work.yaml <<END
+  cat >work.yaml <<YAML
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: work}
@@ -22,7 +22,7 @@ spec:
   stages:
     - {name: gate, targets: 'node.id == "grown-4"', health: {settle: 0s}, steps: [{name: gate, action: gate}]}
     - {name: work, health: {settle: 0s}, steps: [{name: work, action: work}]}
-END
+YAML
   replictl apply -f work.yaml ;;
 state) # changes if one of the named units restarts, or a file is written
   systemctl show --value -p InvocationID "${@:2}"
