@@ -20,7 +20,10 @@ When you grow from one machine, apply the file there last. The command then stop
 the store to MongoDB.
 
 The command checks the machine, MongoDB and the other machines before it writes. Repeating it is safe. It keeps your changes
-to replicore.yaml, and keeps each file that it replaces as NAME.old-N.`,
+to replicore.yaml, and keeps each file that it replaces as NAME.old-N.
+
+If an earlier file had a wrong list of hosts, and this machine's etcd has never had a majority, the command starts etcd anew.
+It keeps etcd's former data as member.old-N.`,
 		Example: "  replicore apply machines.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			login, err := newLogin(user, cmd.OutOrStdout())

@@ -3,10 +3,12 @@ package provision
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -26,6 +28,8 @@ type listed struct {
 	clientURL string // empty until the member has started for the first time
 }
 
+func (l listed) started() bool { return l.clientURL != "" }
+
 // change is what etcd needs before this machine's member can start.
 type change struct {
 	remove *listed
@@ -39,7 +43,7 @@ func changeFor(members []listed, want []string, own string, hasData bool) (chang
 	staying := 0
 	for _, found := range members {
 		switch {
-		case found.peerURL == own && (hasData || found.clientURL == ""):
+		case found.peerURL == own && (hasData || !found.started()):
 			c.add = false
 		case found.peerURL != own && slices.Contains(want, found.peerURL):
 			staying++
@@ -102,16 +106,18 @@ func (m *member) list(ctx context.Context, hosts ...string) (members []listed, e
 func (m *member) plan(ctx context.Context, replace bool) error {
 	members, err := m.list(ctx, m.machines.others(m.host)...)
 	m.formed = err == nil
-	// A member that began with other hosts is in use if a machine has been replaced since. If it has never been in use, those hosts were a mistake.
-	unused := !m.formed && m.neverLed || slices.ContainsFunc(members, func(l listed) bool { return l.peerURL == m.keys().PeerURL && l.clientURL == "" })
-	m.stale = m.stale || unused && m.beganWithOtherHosts()
+	if m.beganWithOtherHosts() {
+		if err := m.judgeData(ctx, members); err != nil {
+			return err
+		}
+	}
 	if !m.formed && replace {
 		return fmt.Errorf("etcd has no majority on the other machines: %w\n  Both have to run while you replace the third", err)
 	}
 	if !m.formed {
 		return ctx.Err()
 	}
-	m.change, err = changeFor(members, urlsOf(m.machines.Hosts, m.machines.peerPort()), m.keys().PeerURL, m.hasData())
+	m.change, err = m.changeFor(members)
 	if err != nil || m.change.remove == nil {
 		return err
 	}
@@ -130,6 +136,47 @@ func (m *member) plan(ctx context.Context, replace bool) error {
 		}
 	}
 	return nil
+}
+
+func (m *member) changeFor(members []listed) (change, error) {
+	return changeFor(members, urlsOf(m.machines.Hosts, m.machines.peerPort()), m.keys().PeerURL, m.hasData())
+}
+
+// judgeData decides about data from a first start with other hosts. If the member has never worked, those hosts were a mistake, and
+// the data is stale. Otherwise a machine has been replaced since, or the file is wrong. The members are those that the other machines list.
+func (m *member) judgeData(ctx context.Context, members []listed) error {
+	if m.formed {
+		m.stale = slices.ContainsFunc(members, func(l listed) bool { return l.peerURL == m.keys().PeerURL && !l.started() })
+		return nil
+	}
+	if known := m.remembered(ctx); slices.ContainsFunc(known, listed.started) {
+		_, err := m.changeFor(known)
+		return err
+	}
+	m.stale = m.neverLed
+	return nil
+}
+
+// remembered returns the members in this member's own data, or nil if it does not run. Only the port for peers answers without a majority.
+func (m *member) remembered(ctx context.Context) (members []listed) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.keys().PeerURL+"/members", nil)
+	if err != nil {
+		return nil
+	}
+	answer, err := (&http.Client{Timeout: answerTimeout, Transport: &http.Transport{TLSClientConfig: m.tls.Clone(), DisableKeepAlives: true}}).Do(request)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = answer.Body.Close() }()
+	var found []struct {
+		ID                   uint64
+		PeerURLs, ClientURLs []string
+	}
+	_ = json.NewDecoder(io.LimitReader(answer.Body, maxFile)).Decode(&found) // an answer without a list says nothing
+	for _, f := range found {
+		members = append(members, listed{f.ID, strings.Join(f.PeerURLs, ","), strings.Join(f.ClientURLs, ",")})
+	}
+	return members
 }
 
 // join carries out the planned change. After a call whose result is unknown, it asks etcd again what is left to do.

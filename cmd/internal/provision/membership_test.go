@@ -1,0 +1,126 @@
+package provision
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"go.etcd.io/etcd/server/v3/embed"
+	"go.uber.org/zap"
+
+	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/freeport"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// site has machines without systemd on addresses of the loopback interface. Their members of etcd run in the test's process.
+type site struct {
+	*testing.T
+	dir  string
+	port int
+
+	a, b, c, mistaken string // the hosts
+}
+
+func newSite(t *testing.T) *site {
+	port, err := freeport.Reserve()
+	must(t, err)
+	network := fmt.Sprintf("127.%d.%d.", port/256, port%256) // no other test has these addresses, so the next port is free too
+	return &site{t, t.TempDir(), port, network + "1", network + "2", network + "3", network + "4"}
+}
+
+// apply does etcd's part of replicore apply, with a file that names the hosts a and b, and a third one.
+func (s *site) apply(host, third string, replace bool) (*member, error) {
+	p := preparation(s.dir)
+	p.Hosts, p.EtcdPort = []string{s.a, s.b, third}, s.port
+	must(s, p.Run(s.Context()))
+	home := filepath.Join(s.dir, host)
+	a := &Application{File: filepath.Join(s.dir, machinesName), Host: host, Replace: replace, Out: io.Discard,
+		Place: setup.Place{Program: "replicore", Config: home, Data: home}}
+	must(s, a.read(s.Context()))
+	a.member.neverLed = true
+	if err := a.member.plan(s.Context(), replace); err != nil {
+		return a.member, err
+	}
+	return a.member, a.startEtcd(s.Context())
+}
+
+// start applies the file, and starts the member.
+func (s *site) start(host, third string, replace bool) (m *member, stop func()) {
+	s.Helper()
+	m, err := s.apply(host, third, replace)
+	must(s, err)
+	config, err := embed.ConfigFromFile(m.path(memberConfig))
+	must(s, err)
+	config.ZapLoggerBuilder, config.UnsafeNoFsync = embed.NewZapLoggerBuilder(zap.NewNop()), true
+	server, err := embed.StartEtcd(config)
+	must(s, err)
+	stop = sync.OnceFunc(func() {
+		server.Server.HardStop() // Close waits for a member that has never had a majority
+		server.Close()
+	})
+	s.Cleanup(stop)
+	return m, stop
+}
+
+func (s *site) awaitMajority(m *member, hosts ...string) {
+	s.Helper()
+	for _, host := range hosts {
+		wait.For(s, host+" belongs to a majority", func() error { _, err := m.list(s.Context(), host); return err })
+	}
+}
+
+func (s *site) wantSetAside(m *member, want bool) {
+	s.Helper()
+	if got := setup.Exists(filepath.Join(m.dataDir(), "member.old-1")); got != want {
+		s.Errorf("want the data of %s set aside: %t; got %t", m.host, want, got)
+	}
+}
+
+func TestAMemberWithAWrongListOfHostsJoinsTheOtherTwo(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	m, stop := s.start(s.a, s.mistaken, false)
+	stop()
+	s.start(s.b, s.c, false)
+	s.start(s.c, s.c, false)
+	s.awaitMajority(m, s.b, s.c)
+
+	squatter, err := net.Listen("tcp", address(s.a, m.machines.peerPort())) // like the member, if the user has not stopped it
+	must(t, err)
+	_, err = s.apply(s.a, s.c, false)
+	wantError(t, err, "etcd runs with an earlier list of hosts")
+	s.wantSetAside(m, false)
+	must(t, squatter.Close())
+
+	s.start(s.a, s.c, false)
+	s.awaitMajority(m, s.a)
+	s.wantSetAside(m, true)
+}
+
+func TestAWrongFileDoesNotResetAMemberThatHasWorked(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	m, _ := s.start(s.a, s.c, false)
+	s.start(s.c, s.c, false)
+	s.awaitMajority(m, s.a, s.c)
+	_, err := s.apply(s.a, s.mistaken, false)
+	wantError(t, err, "etcd has other members than the file names")
+	s.wantSetAside(m, false)
+}
+
+func TestAWrongHostIsReplacedOnceTheOtherTwoWork(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	m, _ := s.start(s.a, s.mistaken, false)
+	s.start(s.b, s.mistaken, false)
+	s.awaitMajority(m, s.a, s.b)
+	s.start(s.c, s.c, true)
+	s.awaitMajority(m, s.c)
+	_, err := s.apply(s.a, s.c, false)
+	must(t, err)
+	s.wantSetAside(m, false)
+}
