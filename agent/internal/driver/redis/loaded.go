@@ -25,10 +25,12 @@ type loadedPart struct {
 // syncCommands are the commands after which a part of the files matches the running server.
 var syncCommands = map[string][]string{"user": {"config|rewrite"}, "loadmodule": {"config|rewrite"}, "aclfile": {"acl|save", "acl|load"}}
 
+// clockStep is added to the start of a process, which the kernel rounds down.
+const clockStep = 20 * time.Millisecond
+
 // with returns what is known after a look at the files. Read the server's statistics of commands before the files, so that the files
 // are never older than the last rewrite that was counted.
 func (l loaded) with(own *server, started *time.Time, parts []conf.Opaque) loaded {
-	const clockStep = 20 * time.Millisecond // the kernel rounds the start of a process down
 	if len(parts) == 0 {
 		return l
 	}

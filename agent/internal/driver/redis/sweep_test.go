@@ -13,10 +13,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -74,6 +76,10 @@ func (s *single) removeSettings() {
 func (s *single) await() {
 	wait.For(s, "the server answers", func() error { return s.client.DBSize(s.Context()).Err() })
 	s.checkStatus()
+	// The kernel's times are coarse, so the driver takes an edit in the first moment of a process for one before its start.
+	own, err := readInfo(s.Context(), s.client)
+	s.Must(err)
+	time.Sleep(time.Until(machine.StartedExactly(own.pid()).Add(2 * clockStep)))
 }
 
 // checkStatus makes the status check that an agent makes regularly.
