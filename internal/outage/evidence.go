@@ -77,6 +77,7 @@ func Weigh(old *record.ShardWrites, lastUp time.Time, members []Witness) (record
 	switch w := bestWitness(members, lastUp); {
 	case w != nil:
 		next.State, next.Since = record.WritesDown, cmp.Or(old.Since, new(record.Time(later(w.DownSince, lastUp))))
+		w = explainer(members, w, lastUp)
 		next.Node, next.Cause, next.Advice = w.Node, w.Report.Cause, w.Report.Advice
 	case old.State == record.WritesDown && !lastUp.After(*old.Since) && !nobodyKnows:
 		next = *old // the witness can no longer tell, but nobody has seen the outage end
@@ -102,6 +103,17 @@ func bestWitness(members []Witness, lastUp time.Time) *Witness {
 		return slices.Index([]bool{fresh && w.Primary, fresh && w.Report.Advice != "", fresh, true}, true)
 	}
 	return slices.MinFunc(unrefuted, func(a, b *Witness) int { return cmp.Or(rank(a)-rank(b), record.CompareIDs(a.Node, b.Node)) })
+}
+
+// explainer returns the node whose cause is shown for an outage that a witness has proved. A primary may have said "down" just before
+// another node last saw a write, and then cannot prove the outage yet. But it still knows the cause best, if it has repeated its report since.
+func explainer(members []Witness, witness *Witness, lastUp time.Time) *Witness {
+	for i, m := range members {
+		if !witness.Primary && m.Primary && m.down() && m.At.After(lastUp) && witness.At.Sub(m.At) < upLasts {
+			return &members[i]
+		}
+	}
+	return witness
 }
 
 func later(a, b time.Time) time.Time {
