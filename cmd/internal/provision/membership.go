@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/transport"
 )
 
 // answerTimeout bounds one call of etcd. A member that has never seen a majority accepts connections, but does not answer.
@@ -163,7 +164,12 @@ func (m *member) remembered(ctx context.Context) (members []listed) {
 	if err != nil {
 		return nil
 	}
-	answer, err := (&http.Client{Timeout: answerTimeout, Transport: &http.Transport{TLSClientConfig: m.tls.Clone(), DisableKeepAlives: true}}).Do(request)
+	own, err := transport.NewCredentials(transport.TLSFiles{CertFile: m.path(memberPair), KeyFile: m.path(memberPair), CAFile: m.path(memberRoots)}, nil)
+	if err != nil {
+		return nil
+	}
+	config := transport.ClientConfig{DialTimeout: answerTimeout, Timeout: answerTimeout, NewConnections: true, TLS: own, ForPeople: true}
+	answer, err := transport.NewClient(config).Do(request)
 	if err != nil {
 		return nil
 	}
