@@ -46,9 +46,18 @@ type Call struct {
 }
 
 // CodedError makes a built-in action fail with a specific error code.
-type CodedError struct{ Code, Message string }
+type CodedError struct {
+	Code, Message string
+	ExitCode      *int // of the command that has caused the error; may be nil
+}
 
 func (e *CodedError) Error() string { return e.Message }
+
+// ExitError is the error of a command that has ended by itself, with an exit status other than 0.
+type ExitError struct {
+	error
+	Status int
+}
 
 // prepareBuiltin returns the function that executes a built-in action.
 func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limit time.Duration) (execution, error) {
@@ -68,7 +77,7 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 			case ctx.Err() != nil:
 				state.Error = failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+err.Error(), clauses...)
 			case hasCode:
-				state.Error = failure(coded.Code, err.Error(), clauses...)
+				state.Error, state.ExitCode = failure(coded.Code, err.Error(), clauses...), coded.ExitCode
 			default:
 				state.Error = failure(wire.CodeFailed, err.Error(), clauses...)
 			}
@@ -226,8 +235,12 @@ func (c *Call) Command(ctx context.Context, name string) error {
 	c.mu.Lock()
 	c.agent.showWait(c.task, c.waiting, c.clauses...) // ends the command's own wait
 	c.mu.Unlock()
-	if state.Phase != wire.PhaseDone {
-		return fmt.Errorf("action %s: %s", name, errorOf(state).Message)
+	if state.Phase == wire.PhaseDone {
+		return nil
 	}
-	return nil
+	err := fmt.Errorf("action %s: %s", name, errorOf(state).Message)
+	if errorOf(state).Code == wire.CodeExit && state.ExitCode != nil {
+		return &ExitError{err, *state.ExitCode}
+	}
+	return err
 }

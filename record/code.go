@@ -37,8 +37,9 @@ const (
 	// A hand-over has failed after it may have [stopped writes](../datastores/writes.md). The agent does not repeat the hand-over until
 	// a person retries the run. Data: message.
 	CodeHandOverFailed = "hand_over_failed"
-	// The action did not stop the server, because other work was under way or the hand-over could not begin. The run waits, and uses
-	// up no attempt. The node fails only if its step is postponed 60 times. Data: message.
+	// The action did not stop the server, because other work was under way, the hand-over could not begin, or the command in
+	// `replace.restart` asked for a later try. The run waits, and uses up no attempt. The node fails only if its step is
+	// postponed 60 times. Data: message.
 	CodePostponed = "postponed"
 	// The action's payload cannot be stored. It is nested more than 64 levels deep, exceeds 256 KiB, or contains a NUL byte.
 	CodeBadPayload = "bad_payload"

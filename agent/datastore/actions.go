@@ -225,7 +225,9 @@ func (w *work) restart(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err := w.cycle(ctx, func(ctx context.Context, _ *serverStatus) error { return w.restartServer(ctx) })
+	_, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
+		return w.postponeIfDeclined(ctx, before, w.restartServer(ctx))
+	})
 	return err
 }
 

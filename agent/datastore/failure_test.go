@@ -179,6 +179,30 @@ func TestACommandThatFailsOrHasNoEffectEndsItsActionThere(t *testing.T) {
 	}
 }
 
+func TestARestartCommandCanAskForALaterTry(t *testing.T) {
+	const current = `{"run_retries": 0}`
+	for name, c := range map[string]struct{ kind, args, script, want string }{
+		"nothing has stopped":    {record.ActionRestart, current, "", `"postponed"`},
+		"the server restarted":   {record.ActionRestart, current, scripts["restart"], "exit status 75"},
+		"the server is down":     {record.ActionRestart, current, "echo down >state", "exit status 75"},
+		"an older control plane": {record.ActionRestart, "", "", "exit status 75"},
+		"packages are installed": {record.ActionUpgrade, current, "", "exit status 75"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			n.write("restart.sh", c.script+"\necho 'process 7 is in the way' >&2; exit 75")
+			end, _ := n.run(c.kind, c.args)
+			postponed := c.want == `"postponed"`
+			if !strings.Contains(string(end.Error), c.want) || postponed != (end.ExitCode != nil) || postponed != strings.Contains(string(end.Error), "process 7") {
+				t.Errorf("want %s; got %s, and the exit code %v", c.want, end.Error, end.ExitCode)
+			}
+			n.write("restart.sh", scripts["restart"])
+			n.write("state", "")
+			n.recovers(record.ActionRestart)
+		})
+	}
+}
+
 func TestWhatAnActionCouldNotCheckIsAWarning(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)

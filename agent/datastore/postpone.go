@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -20,6 +21,22 @@ func (w *work) postpone(why string) error {
 		return errors.New(failedPrefix + why)
 	}
 	return &agent.CodedError{Code: record.CodePostponed, Message: why}
+}
+
+// exitTryLater is EX_TEMPFAIL of sysexits.h. With this status, a replace.restart command says that it has stopped nothing yet.
+const exitTryLater = 75
+
+// postponeIfDeclined postpones a restart if its command has asked for that, and the server still runs. It returns any other error
+// unchanged. No fact says when the command will be ready, so its exit status tells the run to pause between its tries.
+func (w *work) postponeIfDeclined(ctx context.Context, before *serverStatus, err error) error {
+	if exit, exited := errors.AsType[*agent.ExitError](err); !exited || exit.Status != exitTryLater || w.args.RunRetries == nil {
+		return err
+	}
+	if now, _ := w.server.check(ctx); !now.answers() || now.last != before.last {
+		return err
+	}
+	why := cmp.Or(w.call.LastError(), "action "+w.file.Replace.Restart+" has asked to try again later")
+	return &agent.CodedError{Code: record.CodePostponed, Message: why, ExitCode: new(exitTryLater)}
 }
 
 // refuseWithoutHandOver returns the error for a primary that may neither hand its role over nor stop in place.

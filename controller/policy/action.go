@@ -243,11 +243,12 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 }
 
 // stepPostponed sends a node back to the safety checks before its step. The node waits there until its facts let the step begin.
+// If a command has postponed the step, no fact shows the reason, so the node first waits for postponedPause.
 func (e *stepper) stepPostponed(n *ledger.Node) {
 	e.ledger.CountPostponed(n)
 	e.facts.cancelSteps(n)
 	e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageReady, nil)
-	if !choose.AtStop(e.view, n) {
+	if !choose.AtStop(e.view, n) || n.LastAction().ExitCode != nil {
 		data := record.Document{"attempt": int64(n.LastEntry().Postponed), "attempts": int64(maxPostponed + 1)}
 		e.await(n, record.NodeStageBackoff, record.WaitRetry, postponedPause, ledger.WithCause(data, n.LastAction().Error))
 	}

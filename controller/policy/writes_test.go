@@ -270,6 +270,24 @@ func TestAPostponedHandOverWaitsOutsideAnyActionAndUsesNoAttempt(t *testing.T) {
 	w.ended(record.RunFailed)
 }
 
+func TestARestartThatItsCommandPostponesPausesAndIsCheckedAgain(t *testing.T) {
+	w := withDrivers(t, nil)
+	w.does("hand_over restart")
+	id := w.orders["node-1"].Action.ID
+	delete(w.orders, "node-1")
+	w.apply(policy.Ended{Node: "node-1", ActionID: id, State: record.ActionFailed, ExitCode: new(75), Error: &record.Error{Code: record.CodePostponed}})
+	w.watch(8 * time.Second)
+	if len(acting(w)) > 0 || w.run.Waiting.For != record.WaitRetry {
+		t.Fatalf("want a pause before the next try; got %+v", w.run.Waiting)
+	}
+	w.upkeep("node-1", backsUp)
+	w.watch(time.Minute)
+	w.does("-")
+	w.heldBy(record.CauseOtherWork)
+	w.upkeep("node-1", func(u *record.Upkeep) { u.OtherWork = nil })
+	w.does("restart")
+}
+
 func TestAPrimaryThatDiesAfterAPostponedRestartGetsItsFailover(t *testing.T) {
 	w := withDrivers(t, nil)
 	w.does("hand_over restart")
