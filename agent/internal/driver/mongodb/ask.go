@@ -57,7 +57,7 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	asked := time.Now()
 	own, err := m.hello(ctx, m.config.Address)
 	a.Own = own
-	if err != nil || a.shardedRole() != "" {
+	if err != nil || own.isRouter() {
 		return a, err
 	}
 
@@ -77,15 +77,13 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	default:
 		a.View, err = readView(peers, m.own(), own)
 	}
-	if a.shardedRole() != "" {
-		return a, nil
-	}
 	a.Version = m.version(peers, own)
 	if err != nil {
 		a.ViewError, a.Removed = err.Error(), hasCode(err, codeRemoved)
 		return a, nil
 	}
-	if (own.Writable || own.Secondary) && count(a.View.Config.Members, member.hasData) > 1 {
+	// In a sharded cluster, only the routers apply the default write concern.
+	if (own.Writable || own.Secondary) && a.View.ClusterRole == "" && count(a.View.Config.Members, member.hasData) > 1 {
 		a.Concern = m.askConcern(peers, a.View.Config)
 	}
 	var asking sync.WaitGroup // a hung member uses up all the time of askMembers
@@ -136,7 +134,7 @@ func readView(ctx context.Context, from *client, own *hello) (v view, err error)
 	}
 	err = from.run(ctx, &started, "getCmdLineOpts", 1)
 	v.ClusterRole = started.Parsed.Sharding.ClusterRole
-	if err != nil || v.ClusterRole != "" || own.standalone() {
+	if err != nil || own.standalone() {
 		return v, err
 	}
 	if err := from.run(ctx, &v.Status, "replSetGetStatus", 1); err != nil {

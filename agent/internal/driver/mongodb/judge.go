@@ -21,8 +21,8 @@ const idleGap = 20 * time.Second
 
 // judge turns the answers of one status check into facts.
 func judge(a answers, c driver.Config) (f driver.Facts) {
-	if role := a.shardedRole(); role != "" {
-		return driver.NotSupported("this is %s of a sharded cluster, and the driver supports only replica sets and standalone servers", role)
+	if a.Own.isRouter() {
+		return driver.NotSupported("this is a mongos; %s", advice.New("use the driver service for a router, as docs/datastores/sharded-mongodb.md shows"))
 	}
 	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: own.role(), StartID: own.startID(), StoreID: cmp.Or(own.Me, c.Address), StoreVersion: a.Version}
@@ -48,20 +48,10 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 	}
 	f.Knows("msg in the response to hello", own.Msg, "")
 	s.judgeWork(own, a.Activity, &f)
-	return f
-}
-
-// shardedRole names the server's role in a sharded cluster, or returns "" if the server is not part of a sharded cluster.
-func (a answers) shardedRole() string {
-	switch {
-	case a.Own.Msg == "isdbgrid":
-		return "a mongos"
-	case a.Own.ConfigServer != 0 || a.View.ClusterRole == "configsvr":
-		return "a config server"
-	case a.View.ClusterRole != "":
-		return "a shard server"
+	if a.View.ClusterRole == "shardsvr" && a.Activity.Refused {
+		f.Mark(record.ObstacleRisk, "the agent cannot see chunk migrations; %s", advice.New("grant the action inprog to its user's role"))
 	}
-	return ""
+	return f
 }
 
 func (h *hello) role() string {

@@ -130,8 +130,7 @@ func TestAMemberIsJudgedByItsStateAndTheMajority(t *testing.T) {
 		{"a member of another set answers", "secondary", func(a *answers) { a.Voters[mongo3].Hello.SetName = "rs1" }, want{UnsafeToStop: "not the expected member"}},
 		{"the wrong member answers", "secondary", func(a *answers) { a.Voters[mongo3] = a.Primary }, want{UnsafeToStop: "not the expected member"}},
 		{"mongos", "standalone", func(a *answers) { a.Own.Msg = "isdbgrid" }, want{Unsupported: "a mongos"}},
-		{"config server", "single", func(a *answers) { a.Own.ConfigServer = 2 }, want{Unsupported: "a config server"}},
-		{"shard server", "single", func(a *answers) { a.View.ClusterRole = "shardsvr" }, want{Unsupported: "a shard server"}},
+		{"shard server", "secondary", func(a *answers) { a.View.ClusterRole = "shardsvr" }, want{}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			a, _ := load(t, row.recording, row.change)

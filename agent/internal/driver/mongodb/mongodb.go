@@ -1,4 +1,4 @@
-// Package mongodb is the driver of MongoDB: replica sets, and standalone servers.
+// Package mongodb is the driver of MongoDB: replica sets, including those of a sharded cluster, and standalone servers.
 package mongodb
 
 import (
@@ -26,7 +26,8 @@ db.getSiblingDB("admin").createRole({role: "replicante", roles: [], privileges: 
   actions: %s}]})
 db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})
 // optional actions: "getParameter" shows changed parameters; "serverStatus" (standalone: "listDatabases") detects an empty start
-// optional action: "inprog" lets a run wait for mongodump and for backup cursors`,
+// optional action: "inprog" lets a run wait for mongodump, for backup cursors and for chunk migrations
+// in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard`,
 		actions, authSource(c), cmp.Or(c.User, "replicante"))
 }
 
@@ -46,8 +47,8 @@ type mongodb struct {
 	writes              writesHistory                           // only Status uses it
 	concernRefused      time.Time                               // only Status uses it; see askConcern
 
-	reportedWork   atomic.Pointer[[]record.Obstacle] // from the last status check
-	backupsRefused atomic.Pointer[time.Time]         // see readBackups
+	reportedWork      atomic.Pointer[[]record.Obstacle] // from the last status check
+	operationsRefused atomic.Pointer[time.Time]         // see readOperations
 }
 
 var (

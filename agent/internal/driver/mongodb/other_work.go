@@ -14,20 +14,26 @@ import (
 // activity holds the answers about other people's work.
 type activity struct {
 	// Locked says by host whether a member is under fsyncLock. A member that cannot tell is missing. A standalone server's host is "".
-	Locked   map[string]bool `json:",omitempty"`
-	Backups  []backup        `json:",omitempty"` // the backups that use this member
-	TimedOut bool            `json:",omitempty"` // true if this member has not answered in time
+	Locked     map[string]bool `json:",omitempty"`
+	Operations []operation     `json:",omitempty"` // the backups and chunk migrations that use this member
+	Refused    bool            `json:",omitempty"` // true if the driver's user may not list the operations
+	TimedOut   bool            `json:",omitempty"` // true if this member has not answered in time
 }
 
-// backup is a connection of mongodump, or else a backup cursor.
-type backup struct {
+// operation is a connection of mongodump, a thread of a chunk migration, or else a backup cursor.
+type operation struct {
 	Program string `bson:"appName" json:",omitzero"`
+	Thread  string `bson:"desc" json:",omitzero"`
 	Cursor  struct {
 		Created time.Time `bson:"createdDate" json:",omitzero"`
 	} `bson:"cursor" json:",omitzero"`
 }
 
-const dumpProgram = "mongodump"
+const (
+	dumpProgram = "mongodump"
+	// These threads run on the primaries of the two shards of a chunk migration.
+	donorThread, recipientThread = "MoveChunk", "migrateThread"
+)
 
 // askActivity asks this member about its work. A voter also asks the members on which majority writes depend.
 func (m *mongodb) askActivity(ctx context.Context, own *hello, s *set) activity {
@@ -48,7 +54,7 @@ func (m *mongodb) askActivity(ctx context.Context, own *hello, s *set) activity 
 		}
 		locked, lockErr := m.own().readLock(ctx)
 		var err error
-		found.Backups, err = m.readBackups(ctx)
+		found.Operations, found.Refused, err = m.readOperations(ctx)
 		found.TimedOut = timedOut(err) || timedOut(lockErr)
 		return locked
 	}) {
@@ -71,47 +77,58 @@ func (c *client) readLock(ctx context.Context) (*bool, error) {
 	return &answer.Locked, nil
 }
 
-// backupPipeline finds the backups on a server. It leaves out idle connections, of which a server can have many thousands. An idle
+// operationsPipeline finds the other work on a server. It leaves out idle connections, of which a server can have many thousands. An idle
 // mongodump still shows, because its client library always has a hello request open.
-var backupPipeline = bson.A{
+var operationsPipeline = bson.A{
 	bson.M{"$currentOp": bson.M{"allUsers": true, "idleCursors": true, "idleSessions": false}},
+	// The donor's thread shows only at times, so the command that waits for it counts as that thread. MongoDB 6.0 has renamed the command.
+	bson.M{"$set": bson.M{"desc": bson.M{"$cond": bson.A{bson.M{"$or": bson.A{"$command._shardsvrMoveRange", "$command.moveChunk"}}, donorThread, "$desc"}}}},
 	bson.M{"$match": bson.M{"$or": bson.A{
 		bson.M{"appName": dumpProgram},
+		bson.M{"desc": bson.M{"$in": bson.A{donorThread, recipientThread}}},
 		bson.M{"cursor.originatingCommand.pipeline.0.$backupCursor": bson.M{"$exists": true}}}}},
 	bson.M{"$limit": 1},
-	bson.M{"$project": bson.M{"appName": 1, "cursor.createdDate": 1}},
+	bson.M{"$project": bson.M{"appName": 1, "desc": 1, "cursor.createdDate": 1}},
 }
 
-// readBackups returns nothing without the optional right "inprog". The server logs each refusal, so the next try is a minute later.
-func (m *mongodb) readBackups(ctx context.Context) ([]backup, error) {
-	if refused := m.backupsRefused.Load(); refused != nil && time.Since(*refused) < time.Minute {
-		return nil, nil
+// readOperations is refused without the optional right "inprog". The server logs each refusal, so the next try is a minute later.
+func (m *mongodb) readOperations(ctx context.Context) (found []operation, refused bool, err error) {
+	if last := m.operationsRefused.Load(); last != nil && time.Since(*last) < time.Minute {
+		return nil, true, nil
 	}
 	var answer struct {
 		Cursor struct {
-			Backups []backup `bson:"firstBatch"`
+			Operations []operation `bson:"firstBatch"`
 		} `bson:"cursor"`
 	}
-	err := m.own().runOnce(ctx, &answer, "aggregate", 1, bson.E{Key: "pipeline", Value: backupPipeline}, bson.E{Key: "cursor", Value: bson.M{}})
-	if hasCode(err, codeUnauthorized) {
-		m.backupsRefused.Store(new(time.Now()))
+	err = m.own().runOnce(ctx, &answer, "aggregate", 1, bson.E{Key: "pipeline", Value: operationsPipeline}, bson.E{Key: "cursor", Value: bson.M{}})
+	refused = hasCode(err, codeUnauthorized)
+	if refused {
+		m.operationsRefused.Store(new(time.Now()))
 	}
-	return answer.Cursor.Backups, err
+	return answer.Cursor.Operations, refused, err
 }
 
 const unlockAdvice = "If no backup is running, run db.fsyncUnlock() on the locked server until its lockCount is 0. " +
 	"That spoils any copy of its files that is still being made."
+
+const balancerAdvice = "If one migration follows another, run sh.stopBalancer() on a router, and sh.startBalancer() after the run."
 
 // judgeWork reports the work that a stop or a step-down of this member would break, and the locks that would then stall writes.
 func (s *set) judgeWork(own *hello, a activity, f *driver.Facts) {
 	if a.Locked[own.Me] {
 		f.AddWork(record.WorkLock, time.Time{}, "this server is locked with fsyncLock, probably for a backup", unlockAdvice)
 	}
-	for _, b := range a.Backups {
-		if b.Program == dumpProgram {
+	for _, o := range a.Operations {
+		switch {
+		case o.Program == dumpProgram:
 			f.AddWork(record.WorkBackup, time.Time{}, "mongodump is connected to this server", "")
-		} else {
-			f.AddWork(record.WorkBackup, b.Cursor.Created, "a backup cursor is open on this server", "")
+		case o.Thread == donorThread:
+			f.AddWork(record.WorkResharding, time.Time{}, "a chunk is migrating from this shard", balancerAdvice)
+		case o.Thread == recipientThread:
+			f.AddWork(record.WorkResharding, time.Time{}, "a chunk is migrating to this shard", balancerAdvice)
+		default:
+			f.AddWork(record.WorkBackup, o.Cursor.Created, "a backup cursor is open on this server", "")
 		}
 	}
 	unlocked := count(s.others, func(m member) bool {

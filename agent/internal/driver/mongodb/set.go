@@ -16,7 +16,6 @@ type hello struct {
 	Msg             string `bson:"msg" json:",omitzero"`
 	SetName         string `bson:"setName" json:",omitzero"`
 	WithoutConfig   bool   `bson:"isreplicaset" json:",omitzero"`
-	ConfigServer    int    `bson:"configsvr" json:",omitzero"`
 	Me              string `bson:"me" json:",omitzero"`
 	Primary         string `bson:"primary" json:",omitzero"`
 	Writable        bool   `bson:"isWritablePrimary" json:",omitzero"`
@@ -36,6 +35,8 @@ type hello struct {
 func (h *hello) startID() string { return h.TopologyVersion.ProcessID.Hex() }
 
 func (h *hello) delay() time.Duration { return time.Duration(h.DelaySecs+h.OldDelay) * time.Second }
+
+func (h *hello) isRouter() bool { return h.Msg == "isdbgrid" }
 
 func (h *hello) standalone() bool { return h.SetName == "" && !h.WithoutConfig }
 
