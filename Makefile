@@ -78,7 +78,8 @@ install: build ## install the programs, systemd units, user definitions, man pag
 	$(if $(filter /usr /usr/local,$(PREFIX)),umask 022 && mkdir -p $(DESTDIR)/etc/replicante/actions.d || echo "make that folder as root")
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/sysusers.d deploy/sysusers.d/*.conf
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d deploy/tmpfiles.d/*.conf
-	install -D -t $(DESTDIR)$(PREFIX)/lib/replicante deploy/unattended-upgrades/unattended-upgrade
+	install -D -t $(DESTDIR)$(PREFIX)/lib/replicante deploy/unattended-upgrades/unattended-upgrade $(filter-out %.yaml,$(wildcard deploy/recipes/*))
+	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/replicante deploy/recipes/*.yaml
 	tools/install-manual $(abspath $(DESTDIR)$(PREFIX))/share/doc/replicante
 	install -m 644 deploy/examples/*.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*

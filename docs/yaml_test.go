@@ -114,7 +114,7 @@ func file(t *testing.T, text string) string {
 }
 
 func TestExamplePlaybooksAreValid(t *testing.T) {
-	for _, pattern := range []string{"../examples/*.yaml", "../examples/*/*.yaml"} {
+	for _, pattern := range []string{"../examples/*.yaml", "../examples/*/*.yaml", "../deploy/recipes/*.yaml"} {
 		names, err := filepath.Glob(pattern)
 		if err != nil || len(names) == 0 {
 			t.Errorf("no examples match %s: %v", pattern, err)

@@ -323,12 +323,12 @@
       tests: [cmd/replibench, agent/internal/driver/redis]
 
     - part: figures-drivers
-      budget: 1h
+      budget: 2h
       cores: 1000
       tags: [outside]
       env: *matrix
-      flags: [-p=1, -parallel=1, -run=IsRestartedWithoutALoss]
-      repeats: [agent/internal/driver/...]
+      flags: [-p=1, -parallel=1, -run=IsRestartedWithoutALoss|BehindPgBouncer]
+      repeats: [agent/internal/driver/..., tests/systemd]
 
 # These tests write files of the repository, and check nothing that other tests do not.
 - lane: generators

@@ -18,7 +18,7 @@ description: |
   Install it on the machine of each node.
 depends: [systemd]
 overrides:
-  deb: {depends: [systemd], suggests: [python3, unattended-upgrades]}
+  deb: {depends: [systemd], suggests: [openssl, python3, socat, unattended-upgrades]}
 contents:
   - {src: usr/bin/repliagent, dst: /usr/bin/repliagent}
   - {src: usr/share/man/man1/repliagent*.1.gz, dst: /usr/share/man/man1/}
@@ -34,6 +34,10 @@ contents:
   - {src: usr/lib/systemd/system/repliagent.service, dst: /usr/lib/systemd/system/repliagent.service}
   - {src: usr/lib/tmpfiles.d/repliagent.conf, dst: /usr/lib/tmpfiles.d/repliagent.conf}
   - {src: usr/lib/replicante/unattended-upgrade, dst: /usr/lib/replicante/unattended-upgrade, packager: deb}
+  - {src: usr/lib/replicante/await-certificate, dst: /usr/lib/replicante/await-certificate}
+  - {src: usr/lib/replicante/drain-haproxy, dst: /usr/lib/replicante/drain-haproxy}
+  - {src: usr/lib/replicante/restart-behind-pgbouncer, dst: /usr/lib/replicante/restart-behind-pgbouncer}
+  - {src: usr/lib/replicante/validate-config, dst: /usr/lib/replicante/validate-config}
   - {src: packages/needrestart/repliagent.conf, dst: /etc/needrestart/conf.d/repliagent.conf, type: config|noreplace, packager: deb}
   - {src: usr/share/doc/replicante/examples/repliagent.yaml, dst: /usr/share/doc/replicante/examples/repliagent.yaml}
   - {src: usr/share/doc/replicante/examples/probes, dst: /usr/share/doc/replicante/examples/probes, type: tree}

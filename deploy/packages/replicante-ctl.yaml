@@ -25,4 +25,5 @@ contents:
   - {src: packages/replictl.copyright, dst: /usr/share/doc/replicante-ctl/copyright, packager: deb}
   - {src: packages/replictl.licenses, dst: /usr/share/licenses/replicante-ctl/LICENSES, type: license, packager: rpm}
   - {src: packages/lintian-overrides, dst: /usr/share/lintian/overrides/replicante-ctl, packager: deb}
+  - {src: usr/share/replicante, dst: /usr/share/replicante, type: tree}
   - {src: usr/share/doc/replicante/examples/ansible, dst: /usr/share/doc/replicante/examples/ansible, type: tree}

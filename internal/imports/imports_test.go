@@ -202,7 +202,7 @@ var only = map[string][]string{
 	"github.com/jackc/pgx":                  {drivers + "pg"},
 	"github.com/go-sql-driver/mysql":        {drivers + "mysql"},
 	"github.com/twmb/franz-go":              {drivers + "kafka"},
-	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "cmd/internal/provision", "internal/yamltree", "tests/lanes", ctl + "layout"},
+	"gopkg.in/yaml.v3":                      {"cmd/internal/contexts", "cmd/internal/provision", "internal/yamltree", "tests/drivertest", "tests/lanes", ctl + "layout"},
 	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
 }

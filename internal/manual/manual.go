@@ -37,7 +37,7 @@ var contents = []struct{ Title, File string }{
 	{"Comparison", "docs/comparison.md"},
 	{"Examples", "examples"},
 	{"Decisions", "docs/decisions.md"},
-	{"Holds and stops, for contributors", "docs/lifecycles.md"},
+	{"Hooks, holds and stops", "docs/lifecycles.md"},
 }
 
 // Manual serves documents.

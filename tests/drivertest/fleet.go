@@ -1,10 +1,12 @@
 package drivertest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -54,8 +56,9 @@ type Fleet struct {
 	Lab    *Lab
 	Agents map[string]*cluster.Member // keyed by server name, which is also the node ID
 
-	manager *httptest.Server
-	timing  string // extra keys for each agent's datastore section, each preceded by a comma
+	clusters []string
+	manager  *httptest.Server
+	timing   string // extra keys for each agent's datastore section, each preceded by a comma
 
 	// hurried keeps the judge of the views from asking for a plan, which waits for frozen members longer than a paused primary does.
 	hurried     bool
@@ -83,12 +86,17 @@ func (l *Lab) attach(config cluster.Config, timing string) *Fleet {
 	f := &Fleet{Lab: l, Agents: map[string]*cluster.Member{}, Installation: testenv.Start(l.T, config), timing: timing}
 	f.manager = httptest.NewServer(http.HandlerFunc(f.restart))
 	l.Cleanup(f.manager.Close)
+	sizes := map[string]int{ClusterID: 0}
 	for _, s := range l.Servers {
 		if s.Datastore != "" {
 			f.StartAgentOf(s)
+			sizes[cmp.Or(s.Cluster, ClusterID)]++
 		}
 	}
-	f.AwaitNodes(ClusterID, len(f.Agents))
+	f.clusters = slices.Sorted(maps.Keys(sizes))
+	for id, size := range sizes {
+		f.AwaitNodes(id, size)
+	}
 	f.CopyRestart(Quick, time.Second)
 	return f
 }
@@ -122,7 +130,7 @@ func (f *Fleet) StartAgentOf(s *Server) {
 	if s.OwnRestart {
 		replace = ""
 	}
-	agent, err := f.StartAgent(f.T.Context(), ClusterID, s.Name, "a", fmt.Sprintf(
+	agent, err := f.StartAgent(f.T.Context(), cmp.Or(s.Cluster, ClusterID), s.Name, "a", fmt.Sprintf(
 		"actions: {restart: {command: ['%s']}%s}\ndatastore: {%s%s, allow: [restart%s]%s}\n%s",
 		strings.Join(f.RestartCommand(s), "', '"), s.Actions, s.Datastore, f.timing, s.Allow, replace, s.More))
 	f.Must(err)
@@ -159,11 +167,14 @@ func (f *Fleet) Node(s *Server) (n record.Node) {
 }
 
 // Nodes returns the control plane's records of all nodes.
-func (f *Fleet) Nodes() []record.Node {
+func (f *Fleet) Nodes() (all []record.Node) {
 	f.T.Helper()
-	nodes, err := f.Client.Nodes(f.T.Context(), ClusterID)
-	f.Must(err)
-	return nodes
+	for _, id := range f.clusters {
+		nodes, err := f.Client.Nodes(f.T.Context(), id)
+		f.Must(err)
+		all = append(all, nodes...)
+	}
+	return all
 }
 
 // AwaitNode waits until the control plane's record of the server's node passes check, and returns the record.
@@ -214,6 +225,47 @@ func (f *Fleet) AwaitPrimaries(c Cluster) (primaries []*Server) {
 		return len(primaries) > 0
 	})
 	return primaries
+}
+
+// AwaitWrites waits until further writes have been acknowledged.
+func (f *Fleet) AwaitWrites(w *Writer) {
+	f.T.Helper()
+	before := w.Count()
+	f.Timeout.For(f.T, "writes are acknowledged", func() error {
+		if errs := w.Errors(); w.Count() < before+20 {
+			return fmt.Errorf("the last errors are %v", errs[max(0, len(errs)-2):])
+		}
+		return nil
+	})
+}
+
+// Lost stops a writer, and returns its acknowledged writes that read() does not find.
+func (f *Fleet) Lost(w *Writer, read func(context.Context) (map[int]bool, error)) []int {
+	f.T.Helper()
+	f.AwaitWrites(w)
+	w.Stop()
+	return f.missing(w, read)
+}
+
+func (f *Fleet) missing(w *Writer, read func(context.Context) (map[int]bool, error)) []int {
+	f.T.Helper()
+	var stored map[int]bool
+	f.Timeout.For(f.T, "the writes can be read", func() (err error) {
+		ctx, cancel := context.WithTimeout(f.T.Context(), 30*time.Second)
+		defer cancel()
+		stored, err = read(ctx)
+		return err
+	})
+	return w.Lost(stored, never)
+}
+
+// WantNoErrors checks that the writer goes on, and that none of its writes has failed.
+func (f *Fleet) WantNoErrors(w *Writer) {
+	f.T.Helper()
+	f.AwaitWrites(w)
+	if errs := w.Errors(); len(errs) > 0 {
+		f.T.Errorf("want no errors; got %d beside %d successes, and the first is: %v", len(errs), w.Count(), errs[0])
+	}
 }
 
 // Check runs repliagent check with the config file of the server's agent. It returns the output, and whether the check passed.

@@ -52,6 +52,8 @@ type Topology struct {
 	NoSwitchover, NoChoice string
 	// NoPassword is true if the servers cannot check a password.
 	NoPassword bool
+	// Measured is true if make figures measures what clients notice. The Cluster must then implement the interface Measured.
+	Measured bool
 	// Only lists the trials to run, for a variant of a topology that gets all trials. If it is empty, and in the
 	// full matrix, all trials run.
 	Only []string

@@ -25,6 +25,8 @@ type Server struct {
 	// Actions, Replace and Allow add entries to actions, datastore.replace and datastore.allow in the agent's config file. Each
 	// entry must be preceded by a comma.
 	Actions, Replace, Allow string
+	// Cluster is the cluster of the server's node. The default is ClusterID.
+	Cluster string
 	// More adds top-level keys to the agent's config file.
 	More string
 	// StopSignal is the signal that stops the server cleanly. The default is SIGTERM.
@@ -88,6 +90,13 @@ func (s *Server) Stop() error {
 	case <-time.After(stopTimeout):
 		return fmt.Errorf("%s has not stopped within %s", s.Name, stopTimeout)
 	}
+}
+
+// Restart stops a server cleanly, and starts it again. It does not wait for the server to be ready.
+func (l *Lab) Restart(s *Server) {
+	l.Helper()
+	l.Must(s.Stop())
+	l.Must(s.Start())
 }
 
 // OnStop registers a callback that the next Stop calls once the server has exited.

@@ -28,7 +28,7 @@ const (
 )
 
 // Run starts a topology, and runs each test scenario (trial) on it in turn. It stops if a failed trial may have damaged the cluster.
-// Under make figures, it runs only the trial that measures the figures of docs/datastores.md.
+// Under make figures, it runs only the trial that measures the figures of docs/datastores.md and docs/datastores/clients.md.
 func Run(t *testing.T, topology Topology) {
 	lab := NewLab(t)
 	cluster := topology.Start(lab)
@@ -162,10 +162,7 @@ func (tr *trial) write(pause time.Duration) {
 	tr.awaitWrites()
 }
 
-func (tr *trial) awaitWrites() {
-	before := tr.writer.Count()
-	tr.Timeout.Until(tr.T, "writes are acknowledged", func() bool { return tr.writer.Count() >= before+20 })
-}
+func (tr *trial) awaitWrites() { tr.AwaitWrites(tr.writer) }
 
 // recordBaseline saves the start IDs, primaries and election count, so that judge can compare them after the run.
 func (tr *trial) recordBaseline() {

@@ -10,12 +10,14 @@ import (
 
 // Writer writes numbers to a cluster, and records the time of each acknowledged write.
 type Writer struct {
-	cluster Cluster
+	send    func(context.Context, int) error
+	timeout time.Duration
 	stop    context.CancelFunc
 	work    sync.WaitGroup
 
 	mu    sync.Mutex // no other lock is acquired while mu is held
 	acked []ack      // oldest first
+	errs  []error    // of the writes that have failed
 }
 
 type ack struct {
@@ -28,8 +30,17 @@ var written atomic.Int64
 
 // StartWriter starts two clients, each of which pauses between its writes. A write times out after 2 s.
 func StartWriter(cluster Cluster, pause time.Duration) *Writer {
+	return startWriter(cluster.Write, pause, 2*time.Second)
+}
+
+// StartClient is StartWriter for an application that waits a minute for a write, so that only its library reports errors.
+func StartClient(write func(context.Context, int) error) *Writer {
+	return startWriter(write, 10*time.Millisecond, time.Minute)
+}
+
+func startWriter(send func(context.Context, int) error, pause, timeout time.Duration) *Writer {
 	ctx, stop := context.WithCancel(context.Background())
-	w := &Writer{cluster: cluster, stop: stop}
+	w := &Writer{send: send, timeout: timeout, stop: stop}
 	for range 2 {
 		w.work.Go(func() {
 			for ctx.Err() == nil {
@@ -44,16 +55,32 @@ func StartWriter(cluster Cluster, pause time.Duration) *Writer {
 }
 
 func (w *Writer) write() error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), w.timeout)
 	defer cancel()
 	n := int(written.Add(1))
-	if err := w.cluster.Write(ctx, n); err != nil {
-		return err
-	}
+	err := w.send(ctx, n)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.acked = append(w.acked, ack{n, time.Now()})
-	return nil
+	if err != nil {
+		w.errs = append(w.errs, err)
+	} else {
+		w.acked = append(w.acked, ack{n, time.Now()})
+	}
+	return err
+}
+
+// Errors returns the error of each write that has failed so far.
+func (w *Writer) Errors() []error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.errs)
+}
+
+// without returns a stopped writer that lacks some of the writes.
+func (w *Writer) without(lost []int) *Writer {
+	rest := w.SoFar()
+	rest.acked = slices.DeleteFunc(rest.acked, func(a ack) bool { return slices.Contains(lost, a.n) })
+	return rest
 }
 
 // Stop stops the writer. It is safe to call more than once.

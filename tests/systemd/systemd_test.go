@@ -3,11 +3,13 @@
 package systemd
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/tests/figures"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
@@ -136,6 +138,39 @@ func TestATarballAndAContainerAreUpgradedAsTheManualSays(t *testing.T) {
 	want := strings.ReplaceAll(each, "NAME", "tarball") + strings.ReplaceAll(each, "NAME", "container") + "complete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+}
+
+// The script also times the clients' longest wait, beside the outage in PostgreSQL's log.
+func TestPostgreSQLRestartsBehindPgBouncerWithoutAFailedTransaction(t *testing.T) {
+	root := machine(t, "pgbouncer")
+	run(t, "cp", "../../docs/datastores/pgbouncer.md", root+"/root")
+	run(t, "mv", root+"/root/pgbouncer.sh", root+"/root/inside.sh")
+	want := strings.Repeat("restart=DONE errors=0\n", figures.Pairs) + strings.TrimSpace(`
+pauses=5
+in_the_way: named=yes later_without_a_pause=yes pauses=6 running=yes
+after_the_transaction=DONE committed=1 errors=0 text=0
+foreign_pause: named=yes paused=1 running=yes
+after_the_foreign_pause=DONE
+agent_killed=DONE errors=0 restarted_once=yes later_pause_kept=1
+script_hangs: paused=0
+slow_start: resumed_before_the_start=yes DONE
+failed_start=FAILED paused=0
+complete=yes`)
+	got, all := testenv.Boot(t, root)
+	if got != want {
+		t.Fatalf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)
+	}
+	t.Log(all)
+	var waits, outages []float64
+	for line := range strings.Lines(all) {
+		var wait, outage float64
+		if _, err := fmt.Sscanf(line, "# figures %g %g", &wait, &outage); err == nil {
+			waits, outages = append(waits, wait), append(outages, outage)
+		}
+	}
+	if figures.Measuring() {
+		figures.Add(t, figures.Compared("PostgreSQL behind PgBouncer: longest transaction, beside the server's outage", "s", waits, outages))
 	}
 }
 

@@ -23,7 +23,8 @@ func TestEtcdIsRestartedWithoutALoss(t *testing.T) {
 	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		drivertest.Run(t, drivertest.Topology{Name: "etcd, three voters and a learner", Elections: 1, FailsOver: true, HandOverPoints: 2,
-			Start: func(l *drivertest.Lab) drivertest.Cluster { return start(l, program, 3).addLearner() }})
+			Measured: program == newestProgram(t),
+			Start:    func(l *drivertest.Lab) drivertest.Cluster { return start(l, program, 3).addLearner() }})
 	})
 }
 

@@ -35,7 +35,7 @@ func TestKafkaIsRestartedWithoutALoss(t *testing.T) {
 	} {
 		t.Run(cluster.name, func(t *testing.T) {
 			t.Parallel()
-			drivertest.Run(t, drivertest.Topology{Name: "Kafka, " + cluster.name, Elections: 1, FailsOver: true, Only: cluster.only,
+			drivertest.Run(t, drivertest.Topology{Name: "Kafka, " + cluster.name, Elections: 1, FailsOver: true, Only: cluster.only, Measured: true,
 				Start: func(l *drivertest.Lab) drivertest.Cluster {
 					return (&lab{Lab: l, version: cluster.version, tls: testenv.FullMatrix()}).start(cluster.roles...)
 				}})

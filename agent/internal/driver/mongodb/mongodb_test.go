@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,7 +22,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
-	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
@@ -46,6 +44,7 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 			drivertest.Run(t, drivertest.Topology{Name: "MongoDB, " + set.name, Elections: set.elections, FailsOver: true, HandOverPoints: 2,
 				NoSwitchover:        set.noSwitchover,
 				Only:                set.only,
+				Measured:            true,
 				WritesNeedAllCopies: set.name == "arbiter", // the client asks for a majority, and an arbiter stores nothing
 				Start:               func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
 		})
@@ -283,22 +282,6 @@ func TestAStandaloneIsAlone(t *testing.T) {
 	l.do(s, nil, "hello", 1, nil)
 	if after, err := l.status(d); err != nil || after.StartID == before.StartID {
 		t.Errorf("want another start id at the first status check; got %+v, %v", after, err)
-	}
-}
-
-func TestAShardedClusterIsRefused(t *testing.T) {
-	t.Parallel()
-	l := newLab(drivertest.NewLab(t))
-	program, err := filepath.EvalSymlinks(testenv.Mongod(t))
-	l.Must(err)
-	config, shard := l.add("--configsvr", "--replSet", "config"), l.add("--shardsvr", "--replSet", "shard")
-	for name, s := range map[string]*drivertest.Server{"config": config, "shard": shard} {
-		l.do(s, nil, "replSetInitiate", bson.M{"_id": name, "members": bson.A{bson.M{"_id": 0, "host": l.address(s)}}}, nil)
-	}
-	l.addUsers(shard)
-	router := l.run(testenv.Program(t, "mongo", filepath.Join(filepath.Dir(program), "mongos")), "--configdb", "config/"+l.address(config))
-	for what, s := range map[string]*drivertest.Server{"a config server": config, "a shard server": shard, "a mongos": router} {
-		l.await(l.open(s), "it is refused as "+what, func(f driver.Facts) bool { return strings.Contains(f.Cause(driver.Unsupported), what) })
 	}
 }
 

@@ -29,7 +29,7 @@ func runSuite(t *testing.T, f flavor, full string) {
 			if !strings.HasPrefix(topology.Name, full) {
 				topology.Only = drivertest.Basics()
 			}
-			topology.Name = f.name + " " + topology.Name
+			topology.Name, topology.Measured = f.name+" "+topology.Name, true
 			drivertest.Run(t, topology)
 		})
 	}
@@ -47,5 +47,6 @@ func TestMySQLIsRestartedWithoutALoss(t *testing.T) {
 
 func TestGaleraIsRestartedWithoutALoss(t *testing.T) {
 	t.Parallel()
-	drivertest.Run(t, drivertest.Topology{Name: "Galera", FailsOver: true, Start: func(l *drivertest.Lab) drivertest.Cluster { return clustered(l, 3, "") }})
+	drivertest.Run(t, drivertest.Topology{Name: "Galera", FailsOver: true, Measured: true,
+		Start: func(l *drivertest.Lab) drivertest.Cluster { return clustered(l, 3, "") }})
 }

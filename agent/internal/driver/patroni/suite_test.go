@@ -23,7 +23,7 @@ func TestPatroniIsRestartedWithoutALoss(t *testing.T) {
 		t.Run(topology.mode, func(t *testing.T) {
 			t.Parallel()
 			drivertest.Run(t, drivertest.Topology{Name: fmt.Sprintf("Patroni %d %s", topology.major, topology.mode),
-				Elections: 1, FailsOver: true, HandOverPoints: 2, HandOverRestarts: true, Only: topology.only,
+				Elections: 1, FailsOver: true, HandOverPoints: 2, HandOverRestarts: true, Only: topology.only, Measured: true,
 				Start: func(in *drivertest.Lab) drivertest.Cluster {
 					return newLab(in, topology.major, topology.settings, "", "", "")
 				}})

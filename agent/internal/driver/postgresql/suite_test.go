@@ -26,7 +26,7 @@ func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
 	} {
 		t.Run(topology.Name, func(t *testing.T) {
 			t.Parallel()
-			topology.Name = "PostgreSQL " + topology.Name
+			topology.Name, topology.Measured = "PostgreSQL "+topology.Name, true
 			drivertest.Run(t, topology)
 		})
 	}

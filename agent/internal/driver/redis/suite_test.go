@@ -30,7 +30,7 @@ func runSuite(t *testing.T, name, program string, only []string, topologies ...s
 		}
 		t.Run(topology.Name, func(t *testing.T) {
 			t.Parallel()
-			topology.Name, topology.Only = name+" "+topology.Name, only
+			topology.Name, topology.Only, topology.Measured = name+" "+topology.Name, only, name == "Redis"
 			drivertest.Run(t, topology)
 		})
 	}

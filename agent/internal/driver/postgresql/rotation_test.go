@@ -1,0 +1,54 @@
+//go:build outside
+
+package postgresql
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+)
+
+func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
+	t.Parallel()
+	programs := debian(t)
+	drivertest.RunRotation(t, func(in *drivertest.Lab) drivertest.Rotation {
+		l := newLab(in, programs, "")
+		primary := l.members[0]
+		l.standby(primary.address, true, "")
+		l.standby(primary.address, true, "")
+		primary.sql("CREATE ROLE app LOGIN PASSWORD 'OLD'; GRANT INSERT ON public.written TO app")
+		for _, m := range l.members { // the standbys verify the primary, and all servers verify a client's certificate
+			m.set("ssl_ca_file", l.TLS.CAFile)
+			m.set("primary_conninfo", strings.Replace(conninfoOf(primary.address), "require", "verify-ca sslrootcert="+l.TLS.CAFile, 1))
+		}
+		l.withAgents(", primary: in_place")
+		return drivertest.Rotation{Heading: "PostgreSQL", Old: drivertest.Login{User: "app", Password: "OLD"}, NewUser: "app_2",
+			Write: func(ctx context.Context, as drivertest.Login, n int) error {
+				config, err := pgconn.ParseConfig(conninfoOf(primary.address) + " dbname=postgres")
+				if err != nil {
+					return err
+				}
+				config.User, config.Password, config.TLSConfig = as.User, as.Password, as.TLS
+				conn, err := pgconn.ConnectConfig(ctx, config)
+				if err != nil {
+					return err
+				}
+				defer conn.Close(ctx)
+				return conn.Exec(ctx, fmt.Sprintf("INSERT INTO written VALUES (%d)", n)).Close()
+			},
+			Written: func(ctx context.Context, _ drivertest.Login) (map[int]bool, error) {
+				primary.admin = pg.NewClient(l.config(primary.address, "postgres", adminPassword), primary.address)
+				return l.Written(ctx)
+			},
+			Adapt: func(s *drivertest.Server) []string {
+				psql := fmt.Sprintf("%s/psql '%s'", programs, conninfoOf(l.member(s).address))
+				return []string{"127.0.0.1:5432", l.member(s).address, "/etc/postgresql/tls/server.crt", l.TLS.CertFile, "runuser -u postgres -- psql", psql, "psql", psql}
+			}}
+	})
+}

@@ -1,0 +1,43 @@
+//go:build outside
+
+package redis
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+
+	goredis "github.com/redis/go-redis/v9"
+
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+)
+
+func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
+	t.Parallel()
+	drivertest.RunRotation(t, func(in *drivertest.Lab) drivertest.Rotation {
+		const durable = "appendonly yes\nuser admin on >pw ~* &* +@all"
+		l := replicated(in, testenv.Redis(t), ", primary: in_place", durable, durable, durable)
+		connect := func(as drivertest.Login) *goredis.Client {
+			return goredis.NewClient(&goredis.Options{Addr: fmt.Sprint("127.0.0.1:", l.ports[0]), Password: as.Password, TLSConfig: as.TLS, MaxRetries: -1, DialerRetries: 1})
+		}
+		return drivertest.Rotation{Heading: "Redis", Old: drivertest.Login{Password: adminPassword}, OnEach: true,
+			Write: func(ctx context.Context, as drivertest.Login, n int) error {
+				client := connect(as)
+				defer client.Close()
+				return client.Set(ctx, strconv.Itoa(n), 1, 0).Err()
+			},
+			Written: func(ctx context.Context, as drivertest.Login) (map[int]bool, error) {
+				l.clients[0] = connect(as)
+				defer l.clients[0].Close()
+				return l.Written(ctx)
+			},
+			Adapt: func(s *drivertest.Server) []string {
+				port, files := l.ports[slices.Index(l.servers, s)], l.ClientFiles()
+				return []string{"127.0.0.1:6379", fmt.Sprint("127.0.0.1:", port), "/etc/redis/tls/server.crt", l.TLS.CertFile,
+					"redis-cli", fmt.Sprintf("redis-cli -p %d --user admin --pass pw --tls --cacert %s --cert %s --key %[3]s", port, files.CAFile, files.CertFile)}
+			}}
+	})
+}
