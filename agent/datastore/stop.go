@@ -27,7 +27,7 @@ var (
 	finishTimeout = time.Minute
 )
 
-// pollInterval is the time between status checks while an action waits.
+// pollInterval is the longest time between status checks while an action waits.
 const pollInterval = 200 * time.Millisecond
 
 // recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
@@ -97,14 +97,15 @@ func (w *work) awaitSafe(ctx context.Context, objected bool) (serverStatus, erro
 }
 
 // await polls the status until check() returns an error or an empty wait reason. If ctx ends first, the wait reason is the error.
+// It polls more often at first, because clients may be waiting for the driver to make a restarted primary writable.
 func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
-	for {
+	for began := time.Now(); ; {
 		status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
 		waitsFor, err := check(&status)
 		if waitsFor == "" || err != nil {
 			return status, err
 		}
-		if !retry.Sleep(ctx, pollInterval) {
+		if !retry.Sleep(ctx, min(max(time.Since(began)/20, pollInterval/10), pollInterval)) {
 			return status, errors.New(waitsFor)
 		}
 	}

@@ -141,5 +141,5 @@ func (tr *trial) restartByHand(byHand ByHand) {
 		tr.AwaitNode(s, "is back", func(n record.Node) bool { return n.StartID != before && n.Status == record.StatusHealthy })
 		tr.AwaitHealthy()
 	}
-	tr.Must(tr.cluster.Paused(tr.ctx()))
+	tr.Timeout.For(tr.T, "the roles have settled", func() error { return tr.cluster.Paused(tr.ctx()) })
 }
