@@ -39,8 +39,8 @@ func (p *patroni) HandOver(ctx context.Context, notes driver.Notes) error {
 // SwitchOver implements driver.Switcher.
 func (p *patroni) SwitchOver(ctx context.Context, notes driver.Notes, wanted string) error {
 	accepted := p.reportedWork() // the agent calls HandOver despite this work only if the run overrides it
-	c, to, err := p.choose(ctx, wanted)
-	if err != nil || to == "" {
+	c, successors, err := p.choose(ctx, wanted)
+	if len(successors) == 0 {
 		return driver.NotBegun(err)
 	}
 	failpoint.Point(failpoint.HandingOver)
@@ -50,7 +50,7 @@ func (p *patroni) SwitchOver(ctx context.Context, notes driver.Notes, wanted str
 	if err != nil {
 		return driver.NotBegun(err)
 	}
-	return p.requestSwitchover(ctx, notes, c.self.Name, to)
+	return p.requestSwitchover(ctx, notes, c.self.Name, c.candidate(successors))
 }
 
 func (p *patroni) CheckHandOver(ctx context.Context) error {
@@ -73,6 +73,7 @@ func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.O
 }
 
 // requestSwitchover sends the request, and waits for its outcome. Patroni cannot take back a switchover that it has accepted.
+// If "to" is empty, Patroni chooses the successor.
 func (p *patroni) requestSwitchover(ctx context.Context, notes driver.Notes, from, to string) error {
 	const answerTimeout, returnTimeout = 2 * time.Minute, 10 * time.Minute
 	var connected atomic.Bool
@@ -81,8 +82,12 @@ func (p *patroni) requestSwitchover(ctx context.Context, notes driver.Notes, fro
 		WroteRequest: func(httptrace.WroteRequestInfo) { failpoint.Point(failpoint.HandingOver) },
 	}), answerTimeout)
 	defer cancel()
-	err := p.api.post(asking, "/switchover", map[string]string{"leader": from, "candidate": to})
-	failed := fmt.Errorf("switch over to %s: %w", to, err)
+	request := map[string]string{"leader": from}
+	if to != "" {
+		request["candidate"] = to
+	}
+	err := p.api.post(asking, "/switchover", request)
+	failed := fmt.Errorf("switch over to %s: %w", cmp.Or(to, "a synchronous standby"), err)
 	_, unreachable := errors.AsType[*net.OpError](err)
 	switch refused, answered := errors.AsType[*refusal](err); {
 	case unreachable && !connected.Load(), answered && refused.code >= http.StatusBadRequest && refused.code < http.StatusInternalServerError:
@@ -102,20 +107,20 @@ func (p *patroni) requestSwitchover(ctx context.Context, notes driver.Notes, fro
 	return unfinished
 }
 
-// choose returns the cluster and the name of this member's best successor. The name is empty if another member has already taken over.
-// If a member is wanted, no other member is considered.
-func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, to string, err error) {
+// choose returns the cluster and the members that can take over now, best first. It returns no members and no error if another member
+// has already taken over. If a member is wanted, no other member is considered.
+func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, successors []*member, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	own, err := p.api.ownStatus(ctx)
 	if err != nil {
-		return nil, "", fmt.Errorf("its Patroni cannot be queried: %w", err)
+		return nil, nil, fmt.Errorf("its Patroni cannot be queried: %w", err)
 	}
 	if c, err = p.api.survey(ctx, own, settings{}); err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
 	if needed, err := c.needsSwitchover(); !needed {
-		return nil, "", err
+		return nil, nil, err
 	}
 	replicas := slices.DeleteFunc(c.byPriority(), func(m *member) bool { return wanted != "" && m.Name != wanted })
 	w := p.askWork(ctx, c, 0)
@@ -127,10 +132,27 @@ func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, to str
 		case len(lost) > len(w.leastLoss(c)):
 			reasons = append(reasons, replicas[i].Name+" lacks the logical slot "+lost[0])
 		default:
-			return c, replicas[i].Name, nil
+			successors = append(successors, replicas[i])
 		}
 	}
-	return nil, "", fmt.Errorf("no member can take over now: %s", cmp.Or(strings.Join(reasons, ", "), "there is no other"))
+	if len(successors) == 0 {
+		return nil, nil, fmt.Errorf("no member can take over now: %s", cmp.Or(strings.Join(reasons, ", "), "there is no other"))
+	}
+	return c, successors, nil
+}
+
+// candidate returns the successor to name in a switchover, or "" to let Patroni choose. After a switchover to a named candidate, the
+// other members sleep for 2 s before they follow it, and synchronous commits wait for them. So in synchronous mode, Patroni chooses if
+// every member that it could promote is among the successors, and all have the same priority.
+func (c *cluster) candidate(successors []*member) string {
+	best := successors[0]
+	worse := func(m *member) bool {
+		return m.priority() > 0 && (m.priority() != best.priority() || !slices.Contains(successors, m))
+	}
+	if c.settings.synchronous() && len(successors) > 1 && !slices.ContainsFunc(c.replicas(), worse) {
+		return ""
+	}
+	return best.Name
 }
 
 // ready returns an error unless m can take over as the leader immediately.

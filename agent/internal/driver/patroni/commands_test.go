@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
@@ -46,5 +47,29 @@ func TestAfterASwitchoverOnlyAFormerLeaderThatDoesNotStreamMayRestart(t *testing
 				t.Errorf("want harmless to be %t; got %v", row.harmless, err)
 			}
 		})
+	}
+}
+
+func TestPatroniChoosesTheSuccessorOnlyIfEachChoiceHasPassedTheChecks(t *testing.T) {
+	a, b, behind := &member{Name: "a"}, &member{Name: "b"}, &member{Name: "behind"}
+	preferred := &member{Name: "preferred", Tags: map[string]any{"failover_priority": 2}}
+	barred := &member{Name: "barred", Tags: map[string]any{"nofailover": true}}
+	for _, row := range []struct {
+		name               string
+		mode               any
+		successors, others []*member
+		want               string
+	}{
+		{"all are ready", "quorum", []*member{a, b}, nil, ""},
+		{"the rest cannot be promoted", "quorum", []*member{a, b}, []*member{barred}, ""},
+		{"one is not ready", "quorum", []*member{a, b}, []*member{behind}, "a"},
+		{"the run wants one", "quorum", []*member{b}, []*member{a}, "b"},
+		{"the priorities differ", "quorum", []*member{preferred, a}, nil, "preferred"},
+		{"no commit waits", nil, []*member{a, b}, nil, "a"},
+	} {
+		c := &cluster{Members: slices.Concat(row.successors, row.others), settings: settings{Synchronous: row.mode}}
+		if got := c.candidate(row.successors); got != row.want {
+			t.Errorf("%s: want the candidate %q; got %q", row.name, row.want, got)
+		}
 	}
 }
