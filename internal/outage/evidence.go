@@ -74,10 +74,14 @@ func Weigh(old *record.ShardWrites, lastUp time.Time, members []Witness) (record
 			lastUp = later(lastUp, m.At)
 		}
 	}
-	switch w := bestWitness(members, lastUp); {
-	case w != nil:
-		next.State, next.Since = record.WritesDown, cmp.Or(old.Since, new(record.Time(later(w.DownSince, lastUp))))
-		w = explainer(members, w, lastUp)
+	proves := func(m Witness) bool { return !lastUp.After(m.DownSince) || m.At.Sub(lastUp) >= upLasts }
+	// A primary may have said "down" just before another node last saw a write, and then cannot prove the outage yet. But it still
+	// knows the cause best, if it has repeated its report since.
+	explains := func(m Witness) bool { return proves(m) || m.Primary && m.At.After(lastUp) }
+	switch proof := bestWitness(members, proves); {
+	case proof != nil:
+		w := bestWitness(members, explains)
+		next.State, next.Since = record.WritesDown, cmp.Or(old.Since, new(record.Time(later(proof.DownSince, lastUp))))
 		next.Node, next.Cause, next.Advice = w.Node, w.Report.Cause, w.Report.Advice
 	case old.State == record.WritesDown && !lastUp.After(*old.Since) && !nobodyKnows:
 		next = *old // the witness can no longer tell, but nobody has seen the outage end
@@ -85,35 +89,24 @@ func Weigh(old *record.ShardWrites, lastUp time.Time, members []Witness) (record
 	return next, lastUp
 }
 
-// bestWitness returns a node whose report of "down" stands unrefuted, or nil. Among the fresh reports, it prefers that of a primary,
-// which knows the cause best, and then one with advice.
-func bestWitness(members []Witness, lastUp time.Time) *Witness {
-	var unrefuted []*Witness
+// bestWitness returns an eligible node that reports "down", or nil. Among the fresh reports, it prefers that of a primary, which
+// knows the cause best, and then one with advice.
+func bestWitness(members []Witness, eligible func(Witness) bool) *Witness {
+	var candidates []*Witness
 	var newest time.Time
 	for i, m := range members {
-		if m.down() && (!lastUp.After(m.DownSince) || m.At.Sub(lastUp) >= upLasts) {
-			unrefuted, newest = append(unrefuted, &members[i]), later(newest, m.At)
+		if m.down() && eligible(m) {
+			candidates, newest = append(candidates, &members[i]), later(newest, m.At)
 		}
 	}
-	if len(unrefuted) == 0 {
+	if len(candidates) == 0 {
 		return nil
 	}
 	rank := func(w *Witness) int {
 		fresh := newest.Sub(w.At) < upLasts
 		return slices.Index([]bool{fresh && w.Primary, fresh && w.Report.Advice != "", fresh, true}, true)
 	}
-	return slices.MinFunc(unrefuted, func(a, b *Witness) int { return cmp.Or(rank(a)-rank(b), record.CompareIDs(a.Node, b.Node)) })
-}
-
-// explainer returns the node whose cause is shown for an outage that a witness has proved. A primary may have said "down" just before
-// another node last saw a write, and then cannot prove the outage yet. But it still knows the cause best, if it has repeated its report since.
-func explainer(members []Witness, witness *Witness, lastUp time.Time) *Witness {
-	for i, m := range members {
-		if !witness.Primary && m.Primary && m.down() && m.At.After(lastUp) && witness.At.Sub(m.At) < upLasts {
-			return &members[i]
-		}
-	}
-	return witness
+	return slices.MinFunc(candidates, func(a, b *Witness) int { return cmp.Or(rank(a)-rank(b), record.CompareIDs(a.Node, b.Node)) })
 }
 
 func later(a, b time.Time) time.Time {
