@@ -4,10 +4,13 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
@@ -25,7 +28,23 @@ func (l *lab) Clients() []drivertest.Client {
 	}}}
 }
 
-// ByHand restarts all nodes. A broker that is stopped hands its partitions over by itself.
+// ByHand restarts all nodes. A broker that is stopped hands its partitions over by itself. It gets them back by a preferred leader
+// election, which Kafka would otherwise run up to five minutes later, outside the measurement.
 func (l *lab) ByHand() drivertest.ByHand {
-	return drivertest.ByHand{Name: "plain restarts", Servers: l.Servers, Restart: l.Restart}
+	return drivertest.ByHand{Name: "restarts and preferred leader elections", Servers: l.Servers, Restart: func(s *drivertest.Server) {
+		l.Restart(s)
+		l.until("the preferred leaders are elected", func(ctx context.Context) error {
+			topics, err := l.admin.ListTopics(ctx, "numbers")
+			if err != nil {
+				return err
+			}
+			results, err := l.admin.ElectLeaders(ctx, kadm.ElectPreferredReplica, topics.TopicsSet())
+			for _, result := range results["numbers"] {
+				if !errors.Is(result.Err, kerr.ElectionNotNeeded) {
+					err = errors.Join(err, result.Err)
+				}
+			}
+			return err
+		})
+	}}
 }
