@@ -293,6 +293,14 @@ func (f *Fleet) ShowIfFailed() {
 	}
 }
 
+// RestartOnly starts a run that restarts one server.
+func (f *Fleet) RestartOnly(s *Server) (runID string) {
+	f.T.Helper()
+	var run record.Run
+	f.Read(&run, "run", "start", Quick, "--yes", "--node", s.Name)
+	return run.ID
+}
+
 // Refuses checks that starting builtin.restart fails with a message that contains all the texts.
 func (f *Fleet) Refuses(texts ...string) {
 	f.T.Helper()

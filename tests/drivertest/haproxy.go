@@ -59,7 +59,8 @@ func (h *HAProxy) status(s *Server) (status, sessions string) {
 	return "", ""
 }
 
-func (h *HAProxy) await(f *Fleet, s *Server, want string) {
+// Await waits until a server has the given status in HAProxy.
+func (h *HAProxy) Await(f *Fleet, s *Server, want string) {
 	f.T.Helper()
 	f.Timeout.For(f.T, s.Name+" is "+want+" in HAProxy", func() error {
 		if status, _ := h.status(s); status != want {
@@ -106,19 +107,14 @@ func (h *HAProxy) Judge(f *Fleet, client *Writer, linger func()) {
 // JudgeRefusals checks that a restart leaves an operator's maintenance in place, and that nothing stops without HAProxy.
 func (h *HAProxy) JudgeRefusals(f *Fleet, s *Server) {
 	f.T.Helper()
-	restart := func() string {
-		var run record.Run
-		f.Read(&run, "run", "start", Quick, "--yes", "--node", s.Name)
-		return run.ID
-	}
 	h.ask("set server " + h.backend + "/" + s.Name + " state maint")
-	f.AwaitDone(restart())
-	h.await(f, s, "MAINT")
+	f.AwaitDone(f.RestartOnly(s))
+	h.Await(f, s, "MAINT")
 
 	proxy := f.Server("haproxy")
 	proxy.Kill()
 	before := f.Node(s).StartID
-	failed := restart()
+	failed := f.RestartOnly(s)
 	f.AwaitState(failed, record.RunFailed)
 	if said := oneLine(f.Do("run", "get", failed)); !strings.Contains(said, "HAProxy does not answer") || f.Node(s).StartID != before {
 		f.T.Errorf("want no stop, and the cause; got: %s", said)

@@ -152,6 +152,9 @@ in_the_way: named=yes later_without_a_pause=yes pauses=6 running=yes
 after_the_transaction=DONE committed=1 errors=0 text=0
 foreign_pause: named=yes paused=1 running=yes
 after_the_foreign_pause=DONE
+pause_refused=FAILED named=yes paused=0 running=yes
+session_pooling=FAILED named=yes paused=0 running=yes
+two_poolers=DONE errors=0
 agent_killed=DONE errors=0 restarted_once=yes later_pause_kept=1
 script_hangs: paused=0
 slow_start: resumed_before_the_start=yes DONE

@@ -3,9 +3,13 @@
 package patroni
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"net/http"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,4 +56,15 @@ func TestReplicasRestartBehindHAProxyWithoutAFailedRead(t *testing.T) {
 	if lost := f.Lost(writer, l.Written); len(lost) > 0 {
 		t.Errorf("want no write lost; got %v", lost)
 	}
+
+	// A member that takes no reads must not keep the run waiting.
+	leader := l.Primaries(l.Context())[0]
+	tagged := l.members[slices.IndexFunc(l.members, func(n *node) bool { return n.Server != leader })]
+	file := filepath.Join(l.Dir, tagged.Name, "patroni.yml")
+	settings, err := os.ReadFile(file)
+	l.Must(err)
+	l.Must(os.WriteFile(file, bytes.Replace(settings, []byte("tags: {}"), []byte("tags: {noloadbalance: true}"), 1), 0))
+	tagged.command(http.MethodPost, "/reload", "")
+	proxy.Await(f, tagged.Server, "DOWN")
+	f.AwaitDone(f.RestartOnly(tagged.Server))
 }

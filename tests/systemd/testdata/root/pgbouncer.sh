@@ -7,7 +7,8 @@ cd /tmp
 as_postgres() { setpriv --reuid postgres --regid postgres --init-groups --reset-env "$@"; }
 sql() { as_postgres psql -XAtq -c "$@"; }
 console() { as_postgres psql -XAtq -p 6432 -U pgbouncer pgbouncer -c "$1"; }
-pooled() { psql -XAtq 'host=127.0.0.1 port=6432 user=app dbname=orders password=pw' "$@"; }
+pooled_by() { psql -XAtq "host=127.0.0.1 port=$1 user=app dbname=orders password=pw" "${@:2}"; }
+pooled() { pooled_by 6432 "$@"; }
 paused() { console 'SHOW DATABASES' | awk -F '|' '$1 == "orders" { print $(NF - 1) }'; }
 is_paused() { [ "$(paused)" = 1 ]; }
 is_resumed() { [ "$(paused)" = 0 ]; }
@@ -28,12 +29,13 @@ slow_start() {
 }
 
 # pgbench never retries: a client that gets an error is aborted. One pgbench keeps its connections, and the other connects for each transaction.
+# The argument is the port of the second one.
 start_clients() {
   rm -f /tmp/stop /tmp/latency* /tmp/failed
   clients=
-  for flag in --no-vacuum --connect; do
+  for flags in "-p 6432" "-p ${1:-6432} --connect"; do
     until [ -e /tmp/stop ]; do
-      PGPASSWORD=pw pgbench -h 127.0.0.1 -p 6432 -U app -n $flag -c 2 -T 3 -f /tmp/insert.sql -l --log-prefix /tmp/latency orders >/dev/null 2>>/tmp/failed || echo aborted >>/tmp/failed
+      PGPASSWORD=pw pgbench -h 127.0.0.1 -U app -n $flags -c 2 -T 3 -f /tmp/insert.sql -l --log-prefix /tmp/latency orders >/dev/null 2>>/tmp/failed || echo aborted >>/tmp/failed
     done &
     clients+=" $!"
   done
@@ -124,6 +126,41 @@ start --node pg-1
 echo "foreign_pause: named=$(says 'somebody else has paused') paused=$(paused) running=$(unchanged "$before")"
 console 'RESUME orders'
 echo "after_the_foreign_pause=$(finish)"
+
+# A second pooler is reached over TCP. At first its console only shows statistics, and then it has session pooling.
+second_pooler() {
+  printf '[databases]\norders = host=127.0.0.1 port=5432\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = 6433\nunix_socket_dir =\n' >/tmp/second.ini
+  printf '%s\n' 'auth_file = /tmp/second.users' "$@" >>/tmp/second.ini
+  systemctl stop second-pooler 2>/dev/null
+  systemd-run -q --collect --unit second-pooler --uid postgres /usr/sbin/pgbouncer /tmp/second.ini
+  wait_for pooled_by 6433 -c 'SELECT 1' >&2
+}
+printf '"app" "pw"\n"pgbouncer" "console-pw"\n' >/tmp/second.users
+echo '127.0.0.1:6433:pgbouncer:pgbouncer:console-pw' | install -m 600 -o postgres /dev/stdin ~postgres/.pgpass
+sed -i 's|6432/orders"|&, "127.0.0.1:6433/orders"|' /etc/replicante/repliagent.yaml
+systemctl restart repliagent
+wait_for all_healthy
+before=$(started)
+
+second_pooler 'stats_users = pgbouncer' 'pool_mode = transaction'
+start --node pg-1
+echo "pause_refused=$(finish) named=$(says '6433/orders has refused PAUSE') paused=$(paused) running=$(unchanged "$before")"
+
+second_pooler 'admin_users = pgbouncer' 'pool_mode = session'
+pooled_by 6433 </tmp/session >/tmp/process &
+exec 3>/tmp/session
+echo 'SELECT 1;' >&3
+wait_for test -s /tmp/process
+start --node pg-1
+echo "session_pooling=$(finish) named=$(says 'uses session pooling') paused=$(paused) running=$(unchanged "$before")"
+exec 3>&-
+
+second_pooler 'admin_users = pgbouncer' 'pool_mode = transaction'
+start_clients 6433
+start --node pg-1
+state=$(finish)
+stop_clients
+echo "two_poolers=$state errors=$errors"
 
 # The agent stays dead until the clients are served again. A pause that follows must outlast the limit.
 slow_start 3
