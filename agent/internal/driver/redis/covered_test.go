@@ -2,6 +2,7 @@ package redis
 
 import (
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -16,5 +17,15 @@ func TestASeenValueNamesNoPasswordAndNoServer(t *testing.T) {
 		"requirepass": driver.Private("another"), "dir": driver.Private("another"), "unknown": driver.Public("1")})
 	if got := changedNames(p.changes()); len(got) != 2 || got[0] != "appendonly" || got[1] != "dir" || len(p.next) != len(now) {
 		t.Errorf("want only appendonly and dir changed; got %v", p.next)
+	}
+}
+
+func TestAChangedPasswordIsNotShownAsChecked(t *testing.T) {
+	for next, doubted := range map[string]bool{"old": false, "new": true, "": false} {
+		p := &prediction{own: &server{}, files: &conf.Files{}, now: conf.Values{"requirepass": {Text: "old"}}, next: conf.Values{"requirepass": {Text: next}}}
+		p.judgeOwnPassword(asReplica)
+		if got := p.report.NotChecked; strings.Contains(got, "rotation.md") != doubted {
+			t.Errorf("password %q: want the page on rotation named: %t; got %q", next, doubted, got)
+		}
 	}
 }

@@ -260,7 +260,12 @@ func (p *prediction) judgeOwnPassword(as role) {
 	rule, rejects := p.files.RejectsPassword(password)
 	followed := as == asSuccessor || len(p.own.replicaAddresses()) > 0
 	switch {
-	case password == "" || !rejects:
+	case password == "":
+	case !rejects:
+		if p.differs("requirepass") {
+			p.doubt("requirepass would change, and the agent cannot tell whether all clients and members have the new password; " +
+				"a password changes in three steps, which docs/datastores/rotation.md describes")
+		}
 	case followed && password == p.next["masterauth"].Text && p.next["masteruser"].Text == "":
 		p.harm(record.HarmCannotFollow, "requirepass", "It would reject the password in masterauth, because "+rule.String()+
 			" defines the user default, and so overrides requirepass.", "Remove that line, or add the password to it. See docs/datastores/rotation.md.")
