@@ -67,7 +67,8 @@ func RunRotation(t *testing.T, start func(*Lab) Rotation) {
 	files := l.ClientFiles()
 	for _, s := range l.Servers {
 		s.Datastore = strings.NewReplacer(l.TLS.CAFile, files.CAFile, l.TLS.CertFile, files.CertFile, l.TLS.KeyFile, files.KeyFile).Replace(s.Datastore)
-		s.Actions += ", reload: {command: [sh, -e, " + l.WriteFile(s.Name+"-reload.sh", l.Blocks("rotation", r.Heading, "sh", r.Adapt(s)...)[0]) + "], effect: none}"
+		script := l.Blocks("rotation", r.Heading, "sh", append(r.Adapt(s), "/etc/replicante/datastore-ca.crt", files.CAFile)...)[0]
+		s.Actions += ", reload: {command: [sh, -e, " + l.WriteFile(s.Name+"-reload.sh", script) + "], effect: none}"
 	}
 	r.Fleet = l.Attach()
 	defer r.ShowIfFailed()
@@ -140,12 +141,16 @@ func (r *rotator) run(playbook string, want record.RunState) {
 	}
 }
 
-// renew first installs a certificate without its key, if the server reads its files only at a reload.
+// renew first installs a certificate without its key, and one that no client trusts, if the server reads its files only at a reload.
 func (r *rotator) renew() {
 	l := r.Lab
 	renewed, commands := l.issue(l.authority), l.Blocks("rotation", "Renew a certificate", "", "orders", ClusterID)[0]
+	var faults []transport.TLSFiles
 	if !r.Restarts {
-		l.install(l.Dir, transport.TLSFiles{CertFile: renewed.CertFile, KeyFile: l.TLS.KeyFile}, renewed)
+		faults = append(faults, transport.TLSFiles{CertFile: renewed.CertFile, KeyFile: l.TLS.KeyFile}, l.issue(transporttest.NewAuthority(r.T, "stranger")))
+	}
+	for _, wrong := range faults {
+		l.install(l.Dir, wrong, renewed)
 		r.AwaitState(r.FollowCommands(commands), record.RunFailed)
 		if said := r.Do("run", "nodes", "last"); strings.Count(said, "NOT_REACHED") != len(l.Servers)-1 {
 			r.T.Errorf("want the run to stop at the first node; got:\n%s", said)
