@@ -50,7 +50,18 @@ func (m *mysql) read(ctx context.Context, address string) (*server, error) {
 	}
 	maps.Copy(s.Variables, counters)
 	s.Links, err = s.readLinks(ctx)
-	return s, err
+	return s, s.reconnectIfDenied(err)
+}
+
+// reconnectIfDenied returns err, and closes the idle connections if err is about a missing privilege. A connection keeps the global
+// privileges of its login, and would never see a later GRANT.
+func (s *server) reconnectIfDenied(err error) error {
+	const defaultIdle = 2 // of database/sql
+	if isMissingRight(err) {
+		s.client.SetMaxIdleConns(0)
+		s.client.SetMaxIdleConns(defaultIdle)
+	}
+	return err
 }
 
 // query returns the rows of a statement. It retries once if a pooled connection is broken. All statements are idempotent.
@@ -86,7 +97,7 @@ func (s *server) query(ctx context.Context, statement string, args ...any) (all 
 
 func (s *server) exec(ctx context.Context, statement string, args ...any) error {
 	_, err := s.query(ctx, statement, args...)
-	return err
+	return s.reconnectIfDenied(err)
 }
 
 // counters reads the server's status variables. It adds the field "now", which is the start of the statement in Unix seconds.

@@ -134,3 +134,16 @@ func TestAReplicaThatStartsWithoutItsSourceIsNoPrimary(t *testing.T) {
 		w.warned("it was a replica of " + primary.address())
 	})
 }
+
+func TestARightThatIsGrantedLaterNeedsNoRestartOfTheAgent(t *testing.T) {
+	t.Parallel()
+	n := replicated(drivertest.NewLab(t), mariaDB(t), true, "").nodes[0]
+	n.do("REVOKE SLAVE MONITOR ON *.* FROM replicante")
+	w := n.watch()
+	_, err := w.Status(t.Context())
+	statustest.Fails(t, err, "SLAVE MONITOR")
+	n.do("GRANT SLAVE MONITOR ON *.* TO replicante")
+	if _, err := w.Status(t.Context()); err != nil {
+		t.Errorf("want the next status check to have the right; got %v", err)
+	}
+}
