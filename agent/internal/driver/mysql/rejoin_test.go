@@ -85,6 +85,7 @@ func resumeReplication(t *testing.T, f flavor) {
 		return text
 	}
 	predict()
+	w.sees(healthy) // a GRANT that waits for its acknowledgement keeps MySQL from registering the replica, so both would wait for ever
 	primary.do("%s", strings.ReplaceAll(f.choose(optionalRights, mysqlFilterRights), "ACCOUNT", "replicante"))
 	wait.Until(t, "the file's filter is not named", func() bool { return !strings.Contains(predict(), "replicate_ignore_db") })
 	w.restart(func() {})
