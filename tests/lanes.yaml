@@ -134,8 +134,8 @@
 
     # Booted machines.
     - {part: apt-dnf, budget: 26m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
-    - {part: systemd, budget: 12m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
-    - {part: packages, budget: 10m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
+    - {part: systemd, budget: 14m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
+    - {part: packages, budget: 8m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
       budget: 12m
       cores: 0.8
