@@ -22,24 +22,24 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 	builtins := map[string]agent.Builtin{}
 	for kind, action := range map[string]struct {
 		effect record.Effect
-		run    func(*work, context.Context) error
+		run    func(*attempt, context.Context) error
 	}{
-		record.ActionHandOver:       {record.EffectNone, (*work).handOver},
-		record.ActionLeave:          {record.EffectStop, (*work).leaveForHold},
-		record.ActionRejoin:         {record.EffectNone, (*work).rejoin},
-		record.ActionRestart:        {record.EffectRestart, (*work).restart},
-		record.ActionReboot:         {record.EffectReboot, (*work).reboot},
-		record.ActionPrepareUpgrade: {record.EffectNone, (*work).prepareUpgrade},
-		record.ActionUpgrade:        {record.EffectRestart, (*work).upgrade},
-		record.ActionPreparePatch:   {record.EffectNone, (*work).preparePatch},
-		record.ActionPatch:          {record.EffectNone, (*work).patch},
+		record.ActionHandOver:       {record.EffectNone, (*attempt).handOver},
+		record.ActionLeave:          {record.EffectStop, (*attempt).leaveForHold},
+		record.ActionRejoin:         {record.EffectNone, (*attempt).rejoin},
+		record.ActionRestart:        {record.EffectRestart, (*attempt).restart},
+		record.ActionReboot:         {record.EffectReboot, (*attempt).reboot},
+		record.ActionPrepareUpgrade: {record.EffectNone, (*attempt).prepareUpgrade},
+		record.ActionUpgrade:        {record.EffectRestart, (*attempt).upgrade},
+		record.ActionPreparePatch:   {record.EffectNone, (*attempt).preparePatch},
+		record.ActionPatch:          {record.EffectNone, (*attempt).patch},
 	} {
 		if d.allows(kind) {
-			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Feature: record.FeatureOf(kind), Run: d.working(kind, action.run)}
+			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Feature: record.FeatureOf(kind), Run: d.asBuiltin(kind, action.run)}
 		}
 	}
 	if d.allows(record.ActionReboot) {
-		builtins[record.ActionCheckStart] = agent.Builtin{Effect: record.EffectNone, Run: d.working(record.ActionCheckStart, (*work).checkStart)}
+		builtins[record.ActionCheckStart] = agent.Builtin{Effect: record.EffectNone, Run: d.asBuiltin(record.ActionCheckStart, (*attempt).checkStart)}
 	}
 	if d.file.AfterStart != "" {
 		builtins[record.ActionAfterStart] = agent.Builtin{Effect: record.EffectNone, Commands: []string{d.file.AfterStart}, Run: d.afterStart}
@@ -74,8 +74,8 @@ func (d *Datastore) commandsOf(kind string) []string {
 	return nil
 }
 
-// work is one attempt of a built-in action.
-type work struct {
+// attempt is one execution of a built-in action.
+type attempt struct {
 	*Datastore
 	call *agent.Call
 	kind string
@@ -101,47 +101,47 @@ type work struct {
 	watch    *startWatch     // nil until the action restarts the server or waits for its start
 }
 
-func (d *Datastore) working(kind string, run func(*work, context.Context) error) func(context.Context, *agent.Call) error {
+func (d *Datastore) asBuiltin(kind string, run func(*attempt, context.Context) error) func(context.Context, *agent.Call) error {
 	return func(ctx context.Context, call *agent.Call) error {
-		w := &work{Datastore: d, call: call, kind: kind}
+		a := &attempt{Datastore: d, call: call, kind: kind}
 		if args := call.Args(); len(args) > 0 {
 			decoder := json.NewDecoder(bytes.NewReader(args))
 			decoder.DisallowUnknownFields()
-			if err := decoder.Decode(&w.args); err != nil {
+			if err := decoder.Decode(&a.args); err != nil {
 				return fmt.Errorf("the action accepts only the arguments even_unknown, in_place, skip_failed_sources, start_check, switchover, to, version and versions: %w", err)
 			}
 		}
-		if !slices.Contains([]record.StartCheck{"", record.RefuseAll, record.RefuseDataLoss, record.WarnOnly}, w.args.StartCheck) {
-			return fmt.Errorf("the argument start_check must be refuse, refuse_data_loss or warn, not %q", w.args.StartCheck)
+		if !slices.Contains([]record.StartCheck{"", record.RefuseAll, record.RefuseDataLoss, record.WarnOnly}, a.args.StartCheck) {
+			return fmt.Errorf("the argument start_check must be refuse, refuse_data_loss or warn, not %q", a.args.StartCheck)
 		}
-		if w.args.InPlace && kind != record.ActionRestart {
+		if a.args.InPlace && kind != record.ActionRestart {
 			return errors.New("only the action restart takes the argument in_place")
 		}
-		if w.args.Switchover && kind != record.ActionHandOver || w.args.To != "" && !w.args.Switchover {
+		if a.args.Switchover && kind != record.ActionHandOver || a.args.To != "" && !a.args.Switchover {
 			return errors.New("only the action hand_over takes the argument switchover, and the argument to requires it")
 		}
 		d.acting.Lock()
 		defer d.acting.Unlock()
 		d.actions.Add(1)
 		defer d.actions.Add(1)
-		defer w.progress.publish(ctx, func(line string) {
-			w.noteStatusAdvice()
+		defer a.progress.publish(ctx, func(line string) {
+			a.noteStatusAdvice()
 			call.Wait(line)
 		})()
 		began := time.Now()
-		err := run(w, ctx)
-		w.noteStatusAdvice()
-		if err == nil && !w.closing() {
-			w.passOnWarnings(began)
+		err := run(a, ctx)
+		a.noteStatusAdvice()
+		if err == nil && !a.closing() {
+			a.passOnWarnings(began)
 		}
 		return err
 	}
 }
 
 // noteStatusAdvice declares the advice of the latest status, because the action's messages may quote that status.
-func (w *work) noteStatusAdvice() {
-	if status := w.server.latest.Load(); status != nil {
-		w.call.Advise(status.Advice...)
+func (a *attempt) noteStatusAdvice() {
+	if status := a.server.latest.Load(); status != nil {
+		a.call.Advise(status.Advice...)
 	}
 }
 
@@ -171,8 +171,8 @@ func (d *Datastore) afterStart(ctx context.Context, call *agent.Call) error {
 }
 
 // handOver makes another member the primary. It does nothing if this server is not a primary or may stop in place.
-func (w *work) handOver(ctx context.Context) error {
-	status, err := w.recovered(ctx)
+func (a *attempt) handOver(ctx context.Context) error {
+	status, err := a.statusAfterPending(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -180,71 +180,71 @@ func (w *work) handOver(ctx context.Context) error {
 		return errors.New(status.Cause(driver.Unsupported))
 	case status.Status == wire.StatusUnknown:
 		return fmt.Errorf("the agent cannot tell whether this node is the primary: %s", status.Reason)
-	case w.args.Switchover:
-		return w.switchOver(ctx, &status)
-	case w.handsOver(&status):
-		return w.moveRoleWithProgress(ctx, &status)
-	case !w.stopsInPlace(&status):
-		return w.refuseWithoutHandOver(&status)
+	case a.args.Switchover:
+		return a.switchOver(ctx, &status)
+	case a.handsOver(&status):
+		return a.moveRoleWithProgress(ctx, &status)
+	case !a.stopsInPlace(&status):
+		return a.refuseWithoutHandOver(&status)
 	}
-	w.call.Say("there is no role to hand over")
+	a.call.Say("there is no role to hand over")
 	return nil
 }
 
 // leaveForHold prepares the datastore for a hold, in which a person or another tool stops it. The post-stop work is deferred until
 // the rejoin action, because the holder may stop the datastore more than once.
-func (w *work) leaveForHold(ctx context.Context) error {
-	if _, err := w.leave(ctx); err != nil {
+func (a *attempt) leaveForHold(ctx context.Context) error {
+	if _, err := a.leave(ctx); err != nil {
 		return err
 	}
-	return w.pending.change(func(p *pendingWork) {
-		p.Stop = &stop{Held: true, RunID: w.call.RunID(), Until: time.Now().Add(record.MaxHoldFor)}
+	return a.pending.change(func(p *pendingWork) {
+		p.Stop = &stop{Held: true, RunID: a.call.RunID(), Until: time.Now().Add(record.MaxHoldFor)}
 	})
 }
 
 // rejoin ends a hold, so that later status checks complete the post-stop work. It marks that work as pending again, because the
 // agent may have lost the file that leaveForHold wrote.
-func (w *work) rejoin(ctx context.Context) error {
-	w.reportHeldStart(ctx)
-	return w.pending.change(func(p *pendingWork) {
-		p.Finish, p.AfterStart = true, w.file.AfterStart != ""
+func (a *attempt) rejoin(ctx context.Context) error {
+	a.reportHeldStart(ctx)
+	return a.pending.change(func(p *pendingWork) {
+		p.Finish, p.AfterStart = true, a.file.AfterStart != ""
 		if p.Stop != nil && p.Stop.Held {
 			p.Stop = nil
 		}
 	})
 }
 
-func (w *work) restart(ctx context.Context) error {
-	switch todo, _ := w.pending.read(); { // cycle() reports a read error
+func (a *attempt) restart(ctx context.Context) error {
+	switch todo, _ := a.pending.read(); { // stopAndStart() reports a read error
 	case todo.Runtime == nil:
-	case todo.Runtime.RunID == w.call.RunID() && w.allows(record.ActionPatch):
-		return w.restartWithRuntime(ctx, todo.Runtime)
+	case todo.Runtime.RunID == a.call.RunID() && a.allows(record.ActionPatch):
+		return a.restartWithRuntime(ctx, todo.Runtime)
 	default:
-		w.call.WarnOf(fmt.Errorf("%s, so an earlier patch has left it out; %w", todo.Runtime.reason(), advice.New("run builtin.patch to install it")))
-		if err := w.saveRuntimeUpdate(nil); err != nil {
+		a.call.WarnOf(fmt.Errorf("%s, so an earlier patch has left it out; %w", todo.Runtime.reason(), advice.New("run builtin.patch to install it")))
+		if err := a.saveRuntimeUpdate(nil); err != nil {
 			return err
 		}
 	}
-	_, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
-		return w.postponeIfDeclined(ctx, before, w.restartServer(ctx))
+	_, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
+		return a.postponeIfDeclined(ctx, before, a.restartServer(ctx))
 	})
 	return err
 }
 
 // restartServer restarts the datastore. Call watchStart first.
-func (w *work) restartServer(ctx context.Context) error {
-	w.watch.ordering.Store(true)
-	err := w.orderRestart(ctx)
-	w.watch.ordering.Store(false)
+func (a *attempt) restartServer(ctx context.Context) error {
+	a.watch.ordering.Store(true)
+	err := a.orderRestart(ctx)
+	a.watch.ordering.Store(false)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
 	if _, notStarted := errors.AsType[*units.NotStartedError](err); notStarted {
-		return w.serverDown(ctx, err.Error())
+		return a.serverDown(ctx, err.Error())
 	}
-	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
-	if w.watch.observe(ctx, &status).nothingRuns() {
-		return w.serverDown(ctx, agent.JoinReasons(err.Error(), status.Reason))
+	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
+	if a.watch.observe(ctx, &status).nothingRuns() {
+		return a.serverDown(ctx, agent.JoinReasons(err.Error(), status.Reason))
 	}
 	return err
 }
@@ -253,20 +253,20 @@ func (w *work) restartServer(ctx context.Context) error {
 func (d *Datastore) restartsByUnit() bool { return d.file.Unit != "" && d.file.Replace.Restart == "" }
 
 // orderRestart restarts the datastore through the replace.restart command, the driver or systemd, in that order of preference.
-func (w *work) orderRestart(ctx context.Context) error {
-	if name := w.file.Replace.Restart; name != "" {
-		return w.call.Command(ctx, name)
+func (a *attempt) orderRestart(ctx context.Context) error {
+	if name := a.file.Replace.Restart; name != "" {
+		return a.call.Command(ctx, name)
 	}
-	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
-	return w.server.with(func(d driver.Driver) error {
-		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || w.file.Unit == "") {
-			w.call.Say("asking %s for a restart", w.file.Address)
-			if w.inPlace {
+	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
+	return a.server.with(func(d driver.Driver) error {
+		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || a.file.Unit == "") {
+			a.call.Say("asking %s for a restart", a.file.Address)
+			if a.inPlace {
 				return restarter.RestartInPlace(ctx)
 			}
 			return restarter.Restart(ctx)
 		}
-		w.call.Say("restarting unit %s", w.file.Unit)
-		return w.systemd.Restart(ctx, w.file.Unit)
+		a.call.Say("restarting unit %s", a.file.Unit)
+		return a.systemd.Restart(ctx, a.file.Unit)
 	})
 }

@@ -35,7 +35,7 @@ func (d *Datastore) readCertificates(ctx context.Context) []port {
 	if len(presented) > 0 {
 		onDisk = readChains(d.server.files.Paths())
 	}
-	return d.outlook.keepPorts(began, judgePorts(presented, onDisk, time.Now()))
+	return d.predictions.keepPorts(began, judgePorts(presented, onDisk, time.Now()))
 }
 
 func judgePorts(presented []driver.Presented, onDisk []chain, now time.Time) (ports []port) {
@@ -46,9 +46,9 @@ func judgePorts(presented []driver.Presented, onDisk []chain, now time.Time) (po
 	for _, p := range presented {
 		judged := port{Certificate: record.Certificate{Name: p.Port}, unread: len(p.Chain) == 0}
 		if !judged.unread {
-			first := chain(p.Chain).firstToEnd()
+			first := chain(p.Chain).firstToExpire()
 			judged.NotBefore, judged.NotAfter, judged.Authority = first.NotBefore, first.NotAfter, first != p.Chain[0]
-			judged.Renewed = slices.ContainsFunc(unused, func(c chain) bool { return c.succeeds(p.Chain, now) })
+			judged.Renewed = slices.ContainsFunc(unused, func(c chain) bool { return c.replaces(p.Chain, now) })
 			judged.rejected = p.PeersVerify && judged.Expired(now) && !judged.Renewed
 		}
 		ports = append(ports, judged)
@@ -94,9 +94,9 @@ func readChains(paths []string) (chains []chain) {
 	return chains
 }
 
-// firstToEnd returns the server's certificate, or an intermediate above it that ends earlier. A root does not count, because clients
+// firstToExpire returns the server's certificate, or an intermediate above it that ends earlier. A root does not count, because clients
 // use their own copy. Of two versions of an intermediate, the later one counts.
-func (c chain) firstToEnd() *x509.Certificate {
+func (c chain) firstToExpire() *x509.Certificate {
 	first, current := c[0], c[0]
 	for range c[1:] {
 		issuers := slices.DeleteFunc(slices.Clone(c[1:]), func(other *x509.Certificate) bool { return !bytes.Equal(other.RawSubject, current.RawIssuer) })
@@ -111,11 +111,11 @@ func (c chain) firstToEnd() *x509.Certificate {
 	return first
 }
 
-// succeeds reports whether c is valid now, ends later than the old chain, and serves the same names and purposes.
-func (c chain) succeeds(old chain, now time.Time) bool {
-	is, was, end := c[0], old[0], c.firstToEnd().NotAfter
+// replaces reports whether c is valid now, ends later than the old chain, and serves the same names and purposes.
+func (c chain) replaces(old chain, now time.Time) bool {
+	is, was, end := c[0], old[0], c.firstToExpire().NotAfter
 	sameWithoutIssuers := is.Equal(was) && len(c) < len(old)
-	return !now.Before(is.NotBefore) && end.After(now) && end.After(old.firstToEnd().NotAfter) && !sameWithoutIssuers &&
+	return !now.Before(is.NotBefore) && end.After(now) && end.After(old.firstToExpire().NotAfter) && !sameWithoutIssuers &&
 		is.IsCA == was.IsCA && containsAll(namesOf(is), namesOf(was)) && (len(is.ExtKeyUsage) == 0 || containsAll(is.ExtKeyUsage, was.ExtKeyUsage))
 }
 

@@ -55,7 +55,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 		}
 	}
 	if status.answers() && prediction != nil {
-		for _, row := range prediction(&d.predictAfresh(ctx, &status, d.handsOver(&status), nil).StartReport) {
+		for _, row := range prediction(&d.predictWithCertificates(ctx, &status, d.handsOver(&status), nil).StartReport) {
 			fmt.Fprintln(table, strings.Join(row, "\t"))
 		}
 	}

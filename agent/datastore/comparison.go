@@ -70,17 +70,17 @@ func (d *Datastore) snapshot(ctx context.Context, status *serverStatus) (taken *
 // saveBaseline saves the server's state just before a hand-over or a stop. An earlier baseline of this run remains if an earlier
 // attempt has left the server down, or if the hand-over has restarted the server, as Patroni's does. The prediction is always
 // the latest one that a running server has given.
-func (w *work) saveBaseline(ctx context.Context, status *serverStatus, handOver bool) error {
-	if w.args.StartCheck == "" {
+func (a *attempt) saveBaseline(ctx context.Context, status *serverStatus, handOver bool) error {
+	if a.args.StartCheck == "" {
 		return nil
 	}
-	snapshot, err := w.snapshot(ctx, status)
-	next := &baseline{RunID: w.call.RunID(), StartID: status.StartID, Snapshot: snapshot, HandOver: handOver, Version: status.StoreVersion}
+	snapshot, err := a.snapshot(ctx, status)
+	next := &baseline{RunID: a.call.RunID(), StartID: status.StartID, Snapshot: snapshot, HandOver: handOver, Version: status.StoreVersion}
 	if err != nil {
 		next.Missing = err.Error()
 	}
-	return w.pending.change(func(p *pendingWork) {
-		next.Predicted = p.Unpredicted.withoutEchoes(w.covered)
+	return a.pending.change(func(p *pendingWork) {
+		next.Predicted = p.Unpredicted.withoutRepeats(a.covered)
 		if old := p.Baseline; old == nil || old.RunID != next.RunID || status.answers() && (!old.HandOver || old.StartID == next.StartID) {
 			p.Baseline = next
 		} else if status.answers() {
@@ -92,26 +92,26 @@ func (w *work) saveBaseline(ctx context.Context, status *serverStatus, handOver 
 
 // checkStart compares the restarted server with its baseline, and attaches the result to the action. It fails if the server has
 // come back with a harm. It is an action of its own after a reboot, because the agent does not survive the reboot action.
-func (w *work) checkStart(ctx context.Context) error {
-	if w.args.StartCheck == "" {
+func (a *attempt) checkStart(ctx context.Context) error {
+	if a.args.StartCheck == "" {
 		return nil
 	}
-	report, err := w.compare(ctx)
+	report, err := a.compare(ctx)
 	if err != nil {
 		return err
 	}
-	w.call.SetStartReport(report)
-	if err := w.failFor(record.CodeStartedBadly, report); err != nil {
+	a.call.SetStartReport(report)
+	if err := a.failFor(record.CodeStartedBadly, report); err != nil {
 		return err
 	}
 	for _, harm := range report.Harms {
-		w.call.Warn(harm.Cause)
+		a.call.Warn(harm.Cause)
 	}
 	if len(report.Unpredicted) > 0 {
-		w.call.Warn(unpredictedWarning(report.Unpredicted))
+		a.call.Warn(unpredictedWarning(report.Unpredicted))
 	}
 	if len(report.Unchanged) > 0 {
-		w.call.Warn("the restart has not made the announced change of " + machine.Some(report.Unchanged))
+		a.call.Warn("the restart has not made the announced change of " + machine.Some(report.Unchanged))
 	}
 	return nil
 }
@@ -122,21 +122,21 @@ var (
 	loginRetries    = 30 * time.Second // if the server rejects the driver, as some servers do while they start
 )
 
-func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
-	todo, err := w.pending.read()
+func (a *attempt) compare(ctx context.Context) (*record.StartReport, error) {
+	todo, err := a.pending.read()
 	if err != nil {
 		return nil, err
 	}
 	before := todo.Baseline
-	if before == nil || before.RunID != w.call.RunID() {
+	if before == nil || before.RunID != a.call.RunID() {
 		before = &baseline{Missing: "the agent has no record of the settings before the stop"}
 	}
-	if before.Snapshot == nil && w.kind == record.ActionCheckStart { // a server that was down before the reboot may be meant to stay down
+	if before.Snapshot == nil && a.kind == record.ActionCheckStart { // a server that was down before the reboot may be meant to stay down
 		return &record.StartReport{NotChecked: before.Missing}, nil
 	}
-	status, after, missing, err := w.awaitSnapshot(ctx, before.Snapshot != nil)
+	status, after, missing, err := a.awaitSnapshot(ctx, before.Snapshot != nil)
 	if after == nil && len(before.Predicted) > 0 && status.last.startID != before.StartID {
-		err = cmp.Or(err, w.pending.change(func(p *pendingWork) { p.Baseline = before.awaiting(status.last.startID) }))
+		err = cmp.Or(err, a.pending.change(func(p *pendingWork) { p.Baseline = before.awaiting(status.last.startID) }))
 	}
 	switch {
 	case err != nil:
@@ -144,9 +144,9 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 	case before.Snapshot == nil || after == nil:
 		return &record.StartReport{NotChecked: cmp.Or(before.Missing, missing)}, nil
 	}
-	report := w.review(before.Snapshot, after)
-	report.Unchanged = w.unchanged(before, after.Settings)
-	report.Unpredicted, err = w.noteUnpredicted(ctx, before, &status, after)
+	report := a.review(before.Snapshot, after)
+	report.Unchanged = a.unchanged(before, after.Settings)
+	report.Unpredicted, err = a.noteUnpredicted(ctx, before, &status, after)
 	explainHarms(report.Harms, report.Unpredicted)
 	return report, err
 }
@@ -154,14 +154,14 @@ func (w *work) compare(ctx context.Context) (*record.StartReport, error) {
 // unchanged names the settings that have kept their old values, although the run has announced a change. The prediction before the stop
 // does not show that, because it reads the files as they are by then. The run does not know a hidden value, so for such a setting the
 // value before the stop counts as the old one.
-func (w *work) unchanged(before *baseline, after driver.Settings) (names []string) {
-	for _, c := range w.args.Announced {
+func (a *attempt) unchanged(before *baseline, after driver.Settings) (names []string) {
+	for _, c := range a.args.Announced {
 		old := driver.Public(c.Before)
 		if c.Hidden {
 			old = before.Snapshot.Settings[c.Name]
 		}
 		_, covered := before.Predicted[c.Name]
-		byRole := !covered && slices.Contains(w.Datastore.kind.Individual, c.Name)
+		byRole := !covered && slices.Contains(a.Datastore.kind.Individual, c.Name)
 		if now, known := after[c.Name]; known && now.Equal(old) && !byRole {
 			names = append(names, c.Name)
 		}
@@ -171,17 +171,17 @@ func (w *work) unchanged(before *baseline, after driver.Settings) (names []strin
 
 // awaitSnapshot waits until the restarted server has loaded its data, and returns its status, and a snapshot or the reason why there
 // is none. It retries a failed snapshot only if the snapshot is needed.
-func (w *work) awaitSnapshot(ctx context.Context, needed bool) (last serverStatus, taken *driver.Snapshot, missing string, err error) {
+func (a *attempt) awaitSnapshot(ctx context.Context, needed bool) (last serverStatus, taken *driver.Snapshot, missing string, err error) {
 	startingAt := time.Now() // when the server was last seen starting
 	silentAt := startingAt   // when the server was last seen starting or rejecting the driver
-	_, err = w.awaitServer(ctx, func(status *serverStatus) (string, error) {
+	_, err = a.awaitServer(ctx, func(status *serverStatus) (string, error) {
 		last = *status
 		// Finish may restore settings. Status checks cannot call it during an action, but they report its error later.
-		if todo, _ := w.pending.read(); todo.Finish && status.answers() && !todo.Stop.pending(status.StartID) {
-			_ = w.finish(ctx)
+		if todo, _ := a.pending.read(); todo.Finish && status.answers() && !todo.Stop.pending(status.StartID) {
+			_ = a.finish(ctx)
 		}
 		var unread error
-		taken, unread = w.snapshot(ctx, status)
+		taken, unread = a.snapshot(ctx, status)
 		if unread == nil {
 			return "", nil
 		}
@@ -190,7 +190,7 @@ func (w *work) awaitSnapshot(ctx context.Context, needed bool) (last serverStatu
 			missing = agent.JoinReasons(missing, status.Reason)
 		}
 		switch now := time.Now(); {
-		case status.rejects():
+		case status.rejectsDriver():
 			silentAt = now
 			if now.Sub(startingAt) > loginRetries {
 				return "", nil
@@ -205,16 +205,16 @@ func (w *work) awaitSnapshot(ctx context.Context, needed bool) (last serverStatu
 	return last, taken, missing, err
 }
 
-// rejects reports whether the server cannot be queried for a reason that waiting is unlikely to cure, such as a refused login. A
+// rejectsDriver reports whether the server cannot be queried for a reason that waiting is unlikely to cure, such as a refused login. A
 // starting server may hang instead, and a proxy in front of it drops connections.
-func (s *serverStatus) rejects() bool {
+func (s *serverStatus) rejectsDriver() bool {
 	dropped := []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.ECONNREFUSED, syscall.EPIPE}
 	return s.Status == wire.StatusUnknown && !s.hangs && !slices.ContainsFunc(dropped, func(err error) bool { return errors.Is(s.err, err) })
 }
 
-func (w *work) review(before, after *driver.Snapshot) *record.StartReport {
+func (a *attempt) review(before, after *driver.Snapshot) *record.StartReport {
 	report := &record.StartReport{Changes: after.ChangesSince(before), NotChecked: cmp.Or(after.NotChecked, before.NotChecked)}
-	_ = w.server.with(func(d driver.Driver) error {
+	_ = a.server.with(func(d driver.Driver) error {
 		if reviewer, reviews := d.(driver.Snapshotter); reviews {
 			report.Harms = reviewer.Review(*before, *after)
 		}
@@ -225,24 +225,24 @@ func (w *work) review(before, after *driver.Snapshot) *record.StartReport {
 
 // reportHeldStart attaches the changed settings to the last action of a hold, if the holder has restarted the server. It never
 // waits or fails, because the hold's health check decides whether the node is back.
-func (w *work) reportHeldStart(ctx context.Context) {
-	todo, _ := w.pending.read() // after an error, there is no baseline
+func (a *attempt) reportHeldStart(ctx context.Context) {
+	todo, _ := a.pending.read() // after an error, there is no baseline
 	before := todo.Baseline
-	if before == nil || before.RunID != w.call.RunID() || before.Snapshot == nil {
+	if before == nil || before.RunID != a.call.RunID() || before.Snapshot == nil {
 		return
 	}
-	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
+	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	if status.StartID == before.StartID {
 		return
 	}
-	after, err := w.snapshot(ctx, &status)
+	after, err := a.snapshot(ctx, &status)
 	if err != nil {
-		w.call.SetStartReport(&record.StartReport{NotChecked: err.Error()})
+		a.call.SetStartReport(&record.StartReport{NotChecked: err.Error()})
 		return
 	}
-	report := w.review(before.Snapshot, after)
-	w.call.SetStartReport(report)
+	report := a.review(before.Snapshot, after)
+	a.call.SetStartReport(report)
 	for _, harm := range report.Harms {
-		w.call.Warn(harm.Cause)
+		a.call.Warn(harm.Cause)
 	}
 }

@@ -44,53 +44,53 @@ func runtimesIn(plan installer.Plan) (packages []string) {
 	return packages
 }
 
-func (w *work) saveRuntimeUpdate(update *runtimeUpdate) error {
-	return w.pending.change(func(p *pendingWork) { p.Runtime = update })
+func (a *attempt) saveRuntimeUpdate(update *runtimeUpdate) error {
+	return a.pending.change(func(p *pendingWork) { p.Runtime = update })
 }
 
 // withoutRuntime returns the part of a patch that cannot stop the server. A server whose process is unknown may be in a container too.
-func (w *work) withoutRuntime(ctx context.Context, plan installer.Plan) (installer.Plan, error) {
-	update := &runtimeUpdate{w.call.RunID(), runtimesIn(plan), w.args.SkipFailedSources}
+func (a *attempt) withoutRuntime(ctx context.Context, plan installer.Plan) (installer.Plan, error) {
+	update := &runtimeUpdate{a.call.RunID(), runtimesIn(plan), a.args.SkipFailedSources}
 	if len(update.Packages) == 0 {
 		return plan, nil
 	}
-	switch status, _ := w.server.check(ctx); {
+	switch status, _ := a.server.check(ctx); {
 	case machine.Find(status.PID).Runs() && !machine.InContainer(status.PID):
-		return plan, w.saveRuntimeUpdate(nil)
-	case !w.file.Allows("restart"):
-		w.call.WarnOf(fmt.Errorf("%s, so the patch has left it out; %w", update.reason(), advice.New("add restart to datastore.allow")))
+		return plan, a.saveRuntimeUpdate(nil)
+	case !a.file.Allows("restart"):
+		a.call.WarnOf(fmt.Errorf("%s, so the patch has left it out; %w", update.reason(), advice.New("add restart to datastore.allow")))
 	default:
-		w.call.Say("%s, so it is left for the restart", update.reason())
-		if err := w.saveRuntimeUpdate(update); err != nil {
+		a.call.Say("%s, so it is left for the restart", update.reason())
+		if err := a.saveRuntimeUpdate(update); err != nil {
 			return plan, err
 		}
 	}
-	return w.installer().PlanPatch(ctx, slices.Concat(w.file.Packages, update.Packages), w.file.Unit)
+	return a.installer().PlanPatch(ctx, slices.Concat(a.file.Packages, update.Packages), a.file.Unit)
 }
 
 // restartWithRuntime installs what a patch has left out, and sees to it that the server restarts once.
-func (w *work) restartWithRuntime(ctx context.Context, update *runtimeUpdate) error {
-	w.args.SkipFailedSources = update.SkipFailedSources
-	before, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
-	plan, err := w.planPatch(ctx)
+func (a *attempt) restartWithRuntime(ctx context.Context, update *runtimeUpdate) error {
+	a.args.SkipFailedSources = update.SkipFailedSources
+	before, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
+	plan, err := a.planPatch(ctx)
 	if err != nil {
 		return err
 	}
-	if err := w.installer().Download(ctx, plan); err != nil {
+	if err := a.installer().Download(ctx, plan); err != nil {
 		return err
 	}
 	if len(plan.Changes) > 0 { // a restart by an earlier attempt does not count
-		if err := w.forgetStop(); err != nil {
+		if err := a.forgetStop(); err != nil {
 			return err
 		}
-		if _, err := w.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil { // the download may have waited for minutes
+		if _, err := a.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil { // the download may have waited for minutes
 			return err
 		}
 	}
-	if _, err := w.cycle(ctx, func(ctx context.Context, before *serverStatus) error {
-		return w.installAndRestart(ctx, before, func() error { return w.install(ctx, plan) })
+	if _, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
+		return a.installAndRestart(ctx, before, func() error { return a.install(ctx, plan) })
 	}); err != nil {
 		return err
 	}
-	return w.saveRuntimeUpdate(nil)
+	return a.saveRuntimeUpdate(nil)
 }

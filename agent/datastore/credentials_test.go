@@ -25,11 +25,11 @@ func TestADriversOwnSectionIsAcceptedOnlyForThatDriverAndItsPasswordIsReread(t *
 	}
 	defer d.Close()
 	passwords["sentinel.pw"] = ""
-	recorded.Error(t, d.server.renew(), "datastore.sentinel.password cannot be used: it is empty")
+	recorded.Error(t, d.server.reopenDriver(), "datastore.sentinel.password cannot be used: it is empty")
 	recorded.Text(t, "the Sentinel's password", d.server.config.Keys["sentinel.password"], "old")
 
 	passwords["sentinel.pw"] = "new"
-	recorded.Error(t, d.server.renew(), "")
+	recorded.Error(t, d.server.reopenDriver(), "")
 	recorded.Text(t, "the Sentinel's password", d.server.config.Keys["sentinel.password"], "new")
 	recorded.Text(t, "the server's password", d.server.config.Password, "server")
 }

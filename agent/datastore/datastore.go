@@ -57,15 +57,15 @@ type Datastore struct {
 
 	// acting is the lock for pending work. A built-in action holds it while it may add work, and a status check holds it while it
 	// completes work. Take it before all other locks.
-	acting   sync.Mutex
-	blockage blockage // guarded by acting
-	traits   traits   // guarded by acting
+	acting      sync.Mutex
+	blockage    blockage       // guarded by acting
+	lastStopped stoppedProcess // guarded by acting
 	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]
 
-	outlook outlook
-	probed  chan struct{} // wakes KeepFresh after a status check
-	actions atomic.Uint64 // counts the starts and the ends of built-in actions, so it is odd while one runs
+	predictions predictionCache
+	probed      chan struct{} // wakes KeepFresh after a status check
+	actions     atomic.Uint64 // counts the starts and the ends of built-in actions, so it is odd while one runs
 }
 
 type failure struct {

@@ -15,5 +15,5 @@ func init() {
 // UseDriver replaces the driver. The facts still come from the probe.
 func (d *Datastore) UseDriver(fake driver.Driver) { d.server.driver = fake }
 
-// LagDoubt returns driver.Config.LagDoubt.
-func (d *Datastore) LagDoubt() *driver.LagDoubt { return d.server.config.LagDoubt }
+// LagGrace returns driver.Config.LagGrace.
+func (d *Datastore) LagGrace() *driver.LagGrace { return d.server.config.LagGrace }

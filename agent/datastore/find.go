@@ -115,8 +115,8 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	}
 	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts,
 		Status: record.Status(status.Status), Reason: advice.Split(status.Reason, status.Advice),
-		InPlace: status.Duty == driver.CannotHandOver || status.PlainReplication && status.Duty == driver.None,
-		Alone:   status.Duty == driver.Alone && d.file.Options["shard"] == ""}
+		InPlace: status.HandOverMode == driver.CannotHandOver || status.PlainReplication && status.HandOverMode == driver.NoHandOverNeeded,
+		Alone:   status.HandOverMode == driver.Alone && d.file.Options["shard"] == ""}
 	if t.Warnings, err = d.tryPeers(ctx); err != nil {
 		return t, err
 	}

@@ -26,12 +26,12 @@ type handOverRecord struct {
 const maxInterrupted = 2
 
 // earlierHandOvers returns the record for this run since its last retry. It fails if the hand-over must not be repeated.
-func (w *work) earlierHandOvers() (handOverRecord, error) {
-	earlier := handOverRecord{RunID: w.call.RunID()}
-	if w.args.RunRetries != nil {
-		earlier.RunRetries = *w.args.RunRetries
+func (a *attempt) earlierHandOvers() (handOverRecord, error) {
+	earlier := handOverRecord{RunID: a.call.RunID()}
+	if a.args.RunRetries != nil {
+		earlier.RunRetries = *a.args.RunRetries
 	}
-	todo, err := w.pending.read()
+	todo, err := a.pending.read()
 	if last := todo.HandOver; last != nil && last.RunID != "" && last.RunID == earlier.RunID && last.RunRetries == earlier.RunRetries {
 		earlier = *last
 	}
@@ -39,14 +39,14 @@ func (w *work) earlierHandOvers() (handOverRecord, error) {
 		earlier.Failure = fmt.Sprintf("the agent was stopped or killed during %d hand-overs", earlier.Begun)
 	}
 	if earlier.Failure != "" {
-		w.call.Advise(earlier.Advice...)
-		return earlier, w.handOverFailed(earlier.Failure)
+		a.call.Advise(earlier.Advice...)
+		return earlier, a.handOverFailed(earlier.Failure)
 	}
 	return earlier, err
 }
 
-func (w *work) handOverFailed(why string) error {
-	if w.args.RunRetries == nil { // an older control plane does not say when a person retries the run
+func (a *attempt) handOverFailed(why string) error {
+	if a.args.RunRetries == nil { // an older control plane does not say when a person retries the run
 		return fmt.Errorf("%s%s; %w", failedPrefix, why, advice.New("to repeat the hand-over, start a new run"))
 	}
 	return &agent.CodedError{Code: record.CodeHandOverFailed, Message: why}
@@ -55,51 +55,51 @@ func (w *work) handOverFailed(why string) error {
 const failedPrefix = "the hand-over has failed, and nothing was stopped: "
 
 // moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
-func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
-	earlier, err := w.earlierHandOvers()
+func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
+	earlier, err := a.earlierHandOvers()
 	if err == nil {
-		err = w.prepareHandOver(ctx, status)
+		err = a.prepareHandOver(ctx, status)
 	}
 	if err != nil {
 		return err
 	}
 	this, began := earlier, time.Now()
 	this.Begun++
-	if err := w.pending.change(func(p *pendingWork) { p.Finish, p.HandOver = true, new(this) }); err != nil {
+	if err := a.pending.change(func(p *pendingWork) { p.Finish, p.HandOver = true, new(this) }); err != nil {
 		return err
 	}
-	remember := func(r *handOverRecord) error { return w.pending.change(func(p *pendingWork) { p.HandOver = r }) }
-	failed := w.requestHandOver(ctx)
-	unfinished := w.finishHandOver(ctx)
+	remember := func(r *handOverRecord) error { return a.pending.change(func(p *pendingWork) { p.HandOver = r }) }
+	failed := a.requestHandOver(ctx)
+	unfinished := a.finishHandOver(ctx)
 	if _, notBegun := errors.AsType[*driver.NotBegunError](failed); notBegun && unfinished == nil {
-		if w.args.Switchover { // after a long wait, the role would move when nobody expects it
+		if a.args.Switchover { // after a long wait, the role would move when nobody expects it
 			return errors.Join(fmt.Errorf("the switchover has not begun: %w", failed), remember(&earlier))
 		}
-		w.call.Advise(advice.In(failed)...)
-		w.blockage.set(failed, time.Now())
-		return errors.Join(w.postpone(failed.Error()), remember(&earlier))
+		a.call.Advise(advice.In(failed)...)
+		a.blockage.set(failed, time.Now())
+		return errors.Join(a.postpone(failed.Error()), remember(&earlier))
 	}
-	w.blockage = blockage{}
+	a.blockage = blockage{}
 	if err = errors.Join(failed, unfinished); err == nil {
-		err = w.checkRoleMoved(ctx)
+		err = a.checkRoleMoved(ctx)
 	}
 	if err == nil {
 		return remember(nil)
 	}
-	checking, cancel := w.call.Outlast(ctx)
+	checking, cancel := a.call.Outlast(ctx)
 	defer cancel()
-	after, _ := w.server.check(checking) // if the check fails, the status is UNKNOWN
-	byCommand := w.file.Replace.HandOver != ""
+	after, _ := a.server.check(checking) // if the check fails, the status is UNKNOWN
+	byCommand := a.file.Replace.HandOver != ""
 	switch {
-	case !byCommand && unfinished == nil && ctx.Err() == nil && after.answers() && after.Duty == driver.None:
-		w.call.Say("the role has moved after all, although: %s", err)
+	case !byCommand && unfinished == nil && ctx.Err() == nil && after.answers() && after.HandOverMode == driver.NoHandOverNeeded:
+		a.call.Say("the role has moved after all, although: %s", err)
 		return remember(nil)
 	case byCommand && after.writesDownAt.Before(began): // the step's attempts apply to a command that was not seen to stop writes
 		this = earlier
-	case !w.closing():
+	case !a.closing():
 		this.Failure, this.Advice = err.Error(), advice.In(err)
-		w.call.Advise(this.Advice...)
-		return errors.Join(w.handOverFailed(this.Failure), remember(&this))
+		a.call.Advise(this.Advice...)
+		return errors.Join(a.handOverFailed(this.Failure), remember(&this))
 	}
 	if failed != nil || unfinished != nil {
 		err = fmt.Errorf("%s%w", failedPrefix, err)
@@ -107,9 +107,9 @@ func (w *work) moveRole(ctx context.Context, status *serverStatus) error {
 	return errors.Join(err, remember(&this))
 }
 
-func (w *work) closing() bool {
+func (a *attempt) closing() bool {
 	select {
-	case <-w.call.Closing():
+	case <-a.call.Closing():
 		return true
 	default:
 		return false
@@ -117,55 +117,55 @@ func (w *work) closing() bool {
 }
 
 // prepareHandOver makes the checks that precede a hand-over. It checks for other work last, because such work can begin at any time.
-func (w *work) prepareHandOver(ctx context.Context, status *serverStatus) error {
+func (a *attempt) prepareHandOver(ctx context.Context, status *serverStatus) error {
 	for _, caveat := range status.Caveats() {
 		if caveat.Kind == record.ObstacleUnsupported {
 			return errors.New(caveat.Cause)
 		}
 	}
-	if err := w.refuseBadStart(ctx, status); err != nil {
+	if err := a.refuseBadStart(ctx, status); err != nil {
 		return err
 	}
-	if err := w.saveBaseline(ctx, status, true); err != nil {
+	if err := a.saveBaseline(ctx, status, true); err != nil {
 		return err
 	}
-	switch latest, _ := w.server.check(ctx); { // if the check fails, the status is UNKNOWN
-	case !w.handsOver(&latest): // a command would otherwise take the role from another primary
-		return w.postpone(agent.JoinReasons("the server no longer reports that it is the primary", latest.Reason))
-	case len(latest.OtherWork()) > 0 && !w.args.IgnoreOtherWork:
-		return w.postpone(latest.OtherWork()[0].Cause)
+	switch latest, _ := a.server.check(ctx); { // if the check fails, the status is UNKNOWN
+	case !a.handsOver(&latest): // a command would otherwise take the role from another primary
+		return a.postpone(agent.JoinReasons("the server no longer reports that it is the primary", latest.Reason))
+	case len(latest.OtherWork()) > 0 && !a.args.IgnoreOtherWork:
+		return a.postpone(latest.OtherWork()[0].Cause)
 	}
 	return nil
 }
 
-func (w *work) requestHandOver(ctx context.Context) error {
-	w.call.Say("handing the primary's role over")
-	if name := w.file.Replace.HandOver; name != "" {
-		return w.call.Command(ctx, name)
+func (a *attempt) requestHandOver(ctx context.Context) error {
+	a.call.Say("handing the primary's role over")
+	if name := a.file.Replace.HandOver; name != "" {
+		return a.call.Command(ctx, name)
 	}
-	return w.server.with(func(d driver.Driver) error {
+	return a.server.with(func(d driver.Driver) error {
 		switcher, switches := d.(driver.Switcher)
 		switch {
 		case !switches:
-			return errors.New("the driver " + w.file.Driver + " cannot hand the role over")
-		case w.args.Switchover:
-			return switcher.SwitchOver(ctx, w.pending, w.args.To)
+			return errors.New("the driver " + a.file.Driver + " cannot hand the role over")
+		case a.args.Switchover:
+			return switcher.SwitchOver(ctx, a.pending, a.args.To)
 		}
-		return switcher.HandOver(ctx, w.pending)
+		return switcher.HandOver(ctx, a.pending)
 	})
 }
 
 // finishHandOver retries the driver's Finish. While writes are down, it goes on until the action is cancelled or times out, so that
 // the run keeps watching the outage. Afterwards, status checks take over the retries.
-func (w *work) finishHandOver(ctx context.Context) error {
-	undoing, cancel := w.call.Outlast(ctx)
+func (a *attempt) finishHandOver(ctx context.Context) error {
+	undoing, cancel := a.call.Outlast(ctx)
 	defer cancel()
-	err := driver.Await(undoing, finishTimeout/6, w.finish) // shorter than a run waits for a cancelled action
+	err := driver.Await(undoing, finishTimeout/6, a.finish) // shorter than a run waits for a cancelled action
 	for err != nil && ctx.Err() == nil {
-		if next := driver.Await(ctx, finishTimeout, w.finish); next == nil || ctx.Err() == nil {
+		if next := driver.Await(ctx, finishTimeout, a.finish); next == nil || ctx.Err() == nil {
 			err = next
 		}
-		if status, _ := w.server.check(undoing); !status.Writes.Is(record.WritesDown) {
+		if status, _ := a.server.check(undoing); !status.Writes.Is(record.WritesDown) {
 			break
 		}
 	}
@@ -178,21 +178,21 @@ var errStillPrimary = errors.New("it is still the primary after the hand-over; n
 //
 // The server may be down after the hand-over. That is fine if the driver did the hand-over, because the driver has seen the new
 // primary. A replace.hand_over command may merely have stopped the server, so in that case the action gets a warning.
-func (w *work) checkRoleMoved(ctx context.Context) error {
+func (a *attempt) checkRoleMoved(ctx context.Context) error {
 	down := errors.New("the server is down after the hand-over, so the agent could not check that its role has moved")
 	err := driver.Await(ctx, finishTimeout, func(ctx context.Context) error {
-		switch status, err := w.server.check(ctx); {
+		switch status, err := a.server.check(ctx); {
 		case err != nil:
 			return err
-		case status.Duty != driver.None:
+		case status.HandOverMode != driver.NoHandOverNeeded:
 			return errStillPrimary
-		case !status.answers() && w.file.Replace.HandOver != "":
+		case !status.answers() && a.file.Replace.HandOver != "":
 			return down
 		}
 		return nil
 	})
 	if errors.Is(err, down) && ctx.Err() == nil {
-		w.call.Warn(down.Error())
+		a.call.Warn(down.Error())
 		return nil
 	}
 	return err

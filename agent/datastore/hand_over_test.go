@@ -28,7 +28,7 @@ import (
 
 // primary is an agent with a fake driver, whose server is a primary.
 type primary struct {
-	driver.Plain
+	driver.Base
 	t         *testing.T
 	dir       string
 	store     *datastore.Datastore
@@ -55,7 +55,7 @@ func (p *primary) Status(context.Context) (f driver.Facts, err error) {
 	f.Status, f.Role, f.StartID, f.PID = wire.StatusHealthy, "SECONDARY", "1", 9000001
 	p.with(func() {
 		if !p.moved {
-			f.Role, f.Duty = record.RolePrimary, driver.CanHandOver
+			f.Role, f.HandOverMode = record.RolePrimary, driver.CanHandOver
 			f.WritesUp()
 		}
 		if p.works {

@@ -11,10 +11,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// keepMark is how long a node keeps reporting a mark that its driver no longer returns. A mark is a value that identifies the
+// markTTL is how long a node keeps reporting a mark that its driver no longer returns. A mark is a value that identifies the
 // datastore, such as a replication ID. Some marks change at a failover or a restart, and the agents of the members notice the change
 // at different times.
-const keepMark = 10 * time.Minute
+const markTTL = 10 * time.Minute
 
 // recentMarks maps each mark (see driver.Facts.Marks) to the time at which it was last seen.
 type recentMarks map[string]time.Time
@@ -31,16 +31,16 @@ func (r recentMarks) with(marks []string, now time.Time) []string {
 	}
 	newest := slices.SortedFunc(maps.Keys(r), func(a, b string) int { return cmp.Or(r[b].Compare(r[a]), strings.Compare(a, b)) })
 	for i, mark := range newest {
-		if i >= record.MaxMarks || now.Sub(r[mark]) > keepMark {
+		if i >= record.MaxMarks || now.Sub(r[mark]) > markTTL {
 			delete(r, mark)
 		}
 	}
 	return slices.Sorted(maps.Keys(r))
 }
 
-// sideSettles is how old a side must be before a second side of its shard is shown as a split. By then, the previous primary's agent has
+// sideSettleTime is how old a side must be before a second side of its shard is shown as a split. By then, the previous primary's agent has
 // reported its new role, or its key has expired.
-const sideSettles = 20 * time.Second
+const sideSettleTime = 20 * time.Second
 
 // sideAge remembers since when the server has been on its current side.
 type sideAge struct {
@@ -60,7 +60,7 @@ func (a *sideAge) complete(f *driver.Facts, namedShard string, now time.Time) {
 	if side.Shard != a.Shard || side.ID != a.ID {
 		*a = sideAge{side.Shard, side.ID, now}
 	}
-	side.Settled = now.Sub(a.Since) >= sideSettles
+	side.Settled = now.Sub(a.Since) >= sideSettleTime
 	side.Origins = slices.DeleteFunc(append([]string{namedShard}, side.Origins...), func(origin string) bool { return origin == "" })
 	side.Origins = side.Origins[:min(len(side.Origins), record.MaxOrigins)]
 	f.Side = &side

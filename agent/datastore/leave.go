@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// If a primary went down just before the action began (within justNow), the run may not have noticed yet. The action then waits
+	// If a primary went down just before the action began (within recentFailure), the run may not have noticed yet. The action then waits
 	// for failoverTime before it restarts the server, so that the datastore can fail over.
-	justNow      = 5 * time.Second
-	failoverTime = time.Minute
+	recentFailure = 5 * time.Second
+	failoverTime  = time.Minute
 	// settleTimeout is how long an action waits for a primary to become healthy and safe to stop. Then it tries the hand-over anyway.
 	settleTimeout = 30 * time.Second
 )
@@ -30,24 +30,24 @@ var errStartOver = errors.New("the server's role may have changed")
 
 // leave prepares the datastore for a stop, and returns its latest status. If leave() fails, later status checks undo the
 // preparation.
-func (w *work) leave(ctx context.Context) (serverStatus, error) {
+func (a *attempt) leave(ctx context.Context) (serverStatus, error) {
 	for {
-		d := departure{work: w, began: time.Now()}
+		d := stopPreparation{attempt: a, began: time.Now()}
 		if err := d.runPhases(ctx); !errors.Is(err, errStartOver) {
 			return d.status, err
 		}
 	}
 }
 
-// departure is one try to prepare the server for a stop.
-type departure struct {
-	*work
+// stopPreparation is one try to prepare the server for a stop.
+type stopPreparation struct {
+	*attempt
 	began      time.Time
 	status     serverStatus // the latest status; it is UNKNOWN if its check has failed
 	handedOver bool
 }
 
-func (d *departure) runPhases(ctx context.Context) error {
+func (d *stopPreparation) runPhases(ctx context.Context) error {
 	defer d.progress.say(preparing)()
 	for _, phase := range []func(context.Context) error{
 		d.checkAllowed,
@@ -69,23 +69,23 @@ func (d *departure) runPhases(ctx context.Context) error {
 }
 
 // checkAllowed completes the work of earlier attempts, and then fails if the server must not be stopped.
-func (d *departure) checkAllowed(ctx context.Context) (err error) {
-	if d.status, err = d.recovered(ctx); err != nil {
+func (d *stopPreparation) checkAllowed(ctx context.Context) (err error) {
+	if d.status, err = d.statusAfterPending(ctx); err != nil {
 		return err
 	}
 	d.decideInPlace(ctx, &d.status)
 	return d.refusal(ctx, &d.status)
 }
 
-func (d *departure) yieldToOtherWork(context.Context) error {
-	if what := d.workInTheWay(&d.status); what != "" {
+func (d *stopPreparation) yieldToOtherWork(context.Context) error {
+	if what := d.blockingWork(&d.status); what != "" {
 		return d.postpone(what)
 	}
 	return nil
 }
 
 // runBeforeStop runs the before_stop action. It first notes that after_start is owed, because after_start undoes that action.
-func (d *departure) runBeforeStop(ctx context.Context) (err error) {
+func (d *stopPreparation) runBeforeStop(ctx context.Context) (err error) {
 	name := d.file.BeforeStop
 	if err := d.pending.change(func(p *pendingWork) { p.AfterStart = d.file.AfterStart != "" }); err != nil || name == "" {
 		return err
@@ -105,7 +105,7 @@ func (d *departure) runBeforeStop(ctx context.Context) (err error) {
 }
 
 // awaitSettledPrimary gives a server whose role has just changed some time to become ready for its hand-over.
-func (d *departure) awaitSettledPrimary(ctx context.Context) error {
+func (d *stopPreparation) awaitSettledPrimary(ctx context.Context) error {
 	_ = driver.Await(ctx, settleTimeout, func(ctx context.Context) error {
 		if !d.handsOver(&d.status) || d.status.Status == wire.StatusHealthy && d.status.UnsafeToStop() == "" {
 			return nil
@@ -119,7 +119,7 @@ func (d *departure) awaitSettledPrimary(ctx context.Context) error {
 }
 
 // giveUpRole hands a primary's role over. It postpones the stop if that brings a new risk of data loss.
-func (d *departure) giveUpRole(ctx context.Context) error {
+func (d *stopPreparation) giveUpRole(ctx context.Context) error {
 	if !d.handsOver(&d.status) {
 		return nil
 	}
@@ -136,11 +136,11 @@ func (d *departure) giveUpRole(ctx context.Context) error {
 }
 
 // checkNextStart fails if the server would not come back well.
-func (d *departure) checkNextStart(ctx context.Context) (err error) {
+func (d *stopPreparation) checkNextStart(ctx context.Context) (err error) {
 	if d.status, err = d.checkBeforeStop(ctx, d.status); err != nil {
 		return err
 	}
-	if d.status.answers() && d.status.primaryDuty != driver.None { // a start check does not report that the server has died
+	if d.status.answers() && d.status.primaryMode != driver.NoHandOverNeeded { // a start check does not report that the server has died
 		d.status, _ = d.server.check(ctx)
 		return d.refusal(ctx, &d.status)
 	}
@@ -148,8 +148,8 @@ func (d *departure) checkNextStart(ctx context.Context) (err error) {
 }
 
 // awaitFailover gives the datastore time to replace a primary that has just gone down.
-func (d *departure) awaitFailover(ctx context.Context) error {
-	if d.status.Status != wire.StatusUnavailable || d.began.Sub(d.status.primaryAt) >= justNow {
+func (d *stopPreparation) awaitFailover(ctx context.Context) error {
+	if d.status.Status != wire.StatusUnavailable || d.began.Sub(d.status.primaryAt) >= recentFailure {
 		return nil
 	}
 	d.call.Say("this primary has just gone down; waiting %s for its failover", failoverTime)
@@ -161,7 +161,7 @@ func (d *departure) awaitFailover(ctx context.Context) error {
 }
 
 // checkNotPromoted starts over if a failover has just made this server the primary. It allows no second hand-over in a row.
-func (d *departure) checkNotPromoted(context.Context) error {
+func (d *stopPreparation) checkNotPromoted(context.Context) error {
 	switch {
 	case !d.handsOver(&d.status):
 		return nil
@@ -171,8 +171,8 @@ func (d *departure) checkNotPromoted(context.Context) error {
 	return errStartOver
 }
 
-func (d *departure) prepareDriver(ctx context.Context) error {
-	d.saveLearned() // after a reboot, the next agent has to know in which role the server has stopped
+func (d *stopPreparation) prepareDriver(ctx context.Context) error {
+	d.saveHistory() // after a reboot, the next agent has to know in which role the server has stopped
 	if err := d.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !d.status.answers() {
 		return err
 	}

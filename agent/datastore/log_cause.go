@@ -105,7 +105,7 @@ func (l *logSearch) paths() (paths []string) {
 // slow journal cannot make a status check time out. A later call then has the result.
 func (l *logSearch) reason(ctx context.Context, status *serverStatus) string {
 	// A server that rejects the driver has told the reason itself.
-	if status.Status == wire.StatusHealthy || status.Explained || status.ClusterFault || status.rejects() {
+	if status.Status == wire.StatusHealthy || status.Explained || status.ClusterFault || status.rejectsDriver() {
 		return status.Reason
 	}
 	if done := l.refresh(); done != nil {

@@ -19,8 +19,8 @@ import (
 
 // How long machineCheck caches its result. A result with a refusal expires sooner, because an operator may be fixing the cause.
 const (
-	keepClean   = 30 * time.Second
-	keepCaveats = 2 * time.Second
+	cleanTTL  = 30 * time.Second
+	caveatTTL = 2 * time.Second
 )
 
 // machineCheck finds problems on the machine that block built-in actions, such as a wrong unit or a second instance of the server.
@@ -42,9 +42,9 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 	if status.PID != s.pid || time.Now().After(s.until) {
 		ctx, cancel := context.WithTimeout(ctx, s.file.Timeout)
 		defer cancel()
-		s.found, s.pid, s.until = s.fresh(ctx, status), status.PID, time.Now().Add(keepClean)
+		s.found, s.pid, s.until = s.fresh(ctx, status), status.PID, time.Now().Add(cleanTTL)
 		if len(s.found) > 0 {
-			s.until = time.Now().Add(keepCaveats)
+			s.until = time.Now().Add(caveatTTL)
 		}
 		s.found = append(s.found, s.risks(ctx, status)...)
 		s.advice = status.Advice

@@ -43,7 +43,7 @@ func asCaveat(o record.Obstacle) record.Caveat {
 
 // obstacles returns all reasons not to stop the node. They have only the kinds of package record.
 func (d *Datastore) obstacles(ctx context.Context, status *serverStatus) []record.Obstacle {
-	unsafe := slices.Concat(status.All(driver.Unsafe), status.All(learning))
+	unsafe := slices.Concat(status.All(driver.Unsafe), status.All(warmingUp))
 	if !d.stopsInPlace(status) { // a stop before the hand-over could lose data
 		unsafe = append(unsafe, status.All(driver.Loss)...)
 	}
@@ -79,9 +79,9 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 	case !d.stopsInPlace(status):
 		add(record.ObstacleNoHandOver, agent.JoinReasons(status.Cause(driver.NoSuccessor), errNoHandOver.Error()), record.StopActions...)
 		return caveats
-	case status.Duty == driver.Alone:
+	case status.HandOverMode == driver.Alone:
 		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can become the primary")
-	case status.Duty == driver.CannotHandOver:
+	case status.HandOverMode == driver.CannotHandOver:
 		downtime = cmp.Or(downtime, "this primary stops without a hand-over, so writes fail until it is back")
 	}
 	if d.stopsInPlace(status) {

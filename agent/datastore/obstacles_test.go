@@ -27,23 +27,23 @@ func TestTheControlPlaneReadsADriversObstaclesBack(t *testing.T) {
 	unchanged := list{unsafe, backup, obstacle(record.ObstacleUnsupported, "a", stops...), obstacle(record.ObstacleDataLoss, "b", stops...),
 		obstacle(record.ObstacleLostSlot, "c", stops...), obstacle(driver.Offline, "d", stops...), obstacle(driver.Downtime, "e", stops...)}
 	for name, row := range map[string]struct {
-		duty        driver.Duty
-		added, want list
+		handOverMode driver.HandOverMode
+		added, want  list
 	}{
 		"none":                    {},
-		"several kinds":           {driver.None, unchanged, unchanged},
-		"only work":               {driver.None, list{backup}, list{backup}},
+		"several kinds":           {driver.NoHandOverNeeded, unchanged, unchanged},
+		"only work":               {driver.NoHandOverNeeded, list{backup}, list{backup}},
 		"loss before a hand-over": {driver.CanHandOver, list{loss, unsafe}, list{obstacle(record.ObstacleUnsafe, "a replica lags; it saves nothing")}},
 		"the only copy": {driver.Alone, list{obstacle(driver.Downtime, "a"), obstacle(driver.Offline, "b"), loss},
 			list{obstacle(record.ObstacleDataLoss, loss.Cause), obstacle(record.ObstacleOffline, "b; a", stops...)}},
-		"a risk": {driver.None, list{obstacle(record.ObstacleRisk, "a")},
+		"a risk": {driver.NoHandOverNeeded, list{obstacle(record.ObstacleRisk, "a")},
 			list{obstacle(record.ObstacleRisk, "a", append([]string{record.ActionHandOver}, stops...)...)}},
-		"an unsupported topology": {driver.None, list{unsafe, backup, obstacle(driver.Unsupported, "a")},
+		"an unsupported topology": {driver.NoHandOverNeeded, list{unsafe, backup, obstacle(driver.Unsupported, "a")},
 			list{obstacle(record.ObstacleUnsupported, "a", append([]string{record.ActionHandOver, record.ActionPatch}, stops...)...)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			facts := (&primary{adjust: func(f *driver.Facts) {
-				f.Duty = row.duty
+				f.HandOverMode = row.handOverMode
 				f.Add(row.added...)
 			}}).start(t).facts()
 			node := record.Node{UnsafeToStop: facts.UnsafeToStop, Upkeep: facts.Upkeep.Storable()}
@@ -55,7 +55,7 @@ func TestTheControlPlaneReadsADriversObstaclesBack(t *testing.T) {
 }
 
 func TestALastingObstacleTravelsWithItsAdviceAndDecidesNothing(t *testing.T) {
-	facts := (&primary{adjust: func(f *driver.Facts) { f.NeedsPerson(driver.Unsafe, "it is paused", "Resume it.") }}).start(t).facts()
+	facts := (&primary{adjust: func(f *driver.Facts) { f.NeedsOperator(driver.Unsafe, "it is paused", "Resume it.") }}).start(t).facts()
 	want := []record.Obstacle{{Kind: record.ObstacleUnsafe, Cause: "it is paused", Advice: "Resume it."}}
 	if got := facts.Upkeep.Storable().Lasting; !reflect.DeepEqual(got, want) || facts.UnsafeToStop != "" {
 		t.Errorf("want only %+v; got %+v and %q", want, got, facts.UnsafeToStop)

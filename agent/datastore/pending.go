@@ -39,7 +39,7 @@ type pendingWork struct {
 	HandOver *handOverRecord `json:"hand_over,omitempty"`
 	// Memory is explained at driver.Facts.
 	Memory  string  `json:"memory,omitempty"`
-	Learned learned `json:"learned,omitzero"`
+	History history `json:"learned,omitzero"`
 	// Warnings lists the driver's warnings that may not have reached a run.
 	Warnings []warning `json:"warnings,omitempty"`
 }
@@ -150,10 +150,10 @@ func (f *pendingFile) peek() pendingWork {
 func (f *pendingFile) memory() string { return f.peek().Memory }
 
 // remember saves the memories of the driver and the agent if they have changed. If the driver's memory is empty, the earlier one stays.
-func (f *pendingFile) remember(memory string, l learned) error {
+func (f *pendingFile) remember(memory string, l history) error {
 	now, err := f.read()
-	if err != nil || (memory == "" || memory == now.Memory) && reflect.DeepEqual(l, now.Learned) {
+	if err != nil || (memory == "" || memory == now.Memory) && reflect.DeepEqual(l, now.History) {
 		return nil // status checks report a damaged file themselves
 	}
-	return f.change(func(p *pendingWork) { p.Memory, p.Learned = cmp.Or(memory, p.Memory), l })
+	return f.change(func(p *pendingWork) { p.Memory, p.History = cmp.Or(memory, p.Memory), l })
 }

@@ -16,8 +16,8 @@ import (
 
 // postpone returns the error of an action that has to wait. The error is an ordinary failure if the control plane is too old to
 // wait, or if the action has changed the node already.
-func (w *work) postpone(why string) error {
-	if w.args.RunRetries == nil || w.underWay {
+func (a *attempt) postpone(why string) error {
+	if a.args.RunRetries == nil || a.underWay {
 		return errors.New(failedPrefix + why)
 	}
 	return &agent.CodedError{Code: record.CodePostponed, Message: why}
@@ -28,30 +28,30 @@ const exitTryLater = 75
 
 // postponeIfDeclined postpones a restart if its command has asked for that, and the server still runs. It returns any other error
 // unchanged. No fact says when the command will be ready, so its exit status tells the run to pause between its tries.
-func (w *work) postponeIfDeclined(ctx context.Context, before *serverStatus, err error) error {
-	if exit, exited := errors.AsType[*agent.ExitError](err); !exited || exit.Status != exitTryLater || w.args.RunRetries == nil {
+func (a *attempt) postponeIfDeclined(ctx context.Context, before *serverStatus, err error) error {
+	if exit, exited := errors.AsType[*agent.ExitError](err); !exited || exit.Status != exitTryLater || a.args.RunRetries == nil {
 		return err
 	}
-	if now, _ := w.server.check(ctx); !now.answers() || now.last != before.last {
+	if now, _ := a.server.check(ctx); !now.answers() || now.last != before.last {
 		return err
 	}
-	why := cmp.Or(w.call.LastError(), "action "+w.file.Replace.Restart+" has asked to try again later")
+	why := cmp.Or(a.call.LastError(), "action "+a.file.Replace.Restart+" has asked to try again later")
 	return &agent.CodedError{Code: record.CodePostponed, Message: why, ExitCode: new(exitTryLater)}
 }
 
 // refuseWithoutHandOver returns the error for a primary that may neither hand its role over nor stop in place.
-func (w *work) refuseWithoutHandOver(status *serverStatus) error {
+func (a *attempt) refuseWithoutHandOver(status *serverStatus) error {
 	if status.Cause(driver.NoSuccessor) == "" {
 		return errNoHandOver
 	}
-	w.blockage.set(errors.New(status.Cause(driver.NoSuccessor)), time.Now())
-	return w.postpone(status.Cause(driver.NoSuccessor))
+	a.blockage.set(errors.New(status.Cause(driver.NoSuccessor)), time.Now())
+	return a.postpone(status.Cause(driver.NoSuccessor))
 }
 
-// workInTheWay names the other work that the stop has to wait for, or returns "". An older control plane makes this check alone,
+// blockingWork names the other work that the stop has to wait for, or returns "". An older control plane makes this check alone,
 // because it cannot tell the agent of an override.
-func (w *work) workInTheWay(status *serverStatus) string {
-	if len(status.OtherWork()) == 0 || w.args.IgnoreOtherWork || w.args.RunRetries == nil {
+func (a *attempt) blockingWork(status *serverStatus) string {
+	if len(status.OtherWork()) == 0 || a.args.IgnoreOtherWork || a.args.RunRetries == nil {
 		return ""
 	}
 	return status.OtherWork()[0].Cause

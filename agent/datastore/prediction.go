@@ -24,9 +24,9 @@ func (d *Datastore) PredictAfter(ctx context.Context, shown []record.Unpredicted
 	actions := d.actions.Load()
 	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
 	began, ordinary := time.Now(), len(shown) == 0 && status.answers() && !d.inTransition(&status)
-	predicted := d.predictAfresh(ctx, &status, d.handsOver(&status), shown)
+	predicted := d.predictWithCertificates(ctx, &status, d.handsOver(&status), shown)
 	if ordinary && ctx.Err() == nil && d.idleSince(actions) {
-		d.outlook.keepPrediction(began, &status, predicted)
+		d.predictions.keepPrediction(began, &status, predicted)
 	}
 	return &predicted.StartReport
 }
@@ -38,8 +38,8 @@ type prediction struct {
 	err      error // why the driver has not predicted; NotChecked or a harm says the same
 }
 
-// predictAfresh answers a plan or a stop. It adds the harms of certificates to the result of predictBoth.
-func (d *Datastore) predictAfresh(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
+// predictWithCertificates answers a plan or a stop. It adds the harms of certificates to the result of predictBoth.
+func (d *Datastore) predictWithCertificates(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
 	predicted := d.predictBoth(ctx, status, handsOver, shown)
 	if !d.kind.PeersVerify || !status.answers() {
 		return predicted
@@ -94,66 +94,66 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 
 // noAnswer says why a server cannot be asked for its settings.
 func noAnswer(status *serverStatus) error {
-	if status.rejects() {
+	if status.rejectsDriver() {
 		return errors.New("the agent cannot query the server")
 	}
 	return errors.New("the server does not answer")
 }
 
 // refuseBadStart returns an error if the server would not come back well from a restart. It keeps the predicted settings for the baseline.
-func (w *work) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {
-	if w.args.StartCheck == "" {
+func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {
+	if a.args.StartCheck == "" {
 		return nil
 	}
 	began := time.Now()
-	predicted := w.predictAfresh(ctx, status, w.handsOver(status), w.args.Unpredicted)
-	if len(w.args.Unpredicted) == 0 && !w.inPlace && ctx.Err() == nil && status.answers() && !w.inTransition(status) {
-		w.outlook.keepPrediction(began, status, predicted)
+	predicted := a.predictWithCertificates(ctx, status, a.handsOver(status), a.args.Unpredicted)
+	if len(a.args.Unpredicted) == 0 && !a.inPlace && ctx.Err() == nil && status.answers() && !a.inTransition(status) {
+		a.predictions.keepPrediction(began, status, predicted)
 	}
-	w.covered = predicted.Covered
-	keepsRunning := w.args.Switchover && !w.Datastore.kind.Manager // a manager restarts the primary to demote it
+	a.covered = predicted.Covered
+	keepsRunning := a.args.Switchover && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
 	harms := slices.DeleteFunc(predicted.Harms, func(h record.Harm) bool {
 		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow
 	})
-	return cmp.Or(ctx.Err(), w.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
+	return cmp.Or(ctx.Err(), a.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
 }
 
 // checkBeforeStop makes the last start check, saves the baseline, and returns the current status. A member that has just died can
 // delay the check by seconds, so the given status may be outdated afterwards.
-func (w *work) checkBeforeStop(ctx context.Context, status serverStatus) (serverStatus, error) {
+func (a *attempt) checkBeforeStop(ctx context.Context, status serverStatus) (serverStatus, error) {
 	began := time.Now()
-	err := w.refuseBadStart(ctx, &status)
+	err := a.refuseBadStart(ctx, &status)
 	if err == nil {
-		err = w.saveBaseline(ctx, &status, false)
+		err = a.saveBaseline(ctx, &status, false)
 	}
 	if err != nil || !status.answers() || time.Since(began) < wire.MaxFactAge {
 		return status, err
 	}
-	return w.awaitSafe(ctx, status.UnsafeToStop() != "")
+	return a.awaitSafe(ctx, status.UnsafeToStop() != "")
 }
 
 // failFor returns an error for the first harm that blocks the run, or nil. It moves that harm to the front of the report, and
 // attaches the report to the action.
-func (w *work) failFor(code string, report *record.StartReport) error {
-	at := slices.IndexFunc(report.Harms, w.args.StartCheck.Refuses)
+func (a *attempt) failFor(code string, report *record.StartReport) error {
+	at := slices.IndexFunc(report.Harms, a.args.StartCheck.Refuses)
 	if at < 0 {
 		return nil
 	}
 	report.Harms[0], report.Harms[at] = report.Harms[at], report.Harms[0]
-	w.call.SetStartReport(report)
+	a.call.SetStartReport(report)
 	return &agent.CodedError{Code: code, Message: report.Harms[0].Cause}
 }
 
 // decideInPlace applies the argument in_place. The argument counts only if the restart lowers a limit that replicas have to match.
 // Any other primary hands over as usual, because a restart in place could make its datastore fail over and lose writes.
-func (w *work) decideInPlace(ctx context.Context, status *serverStatus) {
-	w.inPlace = w.args.InPlace && w.Datastore.handsOver(status) && w.predict(ctx, status, false, nil).LowersLimit()
+func (a *attempt) decideInPlace(ctx context.Context, status *serverStatus) {
+	a.inPlace = a.args.InPlace && a.Datastore.handsOver(status) && a.predict(ctx, status, false, nil).LowersLimit()
 }
 
-func (w *work) handsOver(status *serverStatus) bool {
-	return !w.inPlace && w.Datastore.handsOver(status)
+func (a *attempt) handsOver(status *serverStatus) bool {
+	return !a.inPlace && a.Datastore.handsOver(status)
 }
 
-func (w *work) stopsInPlace(status *serverStatus) bool {
-	return w.inPlace || w.Datastore.stopsInPlace(status)
+func (a *attempt) stopsInPlace(status *serverStatus) bool {
+	return a.inPlace || a.Datastore.stopsInPlace(status)
 }

@@ -24,7 +24,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	reason := d.server.log.reason(ctx, &status)
 	status.Reason, status.Explained = reason, status.Explained || reason != status.Reason
 	if status.answers() {
-		status = d.settle(ctx, status, began)
+		status = d.completePending(ctx, status, began)
 	}
 	if status.RestartCures {
 		status.NeedsRestart = agent.JoinReasons(status.NeedsRestart, "the server stays unhealthy until it restarts")
@@ -34,10 +34,10 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	reportObstacles(&info, d.obstacles(ctx, &status))
 	info.Upkeep.HandOverBlocked = d.handOverBlocked(ctx, &status)
 	if d.handsOver(&status) {
-		info.Upkeep.HandOverBlocked = cmp.Or(info.Upkeep.HandOverBlocked, status.Cause(learning))
+		info.Upkeep.HandOverBlocked = cmp.Or(info.Upkeep.HandOverBlocked, status.Cause(warmingUp))
 	}
-	d.saveLearned()
-	// Ignore a read error here, because settle() reports it.
+	d.saveHistory()
+	// Ignore a read error here, because completePending() reports it.
 	todo, _ := d.pending.read()
 	info.Upkeep.NeedsRestart = agent.JoinReasons(info.Upkeep.NeedsRestart, todo.Runtime.reason())
 	info.Upkeep.Unpredicted = todo.Unpredicted.export("")
@@ -68,7 +68,7 @@ func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Up
 	u.WatchesFiles, u.RestartUnknown = len(d.file.WatchFiles) > 0, status.files.Unknown
 	u.Switchover, u.StopsInPlace = d.switchoverLimits(status), status.Role == record.RolePrimary && d.stopsInPlace(status)
 	u.Individual = slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })
-	u.NextStart, u.Certificates = d.outlook.report(status)
+	u.NextStart, u.Certificates = d.predictions.report(status)
 	return &u
 }
 
@@ -91,9 +91,9 @@ func (d *Datastore) marks(status *serverStatus) []string {
 	return status.Marks
 }
 
-// settle completes as much pending work as it can. The returned status is not HEALTHY while any work remains. The argument "began"
+// completePending completes as much pending work as it can. The returned status is not HEALTHY while any work remains. The argument "began"
 // is the time at which the status check started.
-func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.Time) serverStatus {
+func (d *Datastore) completePending(ctx context.Context, status serverStatus, began time.Time) serverStatus {
 	if d.acting.TryLock() {
 		defer d.acting.Unlock()
 		d.recheckUnpredicted(ctx, &status)
@@ -111,7 +111,7 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 				status, _ = d.server.check(ctx) // if the check fails, the status is UNKNOWN
 			}
 		default:
-			d.tend(ctx, &status)
+			d.cleanUp(ctx, &status)
 		}
 	}
 	if todo, _ := d.pending.read(); todo.AfterStart && d.file.AfterStart != "" && status.rejoined() {
@@ -128,13 +128,13 @@ func (d *Datastore) settle(ctx context.Context, status serverStatus, began time.
 	return status
 }
 
-// tend lets the driver undo what another node's stop has left behind.
-func (d *Datastore) tend(ctx context.Context, status *serverStatus) {
+// cleanUp lets the driver undo what another node's stop has left behind.
+func (d *Datastore) cleanUp(ctx context.Context, status *serverStatus) {
 	_ = d.server.with(func(dr driver.Driver) error {
-		if tender, tends := dr.(driver.Tender); tends {
+		if cleaner, cleans := dr.(driver.Cleaner); cleans {
 			ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 			defer cancel()
-			if err := tender.Tend(ctx); err != nil {
+			if err := cleaner.CleanUp(ctx); err != nil {
 				status.Mark(driver.Unsafe, "%s", err)
 			}
 		}
@@ -156,17 +156,17 @@ func (d *Datastore) finish(ctx context.Context) error {
 	}
 	return d.pending.change(func(p *pendingWork) {
 		p.Finish, p.Warnings = false, withWarning(p.Warnings, warning{Text: text, Advice: clauses, At: time.Now()})
-		maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.Lasting) })
+		maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.PersistentPrefix) })
 	})
 }
 
 // handsOver reports whether the server is a primary whose role is handed over before a stop.
 func (d *Datastore) handsOver(status *serverStatus) bool {
-	return status.Duty == driver.CanHandOver || status.Duty == driver.CannotHandOver && d.file.Replace.HandOver != ""
+	return status.HandOverMode == driver.CanHandOver || status.HandOverMode == driver.CannotHandOver && d.file.Replace.HandOver != ""
 }
 
 // stopsInPlace reports whether the server may be stopped in its current role. A primary that cannot hand over still counts as a
 // primary while it is down or does not answer. A failover manager may have replaced it, and starting it would create a second primary.
 func (d *Datastore) stopsInPlace(status *serverStatus) bool {
-	return !d.handsOver(status) && (status.primaryDuty != driver.CannotHandOver || d.file.Primary != "" || d.file.Replace.HandOver != "")
+	return !d.handsOver(status) && (status.primaryMode != driver.CannotHandOver || d.file.Primary != "" || d.file.Replace.HandOver != "")
 }

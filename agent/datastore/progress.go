@@ -64,22 +64,22 @@ func (p *progress) publish(ctx context.Context, report func(string)) (stop func(
 }
 
 // moveRoleWithProgress hands the primary's role over, and describes the server meanwhile. Some datastores restart a primary to demote it.
-func (w *work) moveRoleWithProgress(ctx context.Context, status *serverStatus) error {
+func (a *attempt) moveRoleWithProgress(ctx context.Context, status *serverStatus) error {
 	const line = "the primary is handing its role over"
 	old := machine.Find(status.PID)
-	defer w.progress.show(func(ctx context.Context) string {
-		if whom := w.stopWaitsFor(ctx, old); whom != "" {
+	defer a.progress.show(func(ctx context.Context) string {
+		if whom := a.stopWaitsFor(ctx, old); whom != "" {
 			return line + ", and its shutdown is waiting for " + whom
 		}
-		switch latest := w.server.latest.Load(); {
-		case latest.Status == wire.StatusUnavailable, latest.answers() && latest.Duty == driver.None:
+		switch latest := a.server.latest.Load(); {
+		case latest.Status == wire.StatusUnavailable, latest.answers() && latest.HandOverMode == driver.NoHandOverNeeded:
 			return agent.JoinReasons("the server no longer serves as the primary, and has to rejoin", latest.Reason)
 		case !latest.answers() || latest.Status == wire.StatusJoining:
 			return agent.JoinReasons(line, latest.Reason)
 		}
 		return line
 	})()
-	return w.moveRole(ctx, status)
+	return a.moveRole(ctx, status)
 }
 
 // stopWaitsFor asks the driver what keeps the old server process from stopping. It returns "" if that is unknown.

@@ -15,32 +15,32 @@ import (
 const inhibitorTimeout = 10 * time.Minute
 
 // reboot returns once the reboot has been ordered. The agent completes the pending work after the machine has booted.
-func (w *work) reboot(ctx context.Context) error {
-	if err := w.leaveForReboot(ctx); err != nil {
+func (a *attempt) reboot(ctx context.Context) error {
+	if err := a.leaveForReboot(ctx); err != nil {
 		return err
 	}
-	order := &stop{Step: w.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootTimeout)}
-	if err := w.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
+	order := &stop{Step: a.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootTimeout)}
+	if err := a.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return err
 	}
 	var err error
-	if name := w.file.Replace.Reboot; name != "" {
-		err = w.call.Command(ctx, name)
+	if name := a.file.Replace.Reboot; name != "" {
+		err = a.call.Command(ctx, name)
 	} else {
-		w.call.Say("rebooting")
-		err = w.systemd.Reboot(ctx)
+		a.call.Say("rebooting")
+		err = a.systemd.Reboot(ctx)
 	}
-	if err != nil && !w.closesSoon() {
-		return errors.Join(err, w.forgetStop())
+	if err != nil && !a.closesSoon() {
+		return errors.Join(err, a.forgetStop())
 	}
 	return nil
 }
 
 // closesSoon reports whether the agent starts to shut down within a few seconds. A successful reboot can kill the command or the
 // systemd call that ordered it, so an error alone does not prove that the reboot failed.
-func (w *work) closesSoon() bool {
+func (a *attempt) closesSoon() bool {
 	select {
-	case <-w.call.Closing():
+	case <-a.call.Closing():
 		return true
 	case <-time.After(3 * time.Second):
 		return false
@@ -49,39 +49,39 @@ func (w *work) closesSoon() bool {
 
 // leaveForReboot prepares the datastore for a stop, and returns at a moment when nothing blocks a shutdown. An installation can begin
 // during the hand-over. The preparation is then repeated after the wait, because the server's role may have changed.
-func (w *work) leaveForReboot(ctx context.Context) error {
+func (a *attempt) leaveForReboot(ctx context.Context) error {
 	deadline := time.Now().Add(inhibitorTimeout)
-	before, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
+	before, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	for {
 		began := time.Now()
-		if err := w.installer().AwaitIdle(ctx); err != nil {
+		if err := a.installer().AwaitIdle(ctx); err != nil {
 			return err
 		}
-		if err := w.awaitInhibitors(ctx, deadline); err != nil {
+		if err := a.awaitInhibitors(ctx, deadline); err != nil {
 			return err
 		}
 		if time.Since(began) >= time.Second { // the run's own check is outdated
-			if _, err := w.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil {
+			if _, err := a.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil {
 				return err
 			}
 		}
-		if _, err := w.leave(ctx); err != nil {
+		if _, err := a.leave(ctx); err != nil {
 			return err
 		}
-		if why, err := w.inhibited(ctx); why == "" {
+		if why, err := a.inhibited(ctx); why == "" {
 			return err
 		}
 	}
 }
 
-func (w *work) awaitInhibitors(ctx context.Context, deadline time.Time) error {
-	defer w.progress.say("")()
+func (a *attempt) awaitInhibitors(ctx context.Context, deadline time.Time) error {
+	defer a.progress.say("")()
 	for {
-		why, err := w.inhibited(ctx)
+		why, err := a.inhibited(ctx)
 		if why == "" {
 			return err
 		}
-		w.progress.say(why)
+		a.progress.say(why)
 		if time.Now().After(deadline) || !retry.Sleep(ctx, time.Second) {
 			return fmt.Errorf("%s. See systemd-inhibit --list on the node, let that work end, and retry the run", why)
 		}
@@ -90,8 +90,8 @@ func (w *work) awaitInhibitors(ctx context.Context, deadline time.Time) error {
 
 // inhibited names the processes that block a shutdown, or returns "". It omits an inhibitor's own description, which can be a command
 // line with a password. A command in replace.reboot deals with inhibitors itself.
-func (w *work) inhibited(ctx context.Context) (string, error) {
-	if w.file.Replace.Reboot != "" {
+func (a *attempt) inhibited(ctx context.Context) (string, error) {
+	if a.file.Replace.Reboot != "" {
 		return "", nil
 	}
 	pids, err := units.ShutdownBlockers(ctx)

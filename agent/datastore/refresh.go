@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// quietTime is how long the inputs must stay the same, so that a half-written file or a failover in progress is not judged.
-	quietTime = 3 * time.Second
-	// maxUnrest limits the wait for quiet, because some tool may touch a file all the time.
-	maxUnrest = 5 * time.Minute
+	// debounceTime is how long the inputs must stay the same, so that a half-written file or a failover in progress is not judged.
+	debounceTime = 3 * time.Second
+	// maxDebounce limits the wait for quiet, because some tool may touch a file all the time.
+	maxDebounce = 5 * time.Minute
 	// followUpDelay is the time after which a change is judged a second time. An edit is often followed by a reload, or by the same edit
 	// on the other nodes, and the agent notices neither.
 	followUpDelay = time.Minute
@@ -23,7 +23,7 @@ const (
 type inputs struct {
 	process                      start
 	predictable                  bool
-	duty                         driver.Duty
+	handOverMode                 driver.HandOverMode
 	role, needsRestart, revision string
 	actions                      uint64
 	files                        uint64
@@ -58,10 +58,10 @@ func (d *Datastore) KeepFresh(ctx context.Context) {
 func (r *refresher) refresh(ctx context.Context) {
 	actions := r.actions.Load()
 	status, now := r.server.latest.Load(), time.Now()
-	if status.Status == wire.StatusUnavailable || status.closed {
+	if status.Status == wire.StatusUnavailable || status.notListening {
 		return
 	}
-	predictAt, readAt, files := r.outlook.agenda()
+	predictAt, readAt, files := r.predictions.dueTimes()
 	before := r.inputs(status, files)
 	changed, quiet := r.observe(before, now)
 	if !quiet || !r.idleSince(actions) {
@@ -74,13 +74,13 @@ func (r *refresher) refresh(ctx context.Context) {
 		began := time.Now()
 		p := r.predictBoth(ctx, status, r.handsOver(status), nil)
 		if r.inputs(r.server.latest.Load(), files) == before {
-			r.outlook.keepPrediction(began, status, p)
+			r.predictions.keepPrediction(began, status, p)
 		}
 	}
 }
 
 func (r *refresher) inputs(status *serverStatus, files []string) inputs {
-	return inputs{process: status.last, predictable: status.answers() && !r.inTransition(status), duty: status.Duty, role: status.Role,
+	return inputs{process: status.last, predictable: status.answers() && !r.inTransition(status), handOverMode: status.HandOverMode, role: status.Role,
 		needsRestart: status.NeedsRestart, revision: status.Revision, actions: r.actions.Load(), files: watched.Stamp(files), watched: r.server.files.Stamp()}
 }
 
@@ -95,7 +95,7 @@ func (r *refresher) observe(current inputs, now time.Time) (changed, quiet bool)
 	}
 	r.seen = current
 	switch {
-	case now.Sub(r.lastChange) < quietTime && now.Sub(r.firstChange) < maxUnrest:
+	case now.Sub(r.lastChange) < debounceTime && now.Sub(r.firstChange) < maxDebounce:
 		return false, false
 	case !r.firstChange.IsZero():
 		r.firstChange, r.lastChange, r.followUp = time.Time{}, time.Time{}, now.Add(followUpDelay)

@@ -135,7 +135,7 @@ func TestTheseEventsRenewThePrediction(t *testing.T) {
 		"a revision":        func(n *idleNode) { n.facts.Revision = "2" },
 		"a plan":            func(n *idleNode) { n.store.Predict(n.t.Context()) },
 		"a stop": func(n *idleNode) {
-			w := work{Datastore: n.store}
+			w := attempt{Datastore: n.store}
 			w.args.StartCheck = record.WarnOnly
 			n.must(w.refuseBadStart(n.t.Context(), n.store.server.latest.Load()))
 		},

@@ -45,7 +45,7 @@ type server struct {
 	checking    sync.Mutex // serializes status checks, and guards the fields below
 	down        bool       // true if the last status check found the server down
 	primaryAt   time.Time  // when the server was last seen as a primary with replicas; reset when it is seen in another role
-	primaryDuty driver.Duty
+	primaryMode driver.HandOverMode
 	process     process
 	last        start // the start ID and PID that the server last reported
 	marks       recentMarks
@@ -54,8 +54,8 @@ type server struct {
 	writes      writesMemory
 	workAges    workAges
 
-	// See learned.go.
-	learned      learned
+	// See history.go.
+	history      history
 	watchedSince time.Time // when the server first answered the current driver
 	outageSince  time.Time // when the server began to report that writes are down
 }
@@ -73,9 +73,9 @@ type start struct {
 	pid     int
 }
 
-// follows reports whether the server has restarted, by comparing s with an earlier value. It also returns true if a probe reported
+// restartedSince reports whether the server has restarted, by comparing s with an earlier value. It also returns true if a probe reported
 // neither a start ID nor a PID, because then there is nothing to compare.
-func (s start) follows(before start, probed bool) bool {
+func (s start) restartedSince(before start, probed bool) bool {
 	switch {
 	case before.startID != "" || !probed:
 		return s.startID != "" && s.startID != before.startID
@@ -88,12 +88,12 @@ func (s start) follows(before start, probed bool) bool {
 // serverStatus is the result of one status check.
 type serverStatus struct {
 	driver.Facts
-	remote bool
-	closed bool // true if the server does not listen, and the status comes from the driver's Joining
-	// primaryAt is the time at which the server was last seen as a primary with replicas, and primaryDuty is its driver.Duty at that
+	remote       bool
+	notListening bool // true if the server does not listen, and the status comes from the driver's Joining
+	// primaryAt is the time at which the server was last seen as a primary with replicas, and primaryMode is its driver.HandOverMode at that
 	// time. Both are zero if the server has been seen in another role since.
 	primaryAt   time.Time
-	primaryDuty driver.Duty
+	primaryMode driver.HandOverMode
 	hangs       bool
 	err         error // why the status check has failed
 	// last holds the start ID and PID that the server last reported. They remain valid while the server hangs or rejects the
@@ -102,12 +102,12 @@ type serverStatus struct {
 	files watched.Result
 	// writesDownAt is when a status check last found writes down.
 	writesDownAt time.Time
-	learned      learned
+	history      history
 }
 
 // answers reports whether the server itself has reported its status.
 func (s *serverStatus) answers() bool {
-	return !s.closed && s.Status != wire.StatusUnavailable && s.Status != wire.StatusUnknown
+	return !s.notListening && s.Status != wire.StatusUnavailable && s.Status != wire.StatusUnknown
 }
 
 // rejoined reports whether the server is healthy, apart from a fault of its whole cluster.
@@ -119,8 +119,8 @@ func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendin
 		log: newLogSearch(&c.File, c.Reaper)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
-		Notes: notes, Memory: notes.memory, OwnHandOver: c.File.Replace.HandOver != "", LagDoubt: new(driver.LagDoubt), DataDir: c.DataDir}
-	s.recall(notes.peek().Learned)
+		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir}
+	s.restoreHistory(notes.peek().History)
 	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
 		s.driver = probed{}
 		return s, nil
@@ -132,7 +132,7 @@ func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendin
 }
 
 // probed is a placeholder driver for a node whose facts come from a probe.
-type probed struct{ driver.Plain }
+type probed struct{ driver.Base }
 
 func (probed) Status(context.Context) (driver.Facts, error) {
 	return driver.Facts{Info: agent.Info{Status: wire.StatusHealthy}}, nil
@@ -140,7 +140,7 @@ func (probed) Status(context.Context) (driver.Facts, error) {
 func (probed) Peers(context.Context) (map[string]error, error) { return nil, nil }
 func (probed) Close()                                          {}
 
-// with calls do() with the current driver, and prevents renew() from replacing the driver during the call.
+// with calls do() with the current driver, and prevents reopenDriver() from replacing the driver during the call.
 func (s *server) with(do func(driver.Driver) error) error {
 	s.using.RLock()
 	defer s.using.RUnlock()
@@ -155,8 +155,8 @@ func (s *server) close() {
 	})
 }
 
-// renew reopens the driver if a password or certificate has changed. It does nothing while the driver is in use.
-func (s *server) renew() error {
+// reopenDriver reopens the driver if a password or certificate has changed. It does nothing while the driver is in use.
+func (s *server) reopenDriver() error {
 	if s.probe != nil || !s.using.TryLock() {
 		return nil
 	}
@@ -180,7 +180,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	s.checking.Lock()
 	defer s.checking.Unlock()
 	var lagUnknown bool
-	status.Facts, lagUnknown, err = s.askExcusingLag(ctx)
+	status.Facts, lagUnknown, err = s.askWithLagGrace(ctx)
 	switch {
 	case err != nil:
 		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error(), Advice: advice.In(err)}}
@@ -188,41 +188,41 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Cause(driver.Unsupported), Advice: status.Advice},
 			Obstacles: status.All(driver.Unsupported)}
 	case status.Unknown != "":
-		s.rememberPrimary(status.Duty)
+		s.rememberPrimary(status.HandOverMode)
 		err = errors.New(status.Unknown)
 		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unknown}}
 	case status.answers():
 		if status.Role != "" || status.Status != wire.StatusJoining { // a recovering server does not report its role yet
-			s.primaryAt, s.primaryDuty = time.Time{}, driver.None
+			s.primaryAt, s.primaryMode = time.Time{}, driver.NoHandOverNeeded
 		}
-		s.rememberPrimary(status.Duty)
+		s.rememberPrimary(status.HandOverMode)
 		s.findProcess(&status)
 		s.last = start{status.StartID, status.PID}
 		status.Marks = s.marks.with(status.Marks, time.Now())
 		if s.probe == nil && (status.MemberID != "" || s.aliases == nil) {
 			s.aliases = aliases(&status.Facts, s.config.Address)
 		}
-		s.learn(&status, lagUnknown, time.Now())
+		s.applyHistory(&status, lagUnknown, time.Now())
 	}
 	s.down = status.Status == wire.StatusUnavailable
-	status.primaryAt, status.primaryDuty = s.primaryAt, s.primaryDuty
+	status.primaryAt, status.primaryMode = s.primaryAt, s.primaryMode
 	status.hangs = errors.Is(err, context.DeadlineExceeded)
 	status.last, status.Aliases, status.err = s.last, s.aliases, err
 	s.compareFiles(&status)
 	if s.down {
-		s.askOthers(ctx, &status)
+		s.checkJoining(ctx, &status)
 	}
 	s.writes.complete(&status, &s.kind)
-	s.learned.PrimaryDuty, s.learned.TookWrites = s.primaryDuty, s.writes.tookWrites
-	status.learned = s.learned
+	s.history.PrimaryMode, s.history.TookWrites = s.primaryMode, s.writes.tookWrites
+	status.history = s.history
 	s.log.observe(&status)
 	s.latest.Store(new(status))
 	return status, err
 }
 
-func (s *server) rememberPrimary(duty driver.Duty) {
-	if duty == driver.CanHandOver || duty == driver.CannotHandOver {
-		s.primaryAt, s.primaryDuty = time.Now(), duty
+func (s *server) rememberPrimary(handOverMode driver.HandOverMode) {
+	if handOverMode == driver.CanHandOver || handOverMode == driver.CannotHandOver {
+		s.primaryAt, s.primaryMode = time.Now(), handOverMode
 	}
 }
 
@@ -242,13 +242,13 @@ func (s *server) compareFiles(status *serverStatus) {
 	}
 }
 
-// askOthers is called for a server that does not listen. It changes the status to JOINING if the driver knows that the server is joining.
-func (s *server) askOthers(ctx context.Context, status *serverStatus) {
+// checkJoining is called for a server that does not listen. It changes the status to JOINING if the driver knows that the server is joining.
+func (s *server) checkJoining(ctx context.Context, status *serverStatus) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	_ = s.with(func(d driver.Driver) error {
 		if doing := d.Joining(ctx); doing != "" {
-			status.closed, status.Status, status.Reason = true, wire.StatusJoining, doing
+			status.notListening, status.Status, status.Reason = true, wire.StatusJoining, doing
 			status.Remove(driver.Unsafe)
 			status.Mark(driver.Unsafe, "%s", doing)
 		}
@@ -260,7 +260,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	if s.probe != nil {
 		return s.askProbe(ctx)
 	}
-	if err := s.renew(); err != nil {
+	if err := s.reopenDriver(); err != nil {
 		return f, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
@@ -268,7 +268,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	deadline, _ := ctx.Deadline()
 	// Try twice, because the first try may use a stale connection from before a restart.
 	for try := range 2 {
-		if (s.down || try > 0) && s.refuses(ctx) {
+		if (s.down || try > 0) && s.refusesConnections(ctx) {
 			return s.unavailable(), nil
 		}
 		err = s.with(func(d driver.Driver) (err error) {
@@ -283,7 +283,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 			break
 		}
 	}
-	if s.refuses(context.WithoutCancel(ctx)) {
+	if s.refusesConnections(context.WithoutCancel(ctx)) {
 		return s.unavailable(), nil
 	}
 	return f, fmt.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
@@ -294,7 +294,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	asking, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	// Reading s.driver needs no lock here, because renew() never replaces the driver if there is a probe.
+	// Reading s.driver needs no lock here, because reopenDriver() never replaces the driver if there is a probe.
 	if f, err = s.driver.Status(asking); err != nil || f.Status != wire.StatusHealthy {
 		return f, err
 	}
@@ -304,7 +304,7 @@ func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	f.Mark(driver.Unsafe, "%s", f.Info.UnsafeToStop)
 	leads := f.Role == record.RolePrimary || slices.ContainsFunc(f.Shards, func(shard agent.Shard) bool { return shard.Role == record.RolePrimary })
 	if leads && !s.elected {
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 	}
 	if s.config.Unit != "" && f.Status != wire.StatusUnavailable {
 		if unit, err := s.config.Systemd.Unit(ctx, s.config.Unit); err == nil {
@@ -318,9 +318,9 @@ func (s *server) unavailable() driver.Facts {
 	return driver.Facts{Info: agent.Info{Status: wire.StatusUnavailable, Reason: "nothing listens at " + s.config.Address}}
 }
 
-// refuses reports whether nothing listens at the server's address. This is the only proof that the server is down. Other errors,
+// refusesConnections reports whether nothing listens at the server's address. This is the only proof that the server is down. Other errors,
 // such as a wrong password, prove nothing.
-func (s *server) refuses(ctx context.Context) bool {
+func (s *server) refusesConnections(ctx context.Context) bool {
 	if s.kind.Address == "" || s.kind.Manager {
 		return false
 	}

@@ -36,13 +36,13 @@ type serverLog struct {
 }
 
 // markLog notes the current end of the server's logs.
-func (w *work) markLog() serverLog {
-	log := serverLog{unit: w.file.Unit, since: sinceFlag(time.Now()), file: cmp.Or(w.file.LogFile, w.traits.stderr)}
-	if w.kind == record.ActionCheckStart {
+func (a *attempt) markLog() serverLog {
+	log := serverLog{unit: a.file.Unit, since: sinceFlag(time.Now()), file: cmp.Or(a.file.LogFile, a.lastStopped.stderr)}
+	if a.kind == record.ActionCheckStart {
 		log.since = sinceBoot
 	}
-	if w.file.ShowLog {
-		log.earlier, _ = os.Stat(w.file.LogFile)
+	if a.file.ShowLog {
+		log.earlier, _ = os.Stat(a.file.LogFile)
 	}
 	return log
 }
@@ -80,30 +80,30 @@ func shellWord(word string) string {
 }
 
 // showLog prints the last lines that the server has logged since the mark to the action's standard error.
-func (w *work) showLog(ctx context.Context, log *serverLog) {
+func (a *attempt) showLog(ctx context.Context, log *serverLog) {
 	show := func(name, text string, err error) {
 		if err != nil {
-			fmt.Fprintf(w.call.Stderr(), "%s cannot be read: %s\n", name, err)
-		} else if lines := excerpt(w.call.Hide(text)); lines != "" {
-			fmt.Fprintf(w.call.Stderr(), "the end of %s:\n%s\n", name, lines)
+			fmt.Fprintf(a.call.Stderr(), "%s cannot be read: %s\n", name, err)
+		} else if lines := excerpt(a.call.Hide(text)); lines != "" {
+			fmt.Fprintf(a.call.Stderr(), "the end of %s:\n%s\n", name, lines)
 		}
 	}
 	if log.unit != "" {
-		text, err := readJournal(ctx, &w.file, w.reaper, log.since, maxLogLines)
+		text, err := readJournal(ctx, &a.file, a.reaper, log.since, maxLogLines)
 		show("the journal of "+log.unit, text, err)
 	}
-	if path := w.file.LogFile; path != "" {
+	if path := a.file.LogFile; path != "" {
 		text, err := machine.ReadAppended(path, log.earlier, maxLogRead)
 		show(path, string(text), err)
 	}
 }
 
 // syncJournal waits until the journal has stored the lines that it has received. After an error, the last lines may be missing.
-func (w *work) syncJournal(ctx context.Context) {
-	if w.file.Unit != "" {
-		ctx, cancel := context.WithTimeout(ctx, w.file.Timeout)
+func (a *attempt) syncJournal(ctx context.Context) {
+	if a.file.Unit != "" {
+		ctx, cancel := context.WithTimeout(ctx, a.file.Timeout)
 		defer cancel()
-		_ = w.reaper.RunCommand(exec.CommandContext(ctx, "journalctl", "--sync"))
+		_ = a.reaper.RunCommand(exec.CommandContext(ctx, "journalctl", "--sync"))
 	}
 }
 

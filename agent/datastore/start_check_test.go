@@ -19,7 +19,7 @@ import (
 
 // fileDriver takes its answers from the files of a node.
 type fileDriver struct {
-	driver.Plain
+	driver.Base
 	n *node
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// traits describes the last server process that an action has stopped. A retry needs them while the server is down.
-type traits struct {
+// stoppedProcess describes the last server process that an action has stopped. A retry needs them while the server is down.
+type stoppedProcess struct {
 	program string
 	stderr  string // the file that received the standard error, or ""
 }
@@ -39,22 +39,22 @@ type startWatch struct {
 
 // watchStart begins to observe a restart, and describes it in the progress line. The argument "before" identifies the server that is
 // about to stop. It is zero if the stop is over already.
-func (w *work) watchStart(ctx context.Context, before start) {
+func (a *attempt) watchStart(ctx context.Context, before start) {
 	const tick = 10 * time.Millisecond // the kernel rounds the start time of a process down
-	s := &startWatch{d: w.Datastore, began: time.Now().Add(-tick), before: before, old: machine.Find(before.pid)}
+	s := &startWatch{d: a.Datastore, began: time.Now().Add(-tick), before: before, old: machine.Find(before.pid)}
 	if s.old.Runs() {
-		w.traits = traits{machine.Name(s.old.PID), machine.Stderr(s.old.PID)}
+		a.lastStopped = stoppedProcess{machine.Name(s.old.PID), machine.Stderr(s.old.PID)}
 	}
-	s.programs, s.log = append([]string{w.traits.program}, w.Datastore.kind.Programs...), w.markLog()
-	if w.underWay {
-		w.server.log.skip()
+	s.programs, s.log = append([]string{a.lastStopped.program}, a.Datastore.kind.Programs...), a.markLog()
+	if a.underWay {
+		a.server.log.skip()
 	}
-	if w.kind != record.ActionCheckStart {
+	if a.kind != record.ActionCheckStart {
 		s.oldInvocation = s.unit(ctx).InvocationID
 	}
-	w.watch = s
-	w.call.Advise(s.log.advice())
-	w.progress.show(s.describe)
+	a.watch = s
+	a.call.Advise(s.log.advice())
+	a.progress.show(s.describe)
 }
 
 // unit returns the state of the server's unit, or the zero Unit if that state is unknown.
@@ -132,17 +132,17 @@ func (s *startWatch) follow(pid int) {
 
 // awaitServer polls the status of a restarting server until check() returns an error or an empty wait reason. It fails with
 // record.CodeServerDown as soon as there is proof that the server is down.
-func (w *work) awaitServer(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
-	if w.watch == nil {
-		w.watchStart(ctx, start{})
+func (a *attempt) awaitServer(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
+	if a.watch == nil {
+		a.watchStart(ctx, start{})
 	}
-	return w.await(ctx, func(status *serverStatus) (string, error) {
-		o := w.watch.observe(ctx, status)
-		w.watch.followProcess(o)
-		proof := w.watch.evidence.add(o, time.Now())
+	return a.await(ctx, func(status *serverStatus) (string, error) {
+		o := a.watch.observe(ctx, status)
+		a.watch.followProcess(o)
+		proof := a.watch.evidence.add(o, time.Now())
 		waitsFor, err := check(status)
 		if proof != "" && waitsFor != "" && err == nil && ctx.Err() == nil {
-			err = w.serverDown(ctx, proof)
+			err = a.serverDown(ctx, proof)
 		}
 		return waitsFor, err
 	})
@@ -150,10 +150,10 @@ func (w *work) awaitServer(ctx context.Context, check func(*serverStatus) (waits
 
 // serverDown returns the error of a failed start, with the cause that the server's log reports. It prints the end of that log if the
 // agent's file allows that.
-func (w *work) serverDown(ctx context.Context, proof string) error {
-	w.syncJournal(ctx)
-	if w.file.ShowLog {
-		w.showLog(ctx, &w.watch.log)
+func (a *attempt) serverDown(ctx context.Context, proof string) error {
+	a.syncJournal(ctx)
+	if a.file.ShowLog {
+		a.showLog(ctx, &a.watch.log)
 	}
-	return &agent.CodedError{Code: record.CodeServerDown, Message: agent.JoinReasons(withCause(w.server.log.failure(ctx), proof), w.watch.log.advice())}
+	return &agent.CodedError{Code: record.CodeServerDown, Message: agent.JoinReasons(withCause(a.server.log.failure(ctx), proof), a.watch.log.advice())}
 }

@@ -30,25 +30,25 @@ var (
 // pollInterval is the longest time between status checks while an action waits.
 const pollInterval = 200 * time.Millisecond
 
-// recovered completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
+// statusAfterPending completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
 // status once the agent can judge a stop. Work that the driver marks as harmless stays pending, together with its notes.
-func (w *work) recovered(ctx context.Context) (serverStatus, error) {
-	status, err := w.finishEarlier(ctx)
-	if err != nil || status.Cause(learning) == "" {
+func (a *attempt) statusAfterPending(ctx context.Context) (serverStatus, error) {
+	status, err := a.finishEarlier(ctx)
+	if err != nil || status.Cause(warmingUp) == "" {
 		return status, err
 	}
-	return w.awaitLearned(ctx)
+	return a.awaitWarmUp(ctx)
 }
 
-func (w *work) finishEarlier(ctx context.Context) (serverStatus, error) {
-	status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
-	todo, err := w.pending.read()
+func (a *attempt) finishEarlier(ctx context.Context) (serverStatus, error) {
+	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
+	todo, err := a.pending.read()
 	if err != nil || !todo.Finish || !status.answers() || todo.Stop.pending(status.StartID) {
 		return status, err
 	}
-	defer w.progress.say("an earlier hand-over or start is not finished")()
+	defer a.progress.say("an earlier hand-over or start is not finished")()
 	err = driver.Await(ctx, finishTimeout, func(ctx context.Context) error {
-		if err := w.finish(ctx); !driver.IsHarmless(err) {
+		if err := a.finish(ctx); !driver.IsHarmless(err) {
 			return err
 		}
 		return nil
@@ -56,27 +56,27 @@ func (w *work) finishEarlier(ctx context.Context) (serverStatus, error) {
 	if err != nil {
 		return status, fmt.Errorf("an earlier hand-over or start is not finished: %w", err)
 	}
-	status, _ = w.server.check(ctx)
+	status, _ = a.server.check(ctx)
 	return status, nil
 }
 
 // refusal returns why this action must not stop the datastore, or nil. The run checks the same conditions, but on older facts and
 // not before every step.
-func (w *work) refusal(ctx context.Context, status *serverStatus) error {
+func (a *attempt) refusal(ctx context.Context, status *serverStatus) error {
 	switch {
 	case status.Cause(driver.Unsupported) != "":
 		return errors.New(status.Cause(driver.Unsupported))
-	case !w.handsOver(status) && !w.stopsInPlace(status):
-		return w.refuseWithoutHandOver(status)
-	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryDuty != driver.None && w.file.Primary == "":
+	case !a.handsOver(status) && !a.stopsInPlace(status):
+		return a.refuseWithoutHandOver(status)
+	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryMode != driver.NoHandOverNeeded && a.file.Primary == "":
 		return fmt.Errorf("it was the primary when it last answered, and may still be serving clients: %s", status.Reason)
-	case status.Status == wire.StatusUnknown && !w.args.EvenUnknown: // comes last, because even_unknown lifts none of the refusals above
+	case status.Status == wire.StatusUnknown && !a.args.EvenUnknown: // comes last, because even_unknown lifts none of the refusals above
 		return fmt.Errorf("the agent cannot tell whether the node is safe to stop: %s; %w", status.Reason,
 			advice.New("to stop it anyway, set even_unknown"))
 	}
-	for _, caveat := range w.machineCheck.fresh(ctx, status) {
-		if caveat.Kind == record.ObstacleUnsupported && slices.Contains(caveat.Actions, w.kind) {
-			w.call.Advise(status.Advice...)
+	for _, caveat := range a.machineCheck.fresh(ctx, status) {
+		if caveat.Kind == record.ObstacleUnsupported && slices.Contains(caveat.Actions, a.kind) {
+			a.call.Advise(status.Advice...)
 			return errors.New(caveat.Cause)
 		}
 	}
@@ -86,21 +86,21 @@ func (w *work) refusal(ctx context.Context, status *serverStatus) error {
 // awaitSafe follows work that took a while. If the server has become unsafe to stop meanwhile, awaitSafe waits until it is safe
 // again. The argument "objected" is true if the server was already unsafe to stop. In that case the run has overridden the check, so
 // awaitSafe does not wait.
-func (w *work) awaitSafe(ctx context.Context, objected bool) (serverStatus, error) {
-	defer w.progress.show(func(context.Context) string { return w.server.latest.Load().UnsafeToStop() })()
-	return w.await(ctx, func(status *serverStatus) (string, error) {
-		if objected {
-			return "", w.refusal(ctx, status)
+func (a *attempt) awaitSafe(ctx context.Context, wasUnsafe bool) (serverStatus, error) {
+	defer a.progress.show(func(context.Context) string { return a.server.latest.Load().UnsafeToStop() })()
+	return a.await(ctx, func(status *serverStatus) (string, error) {
+		if wasUnsafe {
+			return "", a.refusal(ctx, status)
 		}
-		return status.UnsafeToStop(), w.refusal(ctx, status)
+		return status.UnsafeToStop(), a.refusal(ctx, status)
 	})
 }
 
 // await polls the status until check() returns an error or an empty wait reason. If ctx ends first, the wait reason is the error.
 // It polls more often at first, because clients may be waiting for the driver to make a restarted primary writable.
-func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
+func (a *attempt) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
 	for began := time.Now(); ; {
-		status, _ := w.server.check(ctx) // if the check fails, the status is UNKNOWN
+		status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 		waitsFor, err := check(&status)
 		if waitsFor == "" || err != nil {
 			return status, err
@@ -111,81 +111,81 @@ func (w *work) await(ctx context.Context, check func(*serverStatus) (waitsFor st
 	}
 }
 
-// cycle prepares the datastore for a stop, calls do() to restart it, and returns the status after the start. It skips the restart if
+// stopAndStart prepares the datastore for a stop, calls do() to restart it, and returns the status after the start. It skips the restart if
 // the agent crashed during an earlier attempt of the same step, and the datastore has restarted since.
-func (w *work) cycle(ctx context.Context, do func(ctx context.Context, before *serverStatus) error) (after serverStatus, err error) {
-	if restarted, err := w.restartedBefore(ctx); err != nil {
+func (a *attempt) stopAndStart(ctx context.Context, do func(ctx context.Context, before *serverStatus) error) (after serverStatus, err error) {
+	if restarted, err := a.restartedBefore(ctx); err != nil {
 		return after, err
 	} else if restarted {
-		w.call.Say("an earlier attempt already restarted the datastore")
-		after, _ = w.server.check(ctx)
-		if err := w.noteStopSeen(); err != nil {
+		a.call.Say("an earlier attempt already restarted the datastore")
+		after, _ = a.server.check(ctx)
+		if err := a.noteStopSeen(); err != nil {
 			return after, err
 		}
-		return after, w.checkStart(ctx)
+		return after, a.checkStart(ctx)
 	}
-	before, err := w.leave(ctx)
+	before, err := a.leave(ctx)
 	if err != nil {
 		return after, err
 	}
-	w.underWay = true
-	w.watchStart(ctx, before.last)
-	order := &stop{Step: w.call.Step(), StartID: before.last.startID, Until: time.Now().Add(stopTimeout)}
-	if err := w.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
+	a.underWay = true
+	a.watchStart(ctx, before.last)
+	order := &stop{Step: a.call.Step(), StartID: before.last.startID, Until: time.Now().Add(stopTimeout)}
+	if err := a.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return after, err
 	}
 	if err = do(ctx, &before); err == nil {
-		after, err = w.awaitStart(ctx, before.last)
+		after, err = a.awaitStart(ctx, before.last)
 	}
 	if ctx.Err() != nil { // systemd continues the restart, so the stop stays pending
 		return after, cmp.Or(err, ctx.Err())
 	}
-	if err = errors.Join(err, w.noteStopSeen()); err != nil {
+	if err = errors.Join(err, a.noteStopSeen()); err != nil {
 		return after, err
 	}
 	failpoint.Point(failpoint.Restarted)
-	if before.Duty != driver.CannotHandOver {
-		_ = w.finish(ctx) // after a failure, later status checks retry and report the error
-	} else if err := w.awaitPrimary(ctx); err != nil {
+	if before.HandOverMode != driver.CannotHandOver {
+		_ = a.finish(ctx) // after a failure, later status checks retry and report the error
+	} else if err := a.awaitPrimary(ctx); err != nil {
 		return after, err
 	}
-	return after, w.checkStart(ctx)
+	return after, a.checkStart(ctx)
 }
 
-func (w *work) forgetStop() error { return w.pending.change(func(p *pendingWork) { p.Stop = nil }) }
+func (a *attempt) forgetStop() error { return a.pending.change(func(p *pendingWork) { p.Stop = nil }) }
 
 // noteStopSeen records that this attempt has seen the outcome of the stop, so the stop is no longer pending. The record of the stop
 // is kept, because the agent may still crash before this attempt ends.
-func (w *work) noteStopSeen() error {
-	return w.pending.change(func(p *pendingWork) {
+func (a *attempt) noteStopSeen() error {
+	return a.pending.change(func(p *pendingWork) {
 		updated := *p.Stop
-		updated.SeenBy = w.call.ID()
+		updated.SeenBy = a.call.ID()
 		p.Stop = &updated
 	})
 }
 
 // continues reports whether an earlier, interrupted attempt of this step ordered the stop s. It returns false for nil.
-func (w *work) continues(s *stop) bool {
-	return s != nil && s.Step != "" && s.Step == w.call.Step() && (s.SeenBy == "" || w.call.WasLost(s.SeenBy))
+func (a *attempt) continues(s *stop) bool {
+	return s != nil && s.Step != "" && s.Step == a.call.Step() && (s.SeenBy == "" || a.call.WasLost(s.SeenBy))
 }
 
 // restartedBefore reports whether an earlier attempt of this step has already restarted the server. If that restart is still in
 // progress, restartedBefore waits for it.
-func (w *work) restartedBefore(ctx context.Context) (bool, error) {
-	todo, err := w.pending.read()
-	if err != nil || !w.continues(todo.Stop) {
+func (a *attempt) restartedBefore(ctx context.Context) (bool, error) {
+	todo, err := a.pending.read()
+	if err != nil || !a.continues(todo.Stop) {
 		return false, err
 	}
-	w.progress.say("an earlier attempt has ordered the restart; checking whether the server has restarted")
-	if w.restartsByUnit() {
-		if _, err := w.systemd.Await(ctx, w.file.Unit, func(u units.Unit) bool { return !u.Busy }); err != nil {
+	a.progress.say("an earlier attempt has ordered the restart; checking whether the server has restarted")
+	if a.restartsByUnit() {
+		if _, err := a.systemd.Await(ctx, a.file.Unit, func(u units.Unit) bool { return !u.Busy }); err != nil {
 			return false, err
 		}
 	}
 	const startTimeout = 10 * time.Second // a unit may be active before its server answers
 	var status serverStatus
 	_ = driver.Await(ctx, startTimeout, func(ctx context.Context) error {
-		status, _ = w.server.check(ctx)
+		status, _ = a.server.check(ctx)
 		if status.StartID == "" {
 			return errors.New("it does not answer")
 		}
@@ -195,40 +195,40 @@ func (w *work) restartedBefore(ctx context.Context) (bool, error) {
 }
 
 // awaitStart waits until the datastore answers and reports that it has restarted.
-func (w *work) awaitStart(ctx context.Context, before start) (serverStatus, error) {
+func (a *attempt) awaitStart(ctx context.Context, before start) (serverStatus, error) {
 	began := time.Now()
-	return w.awaitServer(ctx, func(status *serverStatus) (string, error) {
+	return a.awaitServer(ctx, func(status *serverStatus) (string, error) {
 		switch {
 		case status.Cause(driver.Unsupported) != "":
 			return "", errors.New(status.Cause(driver.Unsupported))
-		case status.answers() && status.last.follows(before, w.server.probe != nil):
-			w.call.Say("it has started")
+		case status.answers() && status.last.restartedSince(before, a.server.probe != nil):
+			a.call.Say("it has started")
 			return "", nil
 		case status.answers() && status.StartID == before.startID && time.Since(began) > stopTimeout:
 			return "", fmt.Errorf("the datastore has not restarted within %s", stopTimeout)
 		}
-		return agent.JoinReasons("the datastore has not started again", w.server.log.reason(ctx, status)), nil
+		return agent.JoinReasons("the datastore has not started again", a.server.log.reason(ctx, status)), nil
 	})
 }
 
 // awaitPrimary checks that a primary that was restarted in place has come back as the only primary. It waits while the server recovers.
-func (w *work) awaitPrimary(ctx context.Context) error {
-	_, err := w.awaitServer(ctx, func(status *serverStatus) (string, error) {
+func (a *attempt) awaitPrimary(ctx context.Context) error {
+	_, err := a.awaitServer(ctx, func(status *serverStatus) (string, error) {
 		switch {
 		case status.Status == wire.StatusJoining:
 			return agent.JoinReasons("it is still starting", status.Reason), nil
-		case !status.answers() && !status.rejects() && !status.hangs:
+		case !status.answers() && !status.rejectsDriver() && !status.hangs:
 			return agent.JoinReasons("it has gone down again", status.Reason), nil
 		}
 		return "", nil
 	})
 	if err == nil {
-		err = driver.Await(ctx, finishTimeout, w.finish)
+		err = driver.Await(ctx, finishTimeout, a.finish)
 	}
 	if err != nil {
 		return fmt.Errorf("the node has restarted, but is not confirmed as the only primary: %w", err)
 	}
-	if status, _ := w.server.check(ctx); status.answers() && status.Duty == driver.None {
+	if status, _ := a.server.check(ctx); status.answers() && status.HandOverMode == driver.NoHandOverNeeded {
 		return errors.New("the node is no longer the primary after its restart: another tool does automatic failover, so remove primary: in_place")
 	}
 	return nil

@@ -14,11 +14,11 @@ import (
 // switchoverLimits returns nil unless the server is a primary.
 func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
 	switch {
-	case status.Role != record.RolePrimary && status.Duty == driver.None:
+	case status.Role != record.RolePrimary && status.HandOverMode == driver.NoHandOverNeeded:
 		return nil
-	case status.Duty == driver.Alone:
+	case status.HandOverMode == driver.Alone:
 		return &record.Switchover{Impossible: "the primary has no replica"}
-	case status.Duty == driver.None:
+	case status.HandOverMode == driver.NoHandOverNeeded:
 		return &record.Switchover{Impossible: "this datastore elects a new primary only when the old one stops"}
 	case !d.handsOver(status) && status.Cause(driver.NoSuccessor) != "":
 		return &record.Switchover{Impossible: "the primary has no successor: " + status.Cause(driver.NoSuccessor)}
@@ -31,18 +31,18 @@ func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
 }
 
 // switchOver does nothing if the role has moved already, for example in an earlier attempt. The run checks where the role has gone.
-func (w *work) switchOver(ctx context.Context, status *serverStatus) error {
-	switch limits := w.switchoverLimits(status); {
+func (a *attempt) switchOver(ctx context.Context, status *serverStatus) error {
+	switch limits := a.switchoverLimits(status); {
 	case !status.answers():
 		return errors.New(agent.JoinReasons("the server does not answer", status.Reason))
 	case limits == nil:
-		w.call.Say("there is no role to hand over")
-	case w.args.To != "" && w.args.To == status.MemberID:
-		w.call.Say("it is the primary already")
-	case limits.Refusal(w.args.To) != "":
-		return errors.New("the primary's role cannot move as requested: " + limits.Refusal(w.args.To))
+		a.call.Say("there is no role to hand over")
+	case a.args.To != "" && a.args.To == status.MemberID:
+		a.call.Say("it is the primary already")
+	case limits.Refusal(a.args.To) != "":
+		return errors.New("the primary's role cannot move as requested: " + limits.Refusal(a.args.To))
 	default:
-		return w.moveRoleWithProgress(ctx, status)
+		return a.moveRoleWithProgress(ctx, status)
 	}
 	return nil
 }

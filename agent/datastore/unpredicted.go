@@ -65,9 +65,9 @@ func (u *unpredicted) lasting(now driver.Settings) map[string]mismatch {
 	return lasting
 }
 
-// withoutEchoes returns the predicted settings, except for those that only repeat a mismatch. A driver may assume that its server keeps
+// withoutRepeats returns the predicted settings, except for those that only repeat a mismatch. A driver may assume that its server keeps
 // its present command line. That explains nothing, whereas a line of a file does. The receiver may be nil.
-func (u *unpredicted) withoutEchoes(predicted driver.Settings) driver.Settings {
+func (u *unpredicted) withoutRepeats(predicted driver.Settings) driver.Settings {
 	predicted = maps.Clone(predicted)
 	for name := range u.lasting(predicted) {
 		if predicted[name].File == "" {
@@ -129,7 +129,7 @@ func (d *Datastore) stillPredicted(ctx context.Context, before *baseline, status
 // recheckUnpredicted compares a start that its action could not read, and forgets the changes that a start outside a run has ended.
 // After an error, the next status check tries again. The caller must hold d.acting.
 func (d *Datastore) recheckUnpredicted(ctx context.Context, status *serverStatus) {
-	todo, _ := d.pending.read() // settle() reports a read error
+	todo, _ := d.pending.read() // completePending() reports a read error
 	uncompared := todo.Baseline != nil && status.StartID != "" && todo.Baseline.Uncompared == status.StartID
 	if !uncompared && (todo.Unpredicted == nil || todo.Unpredicted.StartID == status.StartID) {
 		return
@@ -147,7 +147,7 @@ func (d *Datastore) recheckUnpredicted(ctx context.Context, status *serverStatus
 // harms of both, because nobody knows which of the two will happen.
 func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
 	// A replica may find out whether the cause of its own change is gone. A primary that restarts in place has too much to lose.
-	if todo, _ := d.pending.read(); status.Duty != driver.None && !handsOver {
+	if todo, _ := d.pending.read(); status.HandOverMode != driver.NoHandOverNeeded && !handsOver {
 		shown = slices.Concat(shown, todo.Unpredicted.export(""))
 	}
 	seen := driver.Settings{}
@@ -164,27 +164,27 @@ func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, hands
 	if len(seen) == 0 || !byFiles.byDriver {
 		return byFiles
 	}
-	believed := d.predict(ctx, status, handsOver, seen)
-	if believed.err != nil && status.answers() {
-		believed = d.predict(ctx, status, handsOver, seen)
+	withSeen := d.predict(ctx, status, handsOver, seen)
+	if withSeen.err != nil && status.answers() {
+		withSeen = d.predict(ctx, status, handsOver, seen)
 	}
-	if believed.err != nil && status.answers() { // a danger is known, so doubt does not allow the stop
+	if withSeen.err != nil && status.answers() { // a danger is known, so doubt does not allow the stop
 		byFiles.Harms = append(byFiles.Harms, record.Harm{Kind: record.HarmLosesData,
 			Cause: fmt.Sprintf("It may start with an unpredicted value of %s, and the agent could not check whether that loses data: %s.",
-				machine.Some(slices.Sorted(maps.Keys(seen))), believed.err),
+				machine.Some(slices.Sorted(maps.Keys(seen))), withSeen.err),
 			Advice: "Try again when the agent can read the server's settings."})
 		byFiles.err = errors.New("the unpredicted values were not judged") // so this doubt is not kept as a harm
 		return byFiles
 	}
-	believed.Harms = slices.DeleteFunc(believed.Harms, func(h record.Harm) bool {
+	withSeen.Harms = slices.DeleteFunc(withSeen.Harms, func(h record.Harm) bool {
 		return slices.ContainsFunc(byFiles.Harms, func(known record.Harm) bool { return known.Kind == h.Kind && known.Setting == h.Setting })
 	})
-	for i := range believed.Harms {
-		believed.Harms[i].Advice = unpredictedAdvice(believed.Harms[i].Setting, shown)
+	for i := range withSeen.Harms {
+		withSeen.Harms[i].Advice = unpredictedAdvice(withSeen.Harms[i].Setting, shown)
 	}
-	believed.Harms, believed.Covered = append(byFiles.Harms, believed.Harms...), byFiles.Covered
-	believed.err = cmp.Or(believed.err, byFiles.err)
-	return believed
+	withSeen.Harms, withSeen.Covered = append(byFiles.Harms, withSeen.Harms...), byFiles.Covered
+	withSeen.err = cmp.Or(withSeen.err, byFiles.err)
+	return withSeen
 }
 
 // unpredictedAdvice replaces a driver's advice to edit a file, which does not help if the value comes from elsewhere.

@@ -45,23 +45,23 @@ func unreported(all []warning, now time.Time) (texts []string) {
 }
 
 // passOnWarnings adds the warnings that no run has got to an action that has succeeded.
-func (w *work) passOnWarnings(began time.Time) {
-	todo, _ := w.pending.read() // after an error, there are no warnings
+func (a *attempt) passOnWarnings(began time.Time) {
+	todo, _ := a.pending.read() // after an error, there are no warnings
 	var sent []warning
 	for _, one := range todo.Warnings {
 		switch {
-		case one.SentWith != "" && !w.call.WasLost(one.SentWith):
+		case one.SentWith != "" && !a.call.WasLost(one.SentWith):
 			continue
 		case one.At.Before(began):
-			w.call.Warn(one.dated())
+			a.call.Warn(one.dated())
 		default:
-			w.call.Warn(one.Text)
+			a.call.Warn(one.Text)
 		}
-		w.call.Advise(one.Advice...)
-		one.SentWith = w.call.ID()
+		a.call.Advise(one.Advice...)
+		one.SentWith = a.call.ID()
 		sent = append(sent, one)
 	}
 	if len(todo.Warnings) > 0 {
-		_ = w.pending.change(func(p *pendingWork) { p.Warnings = sent }) // after an error, the next action repeats them
+		_ = a.pending.change(func(p *pendingWork) { p.Warnings = sent }) // after an error, the next action repeats them
 	}
 }

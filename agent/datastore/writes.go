@@ -21,7 +21,7 @@ func (m *writesMemory) complete(status *serverStatus, kind *driver.Kind) {
 	const advice = "Writes resume when this server is back, or when another member has taken over."
 	switch {
 	case status.answers() && (status.Role != "" || status.Status != wire.StatusJoining):
-		m.tookWrites = status.Duty != driver.None && (m.tookWrites || status.Writes != nil)
+		m.tookWrites = status.HandOverMode != driver.NoHandOverNeeded && (m.tookWrites || status.Writes != nil)
 	case !m.tookWrites || status.Writes != nil:
 	case status.Status == wire.StatusUnavailable:
 		status.WritesDown("The primary is down.", advice)

@@ -70,7 +70,7 @@ func adviceIn(node ast.Node) ast.Expr {
 	case *ast.CallExpr:
 		if called, ok := node.Fun.(*ast.SelectorExpr); ok {
 			switch called.Sel.Name {
-			case "NeedsPerson", "AddWork", "WritesDown", "harm", "Harm":
+			case "NeedsOperator", "AddWork", "WritesDown", "harm", "Harm":
 				return node.Args[len(node.Args)-1]
 			case "New":
 				if fmt.Sprint(called.X) == "advice" {

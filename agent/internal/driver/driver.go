@@ -90,34 +90,34 @@ func (e *RequiredPeerError) Unwrap() error { return e.Err }
 // ErrLoginDelayed is wrapped by the error of Status if a delayed replica rejects a login that its primary accepts.
 var ErrLoginDelayed = errors.New("the driver's login works on the primary, but has not reached this member yet")
 
-// Plain implements the methods of Driver that many datastores do not need, as no-ops. Drivers embed it.
-type Plain struct{}
+// Base implements the methods of Driver that many datastores do not need, as no-ops. Drivers embed it.
+type Base struct{}
 
 // Joining implements Driver.
-func (Plain) Joining(context.Context) string { return "" }
+func (Base) Joining(context.Context) string { return "" }
 
 // Stopping implements Driver.
-func (Plain) Stopping(context.Context, int) string { return "" }
+func (Base) Stopping(context.Context, int) string { return "" }
 
 // Certificates implements Driver.
-func (Plain) Certificates(context.Context) []Presented { return nil }
+func (Base) Certificates(context.Context) []Presented { return nil }
 
 // Prepare implements Driver.
-func (Plain) Prepare(context.Context, Notes) error { return nil }
+func (Base) Prepare(context.Context, Notes) error { return nil }
 
 // Finish implements Driver.
-func (Plain) Finish(context.Context, Notes) error { return nil }
+func (Base) Finish(context.Context, Notes) error { return nil }
 
 // Notes is a driver's key-value store, which survives agent crashes and reboots. Once Finish has succeeded, the agent clears all
-// notes except those whose key begins with Lasting.
+// notes except those whose key begins with PersistentPrefix.
 type Notes interface {
 	Get(key string) string
 	// Set stores a note, and blocks until the note is on disk.
 	Set(key, value string) error
 }
 
-// Lasting begins the key of a note that outlasts Finish, because a later stop depends on it.
-const Lasting = "lasting."
+// PersistentPrefix begins the key of a note that outlasts Finish, because a later stop depends on it.
+const PersistentPrefix = "lasting."
 
 // The keys of the notes that Warn writes.
 const (
@@ -155,9 +155,9 @@ type Facts struct {
 	//   - ClusterFault is cleared by Degrade, because any further reason is a problem of this node.
 	//   - Explained keeps the agent from searching the server's log for a cause.
 	//   - Side is completed by the agent, which fills in Settled, and uses StartID if the ID is empty.
-	//   - Writes is set by WritesUp and WritesDown. Lasting is set by NeedsPerson.
+	//   - Writes is set by WritesUp and WritesDown. Lasting is set by NeedsOperator.
 	Reported
-	Duty Duty
+	HandOverMode HandOverMode
 	// PlainReplication is true if the topology has no hand-over, whichever member is the primary. Replicas report it too.
 	PlainReplication bool
 	// Obstacles lists the reasons not to stop the server. Copies of the facts share it, so change it only with Add, Mark and Remove.
@@ -175,7 +175,7 @@ type Facts struct {
 	// Companions are the addresses of this node's helper processes that run the same program as the server. The agent does not
 	// count them as other instances of the datastore.
 	Companions []string
-	// Switchover has the limits that the datastore sets on this primary's switchover. The agent adds those that follow from Duty.
+	// Switchover has the limits that the datastore sets on this primary's switchover. The agent adds those that follow from HandOverMode.
 	Switchover record.Switchover
 	// Memory is kept on the node's disk for Config.Memory, unless it is empty. It should change rarely.
 	Memory string
@@ -189,15 +189,15 @@ type Facts struct {
 // Reported lets Facts embed record.Upkeep without hiding the field Info.Upkeep.
 type Reported = record.Upkeep
 
-// Duty says what has to happen before a server may stop.
-type Duty int
+// HandOverMode says what has to happen before a server may stop.
+type HandOverMode int
 
 // The duties of a server.
 const (
-	None           Duty = iota // the server is not a primary, or the other members take over automatically without losing writes
-	CanHandOver                // the server is a primary, and HandOver can succeed once the other members are healthy
-	CannotHandOver             // the server is a primary that has or had replicas, but the driver cannot promote any of them
-	Alone                      // the server is a primary without replicas
+	NoHandOverNeeded HandOverMode = iota // the server is not a primary, or the other members take over automatically without losing writes
+	CanHandOver                          // the server is a primary, and HandOver can succeed once the other members are healthy
+	CannotHandOver                       // the server is a primary that has or had replicas, but the driver cannot promote any of them
+	Alone                                // the server is a primary without replicas
 )
 
 // Kind describes a driver.
@@ -253,10 +253,10 @@ type Config struct {
 	Notes Notes
 	// Memory returns the last Facts.Memory that was saved, even before a restart of the agent. It may be nil in tests.
 	Memory func() string
-	// OwnHandOver is true if a command from the agent's file replaces the driver's HandOver.
-	OwnHandOver bool
-	// LagDoubt belongs into each Measurement. It may be nil in tests.
-	LagDoubt *LagDoubt
+	// CustomHandOver is true if a command from the agent's file replaces the driver's HandOver.
+	CustomHandOver bool
+	// LagGrace belongs into each Measurement. It may be nil in tests.
+	LagGrace *LagGrace
 	// DataDir is the agent's own directory.
 	DataDir string
 }

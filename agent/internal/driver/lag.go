@@ -44,16 +44,16 @@ type Measurement[P any] struct {
 	Asked    time.Time
 	// Applied queries the replica. The returned function reports whether the replica has applied a given position.
 	Applied func(context.Context) (func(P) bool, error)
-	// Doubt is Config.LagDoubt.
-	Doubt *LagDoubt
+	// Grace is Config.LagGrace.
+	Grace *LagGrace
 }
 
-// LagDoubt decides about a replica that has applied none of a tracker's samples. A new tracker cannot tell whether such a replica is one
+// LagGrace decides about a replica that has applied none of a tracker's samples. A new tracker cannot tell whether such a replica is one
 // second or one hour behind. Usually that counts as too far. But if only the agent has restarted, it must not turn a healthy replica
 // into an unhealthy one.
-type LagDoubt struct {
-	// Excused is set by the agent. While it is true, Measure reports such a lag as unknown, and not as too high.
-	Excused atomic.Bool
+type LagGrace struct {
+	// Allowed is set by the agent. While it is true, Measure reports such a lag as unknown, and not as too high.
+	Allowed atomic.Bool
 	// Used is set by Measure when it has done so. The agent then lets no hand-over or stop begin.
 	Used atomic.Bool
 }
@@ -79,8 +79,8 @@ func (t *LagTracker[P]) Measure(ctx context.Context, limit time.Duration, m Meas
 		case time.Now().Before(deadline) && retry.Sleep(ctx, catchUp/10):
 		case last >= 0:
 			return Seconds(age), fmt.Sprintf("it is up to %s behind its primary, and max_lag is %s", age.Round(time.Second), limit), nil
-		case m.Doubt != nil && m.Doubt.Excused.Load() && age <= limit:
-			m.Doubt.Used.Store(true)
+		case m.Grace != nil && m.Grace.Allowed.Load() && age <= limit:
+			m.Grace.Used.Store(true)
 			return nil, "", nil
 		default:
 			return nil, fmt.Sprintf("it has not yet applied the writes that its primary had %s ago", time.Since(t.samples[0].at).Round(time.Second)), nil

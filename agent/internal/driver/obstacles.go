@@ -44,11 +44,11 @@ func (f *Facts) Mark(kind record.ObstacleKind, format string, args ...any) {
 	}
 }
 
-// NeedsPerson reports that only a person can end an obstacle, which makes it a warning of replictl doctor. It decides nothing in a run,
+// NeedsOperator reports that only a person can end an obstacle, which makes it a warning of replictl doctor. It decides nothing in a run,
 // so mark the obstacle too. Never call it for a deliberate set-up, a passing state, or an effect of a run or a hold.
 //
 // The cause has neither advice nor a number that keeps changing. Nodes that report the same cause share one finding.
-func (f *Facts) NeedsPerson(kind record.ObstacleKind, cause, advice string) {
+func (f *Facts) NeedsOperator(kind record.ObstacleKind, cause, advice string) {
 	f.Lasting = append(slices.Clip(f.Lasting), record.Obstacle{Kind: kind, Cause: cause, Advice: advice})
 }
 

@@ -52,9 +52,9 @@ type Snapshotter interface {
 	Review(before, after Snapshot) []record.Harm
 }
 
-// Tender is a Driver whose Prepare changes the whole cluster. Any agent can undo that change if the node never returns.
-type Tender interface {
+// Cleaner is a Driver whose Prepare changes the whole cluster. Any agent can undo that change if the node never returns.
+type Cleaner interface {
 	Driver
-	// Tend follows each periodic status check of a server that answers. It must cost nothing unless there is something to undo.
-	Tend(ctx context.Context) error
+	// CleanUp follows each periodic status check of a server that answers. It must cost nothing unless there is something to undo.
+	CleanUp(ctx context.Context) error
 }

@@ -160,7 +160,7 @@ func (e *etcd) askVoters(ctx context.Context, c *cluster, asked time.Time) (own 
 	e.trackers = trackers
 	measure := func(m *pb.Member, read func(context.Context) (*pb.StatusResponse, error)) (*agent.Lag, string, error) {
 		return trackers[m.ID].Measure(ctx, e.config.MaxLag, driver.Measurement[uint64]{
-			History: hex(leader.Header.GetClusterId()), Position: leader.RaftIndex, Asked: asked, Doubt: e.config.LagDoubt,
+			History: hex(leader.Header.GetClusterId()), Position: leader.RaftIndex, Asked: asked, Grace: e.config.LagGrace,
 			Applied: func(ctx context.Context) (func(uint64) bool, error) {
 				now, err := read(ctx)
 				return func(index uint64) bool { return hasApplied(now, index) }, err

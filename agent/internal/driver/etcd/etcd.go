@@ -38,7 +38,7 @@ const (
 )
 
 type etcd struct {
-	driver.Plain
+	driver.Base
 	config    driver.Config
 	own       *client
 	peers     driver.Pool[*client]

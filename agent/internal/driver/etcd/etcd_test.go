@@ -95,7 +95,7 @@ func TestAMemberWithoutAnAgentCountsForTheQuorum(t *testing.T) {
 		l.await(d, "it objects while another is cut off", objects)
 		l.await(l.open(sick), "the member that is cut off is unhealthy", unhealthy("no leader"))
 		l.Must(l.open(leader).HandOver(t.Context(), nil))
-		l.await(d, "the only fit voter leads", func(f driver.Facts) bool { return f.Duty == driver.CanHandOver })
+		l.await(d, "the only fit voter leads", func(f driver.Facts) bool { return f.HandOverMode == driver.CanHandOver })
 		lift()
 		l.await(d, "it may stop", free)
 
@@ -120,7 +120,7 @@ func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
 		learner := l.Servers[1]
 		l.await(l.open(learner), "it asks for the option", unhealthy("options.voters"))
 		d := l.open(learner, func(c *driver.Config) { c.Options = map[string]string{"voters": l.addresses[0]} })
-		if f := l.await(d, "the learner may stop", free); f.Role != roleLearner || f.Cause(driver.Downtime) != "" || f.Duty != driver.None {
+		if f := l.await(d, "the learner may stop", free); f.Role != roleLearner || f.Cause(driver.Downtime) != "" || f.HandOverMode != driver.NoHandOverNeeded {
 			t.Errorf("want a learner without a duty or downtime; got %+v", f)
 		}
 		lift := l.Lag(learner)
@@ -129,7 +129,7 @@ func TestALearnerIsMeasuredAgainstTheLeaderAndHasNoVote(t *testing.T) {
 			t.Errorf("want a lag of more than max_lag; got %+v", f.Shards[0].Lag)
 		}
 		only := l.open(l.Servers[0])
-		if f := l.await(only, "the voter may stop", free); f.Duty != driver.Alone || f.Cause(driver.Downtime) == "" {
+		if f := l.await(only, "the voter may stop", free); f.HandOverMode != driver.Alone || f.Cause(driver.Downtime) == "" {
 			t.Errorf("want the only voter to announce downtime; got %+v", f)
 		}
 		lift()
@@ -165,7 +165,7 @@ func TestACertificateServesInPlaceOfAPassword(t *testing.T) {
 		l.grant(driver.Config{})
 		leader, _ := l.roles()
 		d := l.open(leader, func(c *driver.Config) { c.User, c.Password = "", "" })
-		l.await(d, "the leader may hand over", func(f driver.Facts) bool { return free(f) && f.Duty == driver.CanHandOver })
+		l.await(d, "the leader may hand over", func(f driver.Facts) bool { return free(f) && f.HandOverMode == driver.CanHandOver })
 		l.Must(d.HandOver(t.Context(), nil))
 		l.await(d, "it follows", func(f driver.Facts) bool { return free(f) && f.Role == roleSecondary })
 	})

@@ -21,7 +21,7 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 		leading := func() (d driver.Switcher, other *drivertest.Server) {
 			leader, others := l.roles()
 			d = l.open(leader)
-			l.await(d, "the leader may hand over", func(f driver.Facts) bool { return free(f) && f.Duty == driver.CanHandOver })
+			l.await(d, "the leader may hand over", func(f driver.Facts) bool { return free(f) && f.HandOverMode == driver.CanHandOver })
 			return d, others[0]
 		}
 

@@ -128,13 +128,13 @@ func (c *cluster) describe(f *driver.Facts) {
 	switch {
 	case c.own.IsLearner:
 	case c.voters == 1:
-		f.Duty = driver.Alone
+		f.HandOverMode = driver.Alone
 		f.Mark(driver.Downtime, "it is the only member that votes")
 	case c.voters == 2:
 		f.Mark(driver.Downtime, "a cluster of two voters has no quorum while one is stopped")
 	}
 	if leads(c.own) && c.voters > 1 {
-		f.Duty = driver.CanHandOver
+		f.HandOverMode = driver.CanHandOver
 	}
 	for _, m := range c.all {
 		if m.IsLearner {

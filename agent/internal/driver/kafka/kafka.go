@@ -35,7 +35,7 @@ kafka-acls.sh --bootstrap-server BROKER --add --allow-principal User:%[1]s --top
 }
 
 type kafka struct {
-	driver.Plain
+	driver.Base
 	config  driver.Config
 	clients driver.Pool[*client]
 	known   atomic.Pointer[node]

@@ -244,7 +244,7 @@ func (m *mongodb) askOther(ctx context.Context, own, primary *hello, other membe
 // measure measures the lag of a secondary that has no delay. It calls read() to poll the secondary's position.
 func (m *mongodb) measure(ctx context.Context, secondary member, primary *hello, asked time.Time, read func(context.Context) (*hello, error)) measuredLag {
 	lag, behind, err := m.trackers[secondary.Host].Measure(ctx, m.config.MaxLag, driver.Measurement[position]{
-		History: primary.SetName, Position: primary.LastWrite.OpTime, Asked: asked, Doubt: m.config.LagDoubt,
+		History: primary.SetName, Position: primary.LastWrite.OpTime, Asked: asked, Grace: m.config.LagGrace,
 		Applied: func(ctx context.Context) (func(position) bool, error) {
 			now, err := read(ctx)
 			if err != nil {

@@ -34,7 +34,7 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 	case a.ViewError != "":
 		judgeWithoutView(a, &f)
 	case own.standalone():
-		f.Duty, f.Shards = driver.Alone, []agent.Shard{{ID: "data", Role: f.Role, Lag: driver.Seconds(0)}}
+		f.HandOverMode, f.Shards = driver.Alone, []agent.Shard{{ID: "data", Role: f.Role, Lag: driver.Seconds(0)}}
 	default:
 		s.describe(own, &f)
 		judgeState(own, a.View.Status, &f)
@@ -104,11 +104,11 @@ func (s *set) describe(own *hello, f *driver.Facts) {
 	switch {
 	case !own.leads():
 	case slices.ContainsFunc(s.others, member.electable):
-		f.Duty, f.Switchover = driver.CanHandOver, s.switchoverLimits()
+		f.HandOverMode, f.Switchover = driver.CanHandOver, s.switchoverLimits()
 	case slices.ContainsFunc(s.others, member.hasData):
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 	default:
-		f.Duty = driver.Alone
+		f.HandOverMode = driver.Alone
 	}
 }
 

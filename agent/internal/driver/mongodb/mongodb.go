@@ -39,7 +39,7 @@ const (
 )
 
 type mongodb struct {
-	driver.Plain
+	driver.Base
 	config driver.Config
 	// Arbiters and new members have no users, so the driver sends hello without a login. It needs no other command from most members.
 	anonymous, loggedIn driver.Pool[*client]

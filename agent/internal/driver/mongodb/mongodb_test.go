@@ -177,7 +177,7 @@ func TestADelayIsSubtractedAndCannotServeAMajority(t *testing.T) {
 	t.Parallel()
 	const delay = 8
 	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0}, bson.M{"priority": 0, "hidden": true, "secondaryDelaySecs": delay})
-	if f := l.await(l.open(l.Servers[0]), "it leads", leading); f.Duty != driver.CannotHandOver {
+	if f := l.await(l.open(l.Servers[0]), "it leads", leading); f.HandOverMode != driver.CannotHandOver {
 		t.Errorf("want no hand-over if all others have the priority 0; got %+v", f)
 	}
 	if f := l.await(l.open(l.Servers[1]), "it may stop", free); !strings.Contains(f.Cause(driver.Downtime), "w: majority") {
@@ -217,7 +217,7 @@ func TestAnInitialSyncHoldsBothSides(t *testing.T) {
 	l := replicated(drivertest.NewLab(t), nil)
 	first := l.Servers[0]
 	source := l.open(first)
-	if f := l.await(source, "it leads", leading); f.Duty != driver.Alone || f.Cause(driver.Downtime) == "" {
+	if f := l.await(source, "it leads", leading); f.HandOverMode != driver.Alone || f.Cause(driver.Downtime) == "" {
 		t.Errorf("want a set of one to announce downtime; got %+v", f)
 	}
 	l.Must(l.Write(t.Context(), 1))
@@ -273,7 +273,7 @@ func TestAStandaloneIsAlone(t *testing.T) {
 	l.addUsers(s)
 	d := l.open(s)
 	before := l.await(d, "it is healthy", leading)
-	if before.Duty != driver.Alone || before.StoreVersion == "" {
+	if before.HandOverMode != driver.Alone || before.StoreVersion == "" {
 		t.Errorf("want it alone, and its version; got %+v", before)
 	}
 	l.Must(d.Prepare(t.Context(), statustest.Notes{}))

@@ -144,7 +144,7 @@ func (m *mysql) measure(ctx context.Context, tracker *driver.LagTracker[position
 		return h
 	}
 	delayed := replica.link().number("sql_delay") > 0
-	measurement := driver.Measurement[position]{History: source.id() + " " + source.startID(), Asked: time.Now(), Doubt: m.config.LagDoubt,
+	measurement := driver.Measurement[position]{History: source.id() + " " + source.startID(), Asked: time.Now(), Grace: m.config.LagGrace,
 		Applied: func(ctx context.Context) (func(position) bool, error) {
 			links, err := replica.readLinks(ctx)
 			if err != nil || len(links) != 1 || links[0]["source_server_id"] != source.id() {
@@ -192,7 +192,7 @@ func (m *mysql) askGalera(ctx context.Context, a *answers) (err error) {
 		return nil
 	}
 	a.NodeLag.Lag, a.NodeLag.Behind, err = m.galeraTracker.Measure(ctx, m.config.MaxLag, driver.Measurement[int64]{
-		History: own.Variables["wsrep_cluster_state_uuid"], Asked: asked, Doubt: m.config.LagDoubt,
+		History: own.Variables["wsrep_cluster_state_uuid"], Asked: asked, Grace: m.config.LagGrace,
 		Position: others.newest,
 		Applied: func(ctx context.Context) (func(int64) bool, error) {
 			now, err := own.counters(ctx)

@@ -96,7 +96,7 @@ func judgeErrant(a answers, f *driver.Facts) {
 	cause := fmt.Sprintf("it has a transaction that its primary never had (GTID %s), so replication may break after %s", a.Errant,
 		a.Own.choose("a restart or a failover", "a failover"))
 	f.Mark(record.ObstacleRisk, "%s", cause)
-	f.NeedsPerson(record.ObstacleRisk, cause, "Look for that GTID in the replica's binary log. If the data differs, save what you need, and load a new copy "+
+	f.NeedsOperator(record.ObstacleRisk, cause, "Look for that GTID in the replica's binary log. If the data differs, save what you need, and load a new copy "+
 		"from the primary. Otherwise run "+a.Own.choose(
 		"RESET MASTER on the replica. That deletes its binary logs, which its own replicas or your backups may need.",
 		"SET gtid_next = '"+a.Errant+"'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC on the primary. No other server will then get that transaction's changes."))

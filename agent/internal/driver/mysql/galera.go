@@ -44,7 +44,7 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 		return
 	}
 	if listed == 0 {
-		f.Duty = driver.Alone
+		f.HandOverMode = driver.Alone
 	}
 	f.Mark(driver.Downtime, "%s", own.blockedDonor(size))
 

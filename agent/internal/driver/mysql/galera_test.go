@@ -134,8 +134,8 @@ func TestGaleraNodesThatWouldNotReturnAreRefused(t *testing.T) {
 	t.Log("alone, and each start begins a cluster")
 	first.do("SET GLOBAL wsrep_cluster_address = 'gcomm://'")
 	first.addOptions("wsrep_cluster_address=gcomm://")
-	if duty := w.sees(healthy, spare).Duty; duty != driver.Alone {
-		t.Errorf("want it alone; got the duty %d", duty)
+	if handOverMode := w.sees(healthy, spare).HandOverMode; handOverMode != driver.Alone {
+		t.Errorf("want it alone; got the duty %d", handOverMode)
 	}
 
 	t.Log("with an asynchronous replica, and as one")

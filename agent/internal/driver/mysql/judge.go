@@ -74,7 +74,7 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 // judgePrimary judges a server that has no source.
 func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 	own, replicas := a.Own, a.Replicas
-	f.Role, f.Duty = record.RolePrimary, driver.Alone
+	f.Role, f.HandOverMode = record.RolePrimary, driver.Alone
 	f.Attributes["replicas"] = len(replicas)
 	if len(replicas) > 0 {
 		h.hadReplicas = now
@@ -85,7 +85,7 @@ func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 		f.Members = append(f.Members, record.Member(replica))
 	}
 	if now.Sub(h.hadReplicas) < remember || own.number("replica_connections") > 0 || own.is("rpl_semi_sync_source_enabled") {
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 	}
 	if own.is("rpl_semi_sync_source_enabled") {
 		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
@@ -111,7 +111,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
 		f.Mark(driver.Unsafe, "replication was stopped on this replica, or was never started")
 		if len(a.Activity.Connections) == 0 { // a backup may stop replication, and starts it again
-			f.NeedsPerson(driver.Unsafe, "its replication is stopped",
+			f.NeedsOperator(driver.Unsafe, "its replication is stopped",
 				"When nobody needs the replica's present data any more, run "+own.choose("START ALL SLAVES", "START REPLICA")+" on it. "+
 					"If you have promoted this server, run RESET REPLICA ALL instead.")
 		}

@@ -78,12 +78,12 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 		changes         changes
 		want            want
 	}{
-		{"healthy primary", "primary", nil, want{Role: "PRIMARY", Duty: driver.CannotHandOver}},
-		{"read-only primary", "primary", changes{setOwn("read_only", "ON")}, want{Duty: driver.CannotHandOver, Status: unhealthy, Reason: "read-only"}},
-		{"fenced primary", "primary", changes{setOwn("read_only", "NO_LOCK")}, want{Duty: driver.CannotHandOver, Status: unhealthy, Reason: "read-only"}},
-		{"never had replicas", "primary", changes{noReplicas, semiSyncOff, setOwn("replica_connections", "0")}, want{Duty: driver.Alone}},
-		{"had replicas", "primary", changes{noReplicas, semiSyncOff, setOwn("replica_connections", "1")}, want{Duty: driver.CannotHandOver}},
-		{"expects replicas", "primary", changes{noReplicas, setOwn("replica_connections", "0")}, want{Duty: driver.CannotHandOver}},
+		{"healthy primary", "primary", nil, want{Role: "PRIMARY", HandOverMode: driver.CannotHandOver}},
+		{"read-only primary", "primary", changes{setOwn("read_only", "ON")}, want{HandOverMode: driver.CannotHandOver, Status: unhealthy, Reason: "read-only"}},
+		{"fenced primary", "primary", changes{setOwn("read_only", "NO_LOCK")}, want{HandOverMode: driver.CannotHandOver, Status: unhealthy, Reason: "read-only"}},
+		{"never had replicas", "primary", changes{noReplicas, semiSyncOff, setOwn("replica_connections", "0")}, want{HandOverMode: driver.Alone}},
+		{"had replicas", "primary", changes{noReplicas, semiSyncOff, setOwn("replica_connections", "1")}, want{HandOverMode: driver.CannotHandOver}},
+		{"expects replicas", "primary", changes{noReplicas, setOwn("replica_connections", "0")}, want{HandOverMode: driver.CannotHandOver}},
 
 		{"healthy replica", "replica", nil, want{Role: "SECONDARY"}},
 		{"lagging replica", "lagging", nil, want{Status: unhealthy, Reason: "behind its primary"}},
@@ -162,7 +162,7 @@ func TestADisconnectedReplicaIsExpectedBackForAnHour(t *testing.T) {
 		changes             changes // edits to the second recording
 		soon, later         want
 	}{
-		{"primary", "primary", "primary", noTrace, want{Duty: driver.CannotHandOver}, want{Duty: driver.Alone}},
+		{"primary", "primary", "primary", noTrace, want{HandOverMode: driver.CannotHandOver}, want{HandOverMode: driver.Alone}},
 		{"semi-synchronous", "replica", "sibling-down", changes{uncounted}, want{UnsafeToStop: "acknowledge semi-synchronous commits…3303"}, want{Downtime: "commits block"}},
 		{"asynchronous", "replica", "sibling-down", changes{asynchronous}, want{UnsafeToStop: "last healthy replica…3303"}, want{}},
 		{"detached sibling", "replica", "replica", changes{asynchronous, detachSibling}, want{}, want{}},
@@ -220,7 +220,7 @@ func TestAGaleraNodeIsJudgedByItsStateAndItsComponent(t *testing.T) {
 			want{Status: unhealthy, Reason: "cannot be measured", UnsafeToStop: "and has 0…timeout"}},
 		{"the others refuse connections", "synced", changes{func(a *answers) { a.Nodes = slices.Repeat([]reply{{Refused: true}}, 2) }},
 			want{UnsafeToStop: "and has 0"}},
-		{"single node that bootstraps", "last-node", changes{setOwn("wsrep_cluster_address", "gcomm://")}, want{Duty: driver.Alone}},
+		{"single node that bootstraps", "last-node", changes{setOwn("wsrep_cluster_address", "gcomm://")}, want{HandOverMode: driver.Alone}},
 		{"single node that would not start", "last-node", changes{setOwn("wsrep_cluster_address", "gcomm://a")}, want{Unsupported: "bootstrap"}},
 		{"member that would bootstrap", "synced", changes{setOwn("wsrep_cluster_address", "gcomm://")}, want{Unsupported: "names no node"}},
 		{"also a replica", "synced", changes{func(a *answers) { a.Own.Links = []fields{{}} }}, want{Unsupported: "asynchronous replica"}},

@@ -24,8 +24,8 @@ func TestAnUnknownValueIsNamed(t *testing.T) {
 		for name := range strings.FieldsSeq(row.names) {
 			f := judge(load(t, row.folder, row.recording, row.set(name, "NEW")), testOptions, new(history), testTime)
 			want{Unknown: name + `…is "NEW"`}.Check(t, f)
-			if row.recording == "primary" && f.Duty != driver.CannotHandOver {
-				t.Errorf("%s: want the primary to keep its duty; got %d", name, f.Duty)
+			if row.recording == "primary" && f.HandOverMode != driver.CannotHandOver {
+				t.Errorf("%s: want the primary to keep its duty; got %d", name, f.HandOverMode)
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func rights(c driver.Config) string {
 }
 
 type mysql struct {
-	driver.Plain
+	driver.Base
 	config  driver.Config
 	size    int // the configured size of a Galera cluster; 0 if the option is not set
 	clients driver.Pool[*sql.DB]

@@ -235,8 +235,8 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 		second.do("SET GLOBAL read_only = OFF")
 		w.finish("its replica " + second.address() + " has become writable")
 		writable(primary, false)
-		if duty := w.sees().Duty; duty != driver.CannotHandOver {
-			l.Errorf("want a primary that has had replicas; got the duty %d", duty)
+		if handOverMode := w.sees().HandOverMode; handOverMode != driver.CannotHandOver {
+			l.Errorf("want a primary that has had replicas; got the duty %d", handOverMode)
 		}
 		primary.follow(second, true, "")
 		w.finish("")
@@ -288,8 +288,8 @@ func TestAServerWithoutReplicasIsAlone(t *testing.T) {
 	t.Parallel()
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, false, "")
-		if duty := l.nodes[0].watch().sees(healthy, "role=PRIMARY lag=0 ").Duty; duty != driver.Alone {
-			l.Errorf("want it alone; got the duty %d", duty)
+		if handOverMode := l.nodes[0].watch().sees(healthy, "role=PRIMARY lag=0 ").HandOverMode; handOverMode != driver.Alone {
+			l.Errorf("want it alone; got the duty %d", handOverMode)
 		}
 	})
 }

@@ -64,7 +64,7 @@ func TestAFounderIsUnhealthyOnlyBesideAnotherPrimaryComponent(t *testing.T) {
 	beside := func(edits ...func(*answers)) func(*answers) {
 		return func(a *answers) { a.Absent = []reply{{Refused: true}, {Server: otherTwo(t, edits...).Own}} }
 	}
-	stray, alone := want{Status: unhealthy, Reason: "cluster of its own…" + clusterAddress}, want{Duty: driver.Alone}
+	stray, alone := want{Status: unhealthy, Reason: "cluster of its own…" + clusterAddress}, want{HandOverMode: driver.Alone}
 	for name, row := range map[string]struct {
 		changes changes
 		want    want

@@ -123,7 +123,7 @@ func judgeAllocation(s *state, self string, f *driver.Facts) {
 	case value != "all" && (l == nil || value != limited || l.Layer != layerName):
 		f.Mark(driver.Unsafe, "somebody has set the %s %s to %s; %s", layerName, enableKey, value,
 			advice.New("set it to null when that work is done"))
-		f.NeedsPerson(driver.Unsafe, fmt.Sprintf("somebody has set the %s %s to %s", layerName, enableKey, value),
+		f.NeedsOperator(driver.Unsafe, fmt.Sprintf("somebody has set the %s %s to %s", layerName, enableKey, value),
 			"When the work that needed this limit is done, send "+removal(layerName, enableKey)+".")
 	}
 }
@@ -147,7 +147,7 @@ func (s settings) archived() (cause, request string) {
 func judgeArchived(a *answers, f *driver.Facts) {
 	if cause, request := a.State.Settings.archived(); cause != "" && a.Own.storesShards() {
 		f.Mark(driver.Unsafe, "%s; %s", cause, advice.New("remove it with %s", request))
-		f.NeedsPerson(driver.Unsafe, "the setting "+cause, "OpenSearch no longer uses it. To remove all such settings, send "+request+".")
+		f.NeedsOperator(driver.Unsafe, "the setting "+cause, "OpenSearch no longer uses it. To remove all such settings, send "+request+".")
 	}
 }
 
@@ -211,8 +211,8 @@ func (o *opensearch) Finish(ctx context.Context, notes driver.Notes) error {
 	return o.endLease(ctx, func(l *lease) bool { return l.Owner == notes.Get(noteOwner) })
 }
 
-// Tend implements driver.Tender. It ends a lease whose own agent may be gone.
-func (o *opensearch) Tend(ctx context.Context) error {
+// CleanUp implements driver.Cleaner. It ends a lease whose own agent may be gone.
+func (o *opensearch) CleanUp(ctx context.Context) error {
 	s := o.cached.Load()
 	if s == nil || s.Manager == "" {
 		return nil

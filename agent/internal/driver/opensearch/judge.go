@@ -46,7 +46,7 @@ func judge(a answers) (f driver.Facts) {
 	if a.AboveWatermark {
 		const cause = "its disk is above the low watermark, so it would not get its replicas back"
 		f.Mark(driver.Unsafe, "%s; %s", cause, advice.New("make room, or raise %s", lowWatermark))
-		f.NeedsPerson(driver.Unsafe, cause, makeRoom)
+		f.NeedsOperator(driver.Unsafe, cause, makeRoom)
 	}
 	shards := s.shards()
 	judgeShards(&a, shards, &f)

@@ -34,7 +34,7 @@ PUT _plugins/_security/api/internalusers/%s {"password": "PASSWORD", "opendistro
 }
 
 type opensearch struct {
-	driver.Plain
+	driver.Base
 	config            driver.Config
 	client            http.Client
 	allocationTimeout time.Duration
@@ -45,7 +45,7 @@ type opensearch struct {
 
 var (
 	_ driver.Snapshotter = (*opensearch)(nil)
-	_ driver.Tender      = (*opensearch)(nil)
+	_ driver.Cleaner     = (*opensearch)(nil)
 )
 
 func open(c driver.Config) (driver.Driver, error) {

@@ -20,9 +20,9 @@ func judgeUnassigned(a *answers, shards []shard, f *driver.Facts) {
 		switch why := a.Explained[s.id()]; {
 		case !s.has(shardCopy.unassigned) || a.recovers(s):
 		case why.Obstacle == "disk_threshold":
-			f.NeedsPerson(driver.Unsafe, "a copy of "+s.id()+" stays unassigned, because a disk is too full", makeRoom)
+			f.NeedsOperator(driver.Unsafe, "a copy of "+s.id()+" stays unassigned, because a disk is too full", makeRoom)
 		case why.Obstacle == "max_retry":
-			f.NeedsPerson(driver.Unsafe, "OpenSearch has given up assigning a copy of "+s.id(),
+			f.NeedsOperator(driver.Unsafe, "OpenSearch has given up assigning a copy of "+s.id(),
 				"GET _cluster/allocation/explain shows the failure. Remove its cause, and send POST _cluster/reroute?retry_failed.")
 		case !a.lacksCopy(s) && !a.inTransition():
 			unplaced = append(unplaced, s.index)
@@ -42,7 +42,7 @@ func judgeUnassigned(a *answers, shards []shard, f *driver.Facts) {
 			advice.New("add a node, lower number_of_replicas, or loosen the allocation rules"))
 	}
 	if len(last) > 0 {
-		f.NeedsPerson(driver.Unsafe, "it has the last started copy of "+machine.Some(slices.Compact(last))+", and no other node may take a replica",
+		f.NeedsOperator(driver.Unsafe, "it has the last started copy of "+machine.Some(slices.Compact(last))+", and no other node may take a replica",
 			"Loosen the rule that GET _cluster/allocation/explain names. Or set number_of_replicas to 0, and accept that the index is offline during a restart.")
 	}
 }

@@ -144,7 +144,7 @@ func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.La
 		address, fresh = p.api.own+"/patroni", reached(now, leader.Log.Written)
 	}
 	lag, behind, err := p.known[m.Name].lag.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
-		History: leader.System + "/" + strconv.Itoa(leader.Timeline), Position: leader.Log.Written, Asked: c.asked, Doubt: p.config.LagDoubt,
+		History: leader.System + "/" + strconv.Itoa(leader.Timeline), Position: leader.Log.Written, Asked: c.asked, Grace: p.config.LagGrace,
 		Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
 			if !fresh {
 				now, err = p.api.status(ctx, address)

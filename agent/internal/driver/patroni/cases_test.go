@@ -72,7 +72,7 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 		cascaded.awaitAPI("/replica")
 		top := leader.driver()
 		cascaded.driver().Await("is healthy", statustest.Free)
-		top.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver })
+		top.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.HandOverMode == driver.CanHandOver })
 		failsWith(t, "hand its role over", top.Driver.(driver.Restarter).Restart)
 
 		lift, liftOther := l.Lag(plain.Server), l.Lag(preferred.Server)
@@ -145,7 +145,9 @@ func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, ", synchronous_mode: true, synchronous_mode_strict: true", "", "nofailover: true")
 		top, below := l.members[0].driver(), l.members[1].driver()
-		top.Await("cannot hand over", func(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.Duty == driver.CannotHandOver })
+		top.Await("cannot hand over", func(f driver.Facts) bool {
+			return f.Status == wire.StatusHealthy && f.HandOverMode == driver.CannotHandOver
+		})
 		below.Await("announces downtime", func(f driver.Facts) bool { return f.Cause(driver.Downtime) != "" && f.UnsafeToStop() == "" })
 		third := l.add("")
 		third.awaitAPI("/replica")
@@ -195,7 +197,9 @@ func TestALoneLeaderRestartsInPlaceAndNeedsItsStore(t *testing.T) {
 		other.Address = strings.Replace(other.Address, "127.0.0.1", "localhost", 1) // differs from the member's connect_address
 		other.TLS.ServerName = ""
 		seen := statustest.Open(t, Kind, other)
-		before := seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone && f.StoreID == "pg-1" })
+		before := seen.Await("is alone", func(f driver.Facts) bool {
+			return statustest.Free(f) && f.HandOverMode == driver.Alone && f.StoreID == "pg-1"
+		})
 		l.Must(seen.Driver.(driver.Restarter).Restart(t.Context()))
 		seen.Await("has restarted", func(f driver.Facts) bool { return statustest.Free(f) && f.StartID != before.StartID })
 		l.store.Kill()
@@ -266,7 +270,7 @@ func TestAMemberWithNostreamIsMeasuredAgainstTheArchive(t *testing.T) {
 	leader, seen := l.members[0], l.members[1].driver()
 	leader.sql("INSERT INTO written VALUES (1)")
 	seen.Await("is healthy", statustest.Free)
-	leader.driver().Await("cannot hand over", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CannotHandOver })
+	leader.driver().Await("cannot hand over", func(f driver.Facts) bool { return statustest.Free(f) && f.HandOverMode == driver.CannotHandOver })
 
 	l.Must(os.Rename(archive, archive+".away"))
 	leader.sql("SELECT pg_switch_wal(); INSERT INTO written VALUES (2)")

@@ -96,7 +96,7 @@ func TestALeaderThatHasLostItsStoreHasNotHandedOver(t *testing.T) {
 	inVersions(t, func(t *testing.T, major int) {
 		l := newLab(drivertest.NewLab(t), major, "", "", "")
 		top := l.members[0].driver()
-		top.Await("may hand over", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver })
+		top.Await("may hand over", func(f driver.Facts) bool { return statustest.Free(f) && f.HandOverMode == driver.CanHandOver })
 		l.store.Kill()
 		top.Await("is demoted", func(f driver.Facts) bool { return f.Role == "SECONDARY" })
 		failsWith(t, "its DCS", handOver(top))

@@ -46,7 +46,7 @@ type answers struct {
 func judge(a *answers) driver.Facts {
 	f := judgeMember(a)
 	if a.mayResume() {
-		f.NeedsPerson(driver.Unsafe, "Patroni is paused, so nothing would fail over", "When the work that needed the pause is done, run patronictl resume.")
+		f.NeedsOperator(driver.Unsafe, "Patroni is paused, so nothing would fail over", "When the work that needed the pause is done, run patronictl resume.")
 	}
 	switch {
 	case a.Own == nil || f.Cause(driver.Unsupported) != "":
@@ -123,7 +123,7 @@ func describe(own *status) (f driver.Facts) {
 	f.SetProduct("Patroni", driver.Release(own.Patroni.Version), "with PostgreSQL", strconv.Itoa(own.Version/10000))
 	f.Marks = []string{own.System}
 	if own.isPrimary() {
-		f.Role, f.Duty, f.Shards[0].Lag = record.RolePrimary, driver.CanHandOver, driver.Seconds(0)
+		f.Role, f.HandOverMode, f.Shards[0].Lag = record.RolePrimary, driver.CanHandOver, driver.Seconds(0)
 	}
 	f.Shards[0].Role = f.Role
 	if own.Pending {
@@ -191,7 +191,7 @@ func judgePrimary(a *answers, f *driver.Facts) {
 			return
 		}
 		// A paused Patroni leaves a second primary alone, so a person has to stop it. It has no lock to hand over.
-		f.Duty = driver.Alone
+		f.HandOverMode = driver.Alone
 		if err := c.leaderless(); err != nil {
 			f.Mark(driver.Unsafe, "%s", err)
 		}
@@ -205,9 +205,9 @@ func judgePrimary(a *answers, f *driver.Facts) {
 	}
 	switch successors := c.successors(others); {
 	case len(others) == 0:
-		f.Duty = driver.Alone
+		f.HandOverMode = driver.Alone
 	case len(successors) == 0:
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 	default:
 		if why := whyNoneReady(successors, c.ineligible, a.OthersBehind); why != "" {
 			f.Mark(driver.Unsafe, "no member can take over now: %s", why)

@@ -16,10 +16,10 @@ import (
 // states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about. The leader is
 // pg-1, and the recordings of a replica come from pg-2.
 var states = map[string]recorded.Want{
-	"leader":                 {Role: "PRIMARY", Duty: driver.CanHandOver},
-	"leader-replicas-behind": {Duty: driver.CanHandOver, UnsafeToStop: "no member can take over now: pg-2 is behind, pg-3 is behind"},
-	"leader-scheduled":       {Duty: driver.CanHandOver, UnsafeToStop: "scheduled a switchover for 2999"},
-	"leader-paused":          {Duty: driver.CanHandOver, UnsafeToStop: "paused Patroni"},
+	"leader":                 {Role: "PRIMARY", HandOverMode: driver.CanHandOver},
+	"leader-replicas-behind": {HandOverMode: driver.CanHandOver, UnsafeToStop: "no member can take over now: pg-2 is behind, pg-3 is behind"},
+	"leader-scheduled":       {HandOverMode: driver.CanHandOver, UnsafeToStop: "scheduled a switchover for 2999"},
+	"leader-paused":          {HandOverMode: driver.CanHandOver, UnsafeToStop: "paused Patroni"},
 
 	"replica":             {Role: "SECONDARY"},
 	"replica-behind":      {Status: wire.StatusUnhealthy, Reason: "has not yet applied"},
@@ -28,7 +28,7 @@ var states = map[string]recorded.Want{
 	"store-dead":          {Status: wire.StatusUnhealthy, Reason: "from its DCS", UnsafeToStop: "the status of the other members"},
 	"stopped-and-paused":  {Status: wire.StatusUnavailable, Reason: "as stopped", UnsafeToStop: "paused Patroni"},
 
-	"strict-leader":       {Role: "PRIMARY", Duty: driver.CanHandOver},
+	"strict-leader":       {Role: "PRIMARY", HandOverMode: driver.CanHandOver},
 	"strict-replica":      {Role: "SECONDARY"},
 	"strict-only-replica": {Downtime: "no other member can be synchronous"},
 	"strict-last-replica": {UnsafeToStop: "commits would block without this standby: pg-3 cannot be queried"},
@@ -127,7 +127,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"a setting needs a restart", "replica", func(r *recording) { r.Own.Pending, r.Own.PendingFor = true, map[string]any{"port": nil} },
 			want{NeedsRestart: "restart: port"}},
 
-		{"no replicas", "leader", without("pg-2", "pg-3"), want{Duty: driver.Alone}},
+		{"no replicas", "leader", without("pg-2", "pg-3"), want{HandOverMode: driver.Alone}},
 		{"an unknown state", "replica", func(r *recording) { r.Own.State = "upgrading" }, want{Unknown: `state…"upgrading"`}},
 		{"a failed restart in Patroni 3", "replica", func(r *recording) { r.Own.State = "restart failed (stopped)" },
 			want{Status: wire.StatusUnavailable, Reason: "restart failed"}},
@@ -143,22 +143,22 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"nostream", "replica", restoring("pg-2", "in archive recovery"), want{}},
 		{"nostream without an archive", "replica", restoring("pg-2", ""), want{Status: wire.StatusUnhealthy, Reason: "restore_command"}},
 		{"the other replica has nostream", "replica", restoring("pg-3", "in archive recovery"), want{}},
-		{"all replicas have nofailover", "leader", tagged("nofailover", true, "pg-2", "pg-3"), want{Duty: driver.CannotHandOver}},
-		{"all replicas have nosync", "strict-leader", tagged("nosync", true, "pg-2", "pg-3"), want{Duty: driver.CannotHandOver}},
+		{"all replicas have nofailover", "leader", tagged("nofailover", true, "pg-2", "pg-3"), want{HandOverMode: driver.CannotHandOver}},
+		{"all replicas have nosync", "strict-leader", tagged("nosync", true, "pg-2", "pg-3"), want{HandOverMode: driver.CannotHandOver}},
 		{"the only promotable replica is cascaded", "leader", func(r *recording) {
 			tagged("nofailover", true, "pg-2")(r)
 			tagged("replicatefrom", "pg-2", "pg-3")(r)
-		}, want{Duty: driver.CannotHandOver}},
-		{"one replica is behind", "leader", func(r *recording) { r.OthersBehind = []string{"pg-2"} }, want{Duty: driver.CanHandOver}},
+		}, want{HandOverMode: driver.CannotHandOver}},
+		{"one replica is behind", "leader", func(r *recording) { r.OthersBehind = []string{"pg-2"} }, want{HandOverMode: driver.CanHandOver}},
 		{"the synchronous standby is behind", "strict-leader", func(r *recording) { r.OthersBehind = []string{"pg-2"} },
-			want{Duty: driver.CanHandOver, UnsafeToStop: "pg-2 is behind, pg-3 is not a synchronous standby"}},
-		{"a second primary during a pause", "replica", promoteDuringPause, want{Status: wire.StatusUnhealthy, Duty: driver.Alone, Reason: "leader lock"}},
+			want{HandOverMode: driver.CanHandOver, UnsafeToStop: "pg-2 is behind, pg-3 is not a synchronous standby"}},
+		{"a second primary during a pause", "replica", promoteDuringPause, want{Status: wire.StatusUnhealthy, HandOverMode: driver.Alone, Reason: "leader lock"}},
 		{"a second primary whose leader is silent", "replica-leader-dead", promoteDuringPause,
-			want{Status: wire.StatusUnhealthy, Duty: driver.Alone, Reason: "leader lock", UnsafeToStop: "pg-1 cannot be queried"}},
+			want{Status: wire.StatusUnhealthy, HandOverMode: driver.Alone, Reason: "leader lock", UnsafeToStop: "pg-1 cannot be queried"}},
 		{"a primary without the lock", "leader", loseLeaderLock,
-			want{Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "without the leader lock", UnsafeToStop: "about to demote"}},
+			want{Status: wire.StatusUnhealthy, HandOverMode: driver.CanHandOver, Reason: "without the leader lock", UnsafeToStop: "about to demote"}},
 		{"no synchronous standby", "strict-leader", func(r *recording) { r.Own.Streams = nil },
-			want{Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "commits are blocked", UnsafeToStop: "pg-2 does not stream"}},
+			want{Status: wire.StatusUnhealthy, HandOverMode: driver.CanHandOver, Reason: "commits are blocked", UnsafeToStop: "pg-2 does not stream"}},
 
 		{"Patroni is paused", "replica", func(r *recording) { r.Cluster.Pause = true }, want{UnsafeToStop: "paused Patroni"}},
 		{"replay is paused", "replica", func(r *recording) { r.Own.Log.Paused = true }, want{UnsafeToStop: "replay is paused"}},

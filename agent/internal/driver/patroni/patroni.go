@@ -37,7 +37,7 @@ func rights(c driver.Config) string {
 const stateUnknown = "unknown"
 
 type patroni struct {
-	driver.Plain
+	driver.Base
 	config driver.Config
 	api    *api
 	// justEdited is true if the last status check found a change of /config that Patroni may not have processed.

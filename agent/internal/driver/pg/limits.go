@@ -91,7 +91,7 @@ func ExplainPause(f *driver.Facts, own, primary map[string]int64) {
 		if has, known := own[name]; known && has < primary[name] {
 			why = fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d): raise the setting, and restart this standby by hand", name, has, primary[name])
 			f.Mark(driver.Unsafe, "%s", why)
-			f.NeedsPerson(driver.Unsafe, fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d)", name, has, primary[name]),
+			f.NeedsOperator(driver.Unsafe, fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d)", name, has, primary[name]),
 				fmt.Sprintf("Set %s to %d on this standby, and restart it by hand.", name, primary[name]))
 			break
 		}

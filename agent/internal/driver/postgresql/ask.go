@@ -97,7 +97,7 @@ func (p *postgresql) chainAbove(ctx context.Context, standby *server) (chain []*
 func (p *postgresql) measure(ctx context.Context, own, primary *server, asked time.Time) (lag *agent.Lag, behind string) {
 	now := own
 	lag, behind, err := p.lag.Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
-		History: primary.history(), Position: primary.Flushed, Asked: asked, Doubt: p.config.LagDoubt,
+		History: primary.history(), Position: primary.Flushed, Asked: asked, Grace: p.config.LagGrace,
 		Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
 			if now.Replayed < primary.Flushed {
 				now, err = readServer(ctx, p.own())
@@ -127,7 +127,7 @@ func (p *postgresql) measureSenders(ctx context.Context, primary *server, asked 
 		}
 		var now *server
 		_, late, err := trackers[to.PID].Measure(ctx, p.config.MaxLag, driver.Measurement[int64]{
-			History: primary.history(), Position: primary.Flushed, Asked: asked, Doubt: p.config.LagDoubt,
+			History: primary.history(), Position: primary.Flushed, Asked: asked, Grace: p.config.LagGrace,
 			Applied: func(ctx context.Context) (applied func(int64) bool, err error) {
 				if now == nil {
 					// The first try reuses the state that was already queried. That try usually succeeds if the lag tracker has earlier samples.

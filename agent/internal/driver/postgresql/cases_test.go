@@ -84,12 +84,14 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 func TestASlotShowsAMemberThatIsAway(t *testing.T) {
 	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
-		primary.driver().Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone })
+		primary.driver().Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.HandOverMode == driver.Alone })
 		one, two := l.standby(primary.address, false, ""), l.standby(primary.address, true, "")
 		two.stop()
 		one.driver().AwaitObjection("last standby", "pg_3")
 		one.stop()
-		primary.driver().Await("has replicas", func(f driver.Facts) bool { return f.Duty == driver.CannotHandOver && f.Attributes["replicas"] == 0 })
+		primary.driver().Await("has replicas", func(f driver.Facts) bool {
+			return f.HandOverMode == driver.CannotHandOver && f.Attributes["replicas"] == 0
+		})
 	})
 }
 
@@ -97,12 +99,12 @@ func TestANewDriverKnowsOfAStandbyThatHasLeftWithoutASlot(t *testing.T) {
 	t.Parallel()
 	inVersions(t, func(t *testing.T, l *lab, primary *member) {
 		standby := l.standby(primary.address, false, "")
-		earlier := primary.driver().Await("has a replica", func(f driver.Facts) bool { return f.Duty == driver.CannotHandOver })
+		earlier := primary.driver().Await("has a replica", func(f driver.Facts) bool { return f.HandOverMode == driver.CannotHandOver })
 		standby.stop()
-		primary.driver().Await("is alone", func(f driver.Facts) bool { return f.Duty == driver.Alone })
+		primary.driver().Await("is alone", func(f driver.Facts) bool { return f.HandOverMode == driver.Alone })
 		config := l.config(primary.address, "replicante", drivertest.Password)
 		config.Memory = func() string { return earlier.Memory }
-		statustest.Open(t, Kind, config).Await("misses its replica", func(f driver.Facts) bool { return f.Duty == driver.CannotHandOver })
+		statustest.Open(t, Kind, config).Await("misses its replica", func(f driver.Facts) bool { return f.HandOverMode == driver.CannotHandOver })
 	})
 }
 
@@ -244,7 +246,7 @@ func TestABaseBackupAndPendingSettingsAreSeen(t *testing.T) {
 		backup := testenv.NewProgram(t, l.Dir+"/backup.log", slow[0], slow[1:]...)
 		awaitWork(seen, "base backup")
 		backup.Kill()
-		seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.Alone })
+		seen.Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.HandOverMode == driver.Alone })
 
 		primary.set("shared_preload_libraries", "pg_stat_statements")
 		seen.Await("needs a restart", func(f driver.Facts) bool { return strings.Contains(f.NeedsRestart, "shared_preload_libraries") })

@@ -78,7 +78,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 		f.Side = own.side(f.Shards[0].ID, c.Options["shard"] != "")
 		judgePrimary(a, sinceStandby, &f)
 	}
-	if c.OwnHandOver && f.Duty == driver.CannotHandOver {
+	if c.CustomHandOver && f.HandOverMode == driver.CannotHandOver {
 		pg.AddLostSlots(&f, pg.LeftBehind(a.Activity.Slots, func(s pg.Slot) bool { return s.Failover }), "from PostgreSQL 17, use failover slots")
 	}
 	f.Shards[0].Role = f.Role
@@ -122,9 +122,9 @@ const rememberFor = time.Hour
 func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 	own := a.Own
 	standbys, needed := own.standbys(), own.synchronous().needed
-	f.Duty = driver.Alone
+	f.HandOverMode = driver.Alone
 	if len(standbys) > 0 || needed > 0 || len(own.Slots) > 0 || sinceStandby < rememberFor {
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 	}
 	if confirming := len(own.confirming()); confirming < needed {
 		f.Degrade(wire.StatusUnhealthy, "commits are blocked: %d of the %d required synchronous standbys are connected", confirming, needed)
@@ -194,7 +194,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 func explainPause(own, primary *server, f *driver.Facts) {
 	pg.ExplainPause(f, own.Limits, primary.Limits)
 	if len(f.Lasting) == 0 && len(f.OtherWork()) == 0 {
-		f.NeedsPerson(driver.Unsafe, "WAL replay is paused on this replica",
+		f.NeedsOperator(driver.Unsafe, "WAL replay is paused on this replica",
 			"When nobody needs the standby's present data any more, run SELECT pg_wal_replay_resume() on it.")
 	}
 }

@@ -14,10 +14,10 @@ import (
 
 // states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about.
 var states = map[string]recorded.Want{
-	"alone":                {Role: "PRIMARY", Duty: driver.Alone},
-	"primary":              {Role: "PRIMARY", Duty: driver.CannotHandOver},
-	"primary-standby-hung": {Duty: driver.CannotHandOver, UnsafeToStop: "standby pg-3…a shutdown would wait"},
-	"primary-commits-wait": {Status: wire.StatusUnhealthy, Duty: driver.CannotHandOver, Reason: "0 of the 1", UnsafeToStop: "no standby has confirmed"},
+	"alone":                {Role: "PRIMARY", HandOverMode: driver.Alone},
+	"primary":              {Role: "PRIMARY", HandOverMode: driver.CannotHandOver},
+	"primary-standby-hung": {HandOverMode: driver.CannotHandOver, UnsafeToStop: "standby pg-3…a shutdown would wait"},
+	"primary-commits-wait": {Status: wire.StatusUnhealthy, HandOverMode: driver.CannotHandOver, Reason: "0 of the 1", UnsafeToStop: "no standby has confirmed"},
 	"shutting-down":        {Status: wire.StatusUnavailable, Reason: "shutting down"},
 
 	"standby":              {Role: "SECONDARY"},
@@ -64,7 +64,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			want{Unknown: "synchronous_standby_names"}},
 		{"brackets in a quoted name", "synchronous", func(a *answers) { a.Chain[0].Settings["synchronous_standby_names"] = `ANY 1 (*, "a (b)")` }, want{}},
 		{"a second primary without standbys", "primary-commits-wait", func(a *answers) { a.Rival = "pg-2:5432" },
-			want{Status: wire.StatusUnhealthy, Duty: driver.CannotHandOver, Reason: "pg-2:5432 is a primary too"}},
+			want{Status: wire.StatusUnhealthy, HandOverMode: driver.CannotHandOver, Reason: "pg-2:5432 is a primary too"}},
 		{"Patroni", "alone", func(a *answers) { a.Own.Patroni = true }, want{Unsupported: "use the driver patroni"}},
 		{"pg_auto_failover", "alone", func(a *answers) { a.Own.AutoFailover = true }, want{Unsupported: "pg_auto_failover"}},
 		{"repmgr", "alone", setting("shared_preload_libraries", `auto_explain, "$libdir/repmgr.so"`), want{Unsupported: "repmgr"}},
@@ -74,9 +74,9 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"starting", "shutting-down", func(a *answers) { a.Rejection.Message = "the database system is starting up" },
 			want{Status: wire.StatusJoining, Reason: "starting up", UnsafeToStop: "its role is not known"}},
 
-		{"a setting needs a restart", "alone", func(a *answers) { a.Own.Pending = "port" }, want{Duty: driver.Alone, NeedsRestart: "port"}},
-		{"only a slot shows a standby", "primary", func(a *answers) { a.Own.Senders = nil }, want{Duty: driver.CannotHandOver}},
-		{"the standbys have no slots", "primary", func(a *answers) { a.Own.Slots = nil }, want{Duty: driver.CannotHandOver}},
+		{"a setting needs a restart", "alone", func(a *answers) { a.Own.Pending = "port" }, want{HandOverMode: driver.Alone, NeedsRestart: "port"}},
+		{"only a slot shows a standby", "primary", func(a *answers) { a.Own.Senders = nil }, want{HandOverMode: driver.CannotHandOver}},
+		{"the standbys have no slots", "primary", func(a *answers) { a.Own.Slots = nil }, want{HandOverMode: driver.CannotHandOver}},
 		{"only synchronous_standby_names shows a standby", "primary-commits-wait", func(a *answers) { a.Own.Slots = nil }, states["primary-commits-wait"]},
 
 		{"its WAL is gone", "standby", func(a *answers) { a.Own.Receiver, a.OldestWAL = nil, a.Own.Flushed+1 }, want{Status: wire.StatusUnhealthy, Reason: "no longer has the WAL"}},
@@ -105,7 +105,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 }
 
 func TestAPrimaryThatRecentlyHadAStandbyIsNotAlone(t *testing.T) {
-	recorded.Want{Duty: driver.CannotHandOver}.Check(t, judge(driver.Config{}, load(t, "alone"), 59*time.Minute))
+	recorded.Want{HandOverMode: driver.CannotHandOver}.Check(t, judge(driver.Config{}, load(t, "alone"), 59*time.Minute))
 }
 
 func TestReceivedWALCountsAsAppliedOnlyIfReplayCannotGoFurther(t *testing.T) {

@@ -35,7 +35,7 @@ func rights(c driver.Config) string {
 }
 
 type postgresql struct {
-	driver.Plain
+	driver.Base
 	config  driver.Config
 	peers   []string // the addresses in datastore.options.peers
 	servers driver.Pool[*pg.Client]

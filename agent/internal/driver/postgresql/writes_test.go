@@ -35,7 +35,7 @@ func TestWritesWorkAndCaveatsNeedEvidence(t *testing.T) {
 		if row.change != nil {
 			row.change(a)
 		}
-		f := judge(driver.Config{OwnHandOver: true}, a, rememberFor)
+		f := judge(driver.Config{CustomHandOver: true}, a, rememberFor)
 		recorded.Text(t, row.recording, fmt.Sprint(f.Writes, f.OtherWork(), f.Caveats()), row.want)
 	}
 }

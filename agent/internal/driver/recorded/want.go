@@ -16,8 +16,8 @@ import (
 
 // Want describes the facts that a table row expects. The zero value is a HEALTHY server that needs no hand-over and is safe to stop.
 type Want struct {
-	Status string // HEALTHY if empty
-	Duty   driver.Duty
+	Status       string // HEALTHY if empty
+	HandOverMode driver.HandOverMode
 	// These fields are patterns, as described at Text(). If a field is omitted, the fact must be empty.
 	Reason, UnsafeToStop, Downtime, Offline, Loss, NeedsRestart string
 	// Unsupported and Unknown are patterns too. If either is set, Check ignores the other facts, as the agent does.
@@ -75,8 +75,8 @@ func (w Want) Compare(f driver.Facts) error {
 	if status := cmp.Or(w.Status, wire.StatusHealthy); f.Status != status {
 		errs = append(errs, fmt.Errorf("want Status %s; got %q", status, f.Status))
 	}
-	if f.Duty != w.Duty {
-		errs = append(errs, fmt.Errorf("want Duty %s; got %s", dutyNames[w.Duty], dutyNames[f.Duty]))
+	if f.HandOverMode != w.HandOverMode {
+		errs = append(errs, fmt.Errorf("want HandOverMode %s; got %s", modeNames[w.HandOverMode], modeNames[f.HandOverMode]))
 	}
 	role := f.Role
 	if role == "" && len(f.Shards) > 0 {
@@ -94,8 +94,8 @@ func (w Want) Compare(f driver.Facts) error {
 		compare("NeedsRestart", f.NeedsRestart, w.NeedsRestart))...)
 }
 
-var dutyNames = map[driver.Duty]string{
-	driver.None: "None", driver.CanHandOver: "CanHandOver", driver.CannotHandOver: "CannotHandOver", driver.Alone: "Alone",
+var modeNames = map[driver.HandOverMode]string{
+	driver.NoHandOverNeeded: "None", driver.CanHandOver: "CanHandOver", driver.CannotHandOver: "CannotHandOver", driver.Alone: "Alone",
 }
 
 // Text checks that the actual text contains the pattern, in which "…" matches any text. An empty pattern matches only the empty

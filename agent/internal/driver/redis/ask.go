@@ -95,7 +95,7 @@ func (r *redis) askPrimary(ctx context.Context, a *answers) {
 	}
 	history := a.Primary.Info.text("master_replid")
 	a.Lag, a.Behind, err = r.lag.Measure(ctx, r.config.MaxLag, driver.Measurement[int64]{
-		History: history, Position: a.Primary.Info.number("master_repl_offset"), Asked: asked, Doubt: r.config.LagDoubt,
+		History: history, Position: a.Primary.Info.number("master_repl_offset"), Asked: asked, Grace: r.config.LagGrace,
 		Applied: func(ctx context.Context) (func(int64) bool, error) {
 			now, err := readInfo(ctx, r.own())
 			return func(offset int64) bool { return now.applied(history, offset) }, err

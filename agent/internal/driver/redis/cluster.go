@@ -152,14 +152,14 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
 	}
 	// Right after a start, INFO wrongly reports a replica as a master, until the server's periodic task has run once.
 	if f.Role == record.RolePrimary && c.self.has("slave") {
-		f.Role, f.Duty = roleSecondary, driver.None
+		f.Role, f.HandOverMode = roleSecondary, driver.NoHandOverNeeded
 		f.Remove(driver.Loss)
 		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
 		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary yet")
 	}
 	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
 	if len(owners) == 0 {
-		f.Shards, f.Duty = []agent.Shard{}, driver.None
+		f.Shards, f.HandOverMode = []agent.Shard{}, driver.NoHandOverNeeded
 		f.Remove(driver.Loss)
 		return absentees{}
 	}
@@ -195,9 +195,9 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 	if err := c.obstacle(); err != nil {
 		f.Mark(driver.Unsafe, "%s", err)
 	}
-	f.Duty = driver.Alone
+	f.HandOverMode = driver.Alone
 	if len(c.where(func(m *member) bool { return m.primary == c.self.id })) > 0 {
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 		f.Mark(driver.NoSuccessor, allPriorityZero+" or cluster-replica-no-failover yes")
 	}
 	for _, m := range c.where(func(m *member) bool {
@@ -207,7 +207,7 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 	}
 	// An unreachable replica counts as a successor, because it may be able to take over once it is back.
 	if slices.ContainsFunc(c.promotable(), func(m member) bool { return c.Priorities[m.address] != "0" }) {
-		f.Duty = driver.CanHandOver
+		f.HandOverMode = driver.CanHandOver
 		f.Remove(driver.NoSuccessor)
 	}
 }

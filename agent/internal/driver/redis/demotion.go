@@ -21,7 +21,7 @@ type demotion struct {
 }
 
 // noteDemotion holds the last demotion as JSON.
-const noteDemotion = driver.Lasting + "demotion"
+const noteDemotion = driver.PersistentPrefix + "demotion"
 
 // noteDemoted is set while a server that would start as a second primary is being stopped.
 const noteDemoted = "demoted"

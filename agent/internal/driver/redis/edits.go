@@ -283,7 +283,7 @@ type restoredFile struct {
 }
 
 // noteRestored holds a restoredFile as JSON, from a hand-over until the next stop.
-const noteRestored = driver.Lasting + "restored"
+const noteRestored = driver.PersistentPrefix + "restored"
 
 // restoreFile puts the saved file back. Call it after the pause has ended, because a Sentinel's CONFIG REWRITE may be waiting for that.
 func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {

@@ -38,7 +38,9 @@ func (l *lab) leads(i int) bool {
 	return strings.Contains(l.clients[i].Info(l.Context()).Val(), "role:master")
 }
 
-func mayHandOver(f driver.Facts) bool { return statustest.Free(f) && f.Duty == driver.CanHandOver }
+func mayHandOver(f driver.Facts) bool {
+	return statustest.Free(f) && f.HandOverMode == driver.CanHandOver
+}
 
 func TestEachRefusedCommandOfAHandOverBySentinelIsReported(t *testing.T) {
 	t.Parallel()

@@ -15,7 +15,7 @@ import (
 const goneAfter = 15 * time.Minute
 
 func reportGone(f *driver.Facts, lister, who, cure string) {
-	f.NeedsPerson(driver.Unsafe, fmt.Sprintf("%s still lists %s, which has been down for over %.0f minutes", lister, who, goneAfter.Minutes()),
+	f.NeedsOperator(driver.Unsafe, fmt.Sprintf("%s still lists %s, which has been down for over %.0f minutes", lister, who, goneAfter.Minutes()),
 		"Bring it back. If it is gone for good, "+cure+".")
 }
 
@@ -35,7 +35,7 @@ func (c *cluster) judgeGone(now time.Time, needed bool, f *driver.Facts) {
 	var awaited []member
 	if needed {
 		awaited = c.downReplicas(c.self.primary)
-	} else if f.Duty == driver.CanHandOver && !slices.ContainsFunc(c.promotable(), func(m member) bool { return !gone(m) && c.Priorities[m.address] != "0" }) {
+	} else if f.HandOverMode == driver.CanHandOver && !slices.ContainsFunc(c.promotable(), func(m member) bool { return !gone(m) && c.Priorities[m.address] != "0" }) {
 		awaited = c.promotable()
 	}
 	for _, m := range awaited {
@@ -59,7 +59,7 @@ func (g *group) judgeGone(needed bool, f *driver.Facts) {
 			}
 		}
 	}
-	if needed || f.Duty == driver.CanHandOver && len(slices.DeleteFunc(g.promotable(), gone)) == 0 {
+	if needed || f.HandOverMode == driver.CanHandOver && len(slices.DeleteFunc(g.promotable(), gone)) == 0 {
 		report("the replica ", g.Replicas)
 	}
 	if g.obstacle() != nil && !flagged(g.Primary, "failover_in_progress") {

@@ -14,7 +14,7 @@ const callTimeout = 5 * time.Second
 
 // handsOver reports whether the driver itself would hand the server's role over before a stop.
 func (r *redis) handsOver(f *driver.Facts) bool {
-	return f.Duty == driver.CanHandOver && !r.config.OwnHandOver
+	return f.HandOverMode == driver.CanHandOver && !r.config.CustomHandOver
 }
 
 func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {

@@ -69,7 +69,7 @@ func judge(c driver.Config, a *answers) driver.Facts {
 		missing = judgeSentinel(a, &f)
 	case own.Watched:
 		f.Mark(driver.Unsupported, "%s", errWatched)
-	case own.WatchedError != "" && f.Duty == driver.CannotHandOver:
+	case own.WatchedError != "" && f.HandOverMode == driver.CannotHandOver:
 		f.Mark(driver.Loss, "the agent cannot tell whether a Sentinel would replace this primary (%s); %s", own.WatchedError,
 			advice.New("allow PUBSUB NUMSUB for the driver"))
 	}
@@ -83,8 +83,8 @@ func judge(c driver.Config, a *answers) driver.Facts {
 		needed = a.Primary.judgeSpare(&f, missing, c.MaxLag)
 	}
 	judgeGone(a, needed, &f)
-	if a.Stray && f.Duty != driver.None {
-		f.Duty = driver.Alone
+	if a.Stray && f.HandOverMode != driver.NoHandOverNeeded {
+		f.HandOverMode = driver.Alone
 	}
 	a.checkValues(&f)
 	return f
@@ -111,15 +111,15 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 	return f
 }
 
-// judgePrimary judges a primary as in plain replication. With Sentinel or Cluster, a later step corrects Facts.Duty, because
+// judgePrimary judges a primary as in plain replication. With Sentinel or Cluster, a later step corrects Facts.HandOverMode, because
 // Sentinel and Cluster also report replicas that are down.
 func (s *server) judgePrimary(file fields, f *driver.Facts) {
-	f.Duty = driver.Alone
+	f.HandOverMode = driver.Alone
 	if loss := s.loss(file); loss != nil {
 		f.Mark(driver.Loss, "%s", loss)
 	}
 	if len(s.replicas()) > 0 || s.Info.is("repl_backlog_active") { // Redis keeps the backlog after the last replica disconnects, by default for an hour
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 	}
 	for _, replica := range s.replicas() {
 		if replica["state"] != "online" {

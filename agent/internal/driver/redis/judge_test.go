@@ -19,32 +19,32 @@ const noPersistence = "a primary without persistence"
 
 // states holds the expected facts for each recording in testdata. record_test.go shows how each state comes about.
 var states = map[string]recorded.Want{
-	"primary":                {Role: "PRIMARY", Duty: driver.CannotHandOver},
-	"primary-syncing":        {Duty: driver.CannotHandOver, UnsafeToStop: "is doing a full sync from this server"},
-	"primary-without-rights": {Duty: driver.CannotHandOver, Loss: "allow CONFIG GET…NOPERM…allow PUBSUB NUMSUB"},
+	"primary":                {Role: "PRIMARY", HandOverMode: driver.CannotHandOver},
+	"primary-syncing":        {HandOverMode: driver.CannotHandOver, UnsafeToStop: "is doing a full sync from this server"},
+	"primary-without-rights": {HandOverMode: driver.CannotHandOver, Loss: "allow CONFIG GET…NOPERM…allow PUBSUB NUMSUB"},
 	"replica":                {Role: "SECONDARY"},
 	"replica-behind":         {Status: wire.StatusUnhealthy, Reason: "has not yet applied"},
 	"replica-syncing":        {Status: wire.StatusJoining, Reason: "doing a full sync from"},
 	"replica-primary-dead":   {Status: wire.StatusUnhealthy, Reason: "cannot be queried…refused", UnsafeToStop: "writes that no other server has"},
-	"valkey-alone":           {Duty: driver.Alone, Loss: noPersistence},
+	"valkey-alone":           {HandOverMode: driver.Alone, Loss: noPersistence},
 
-	"sentinel-primary":        {Role: "PRIMARY", Duty: driver.CanHandOver},
+	"sentinel-primary":        {Role: "PRIMARY", HandOverMode: driver.CanHandOver},
 	"sentinel-replica":        {Role: "SECONDARY"},
 	"sentinel-last-replica":   {UnsafeToStop: "the primary needs this replica…1 down…replica 127.0.0.1:…SENTINEL RESET orders"},
-	"sentinel-one-down":       {Duty: driver.CanHandOver, UnsafeToStop: "too few Sentinels would remain…SENTINEL RESET orders"},
-	"sentinel-no-quorum":      {Duty: driver.CanHandOver, UnsafeToStop: "could not fail over: NOQUORUM"},
+	"sentinel-one-down":       {HandOverMode: driver.CanHandOver, UnsafeToStop: "too few Sentinels would remain…SENTINEL RESET orders"},
+	"sentinel-no-quorum":      {HandOverMode: driver.CanHandOver, UnsafeToStop: "could not fail over: NOQUORUM"},
 	"sentinel-second-primary": {Status: wire.StatusUnhealthy, Role: "RECOVERING", Reason: "but Sentinel names", UnsafeToStop: "disagree about its role"},
-	"sentinel-unreachable": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Reason: "the Sentinel at…refused",
+	"sentinel-unreachable": {Status: wire.StatusUnhealthy, HandOverMode: driver.CanHandOver, Reason: "the Sentinel at…refused",
 		UnsafeToStop: "whether Sentinel could fail over"},
 
-	"cluster-primary":       {Role: "PRIMARY", Duty: driver.CanHandOver, Loss: noPersistence},
+	"cluster-primary":       {Role: "PRIMARY", HandOverMode: driver.CanHandOver, Loss: noPersistence},
 	"cluster-replica":       {Role: "SECONDARY"},
-	"cluster-priority-0":    {Duty: driver.CannotHandOver, Loss: noPersistence},
-	"cluster-no-replica-up": {Duty: driver.CanHandOver, Loss: noPersistence},
-	"cluster-moving-slot":   {Duty: driver.CanHandOver, Loss: noPersistence},
+	"cluster-priority-0":    {HandOverMode: driver.CannotHandOver, Loss: noPersistence},
+	"cluster-no-replica-up": {HandOverMode: driver.CanHandOver, Loss: noPersistence},
+	"cluster-moving-slot":   {HandOverMode: driver.CanHandOver, Loss: noPersistence},
 	"cluster-last-replica":  {UnsafeToStop: "the primary needs this replica…1 down…replica 127.0.0.1:…CLUSTER FORGET"},
 	"cluster-new-server":    {Status: wire.StatusNotInCluster, Reason: "has not joined a Redis Cluster"},
-	"cluster-shard-dead": {Status: wire.StatusUnhealthy, Duty: driver.CanHandOver, Loss: noPersistence, Reason: "CLUSTERDOWN",
+	"cluster-shard-dead": {Status: wire.StatusUnhealthy, HandOverMode: driver.CanHandOver, Loss: noPersistence, Reason: "CLUSTERDOWN",
 		UnsafeToStop: "its failover needs the votes"},
 }
 
@@ -102,17 +102,17 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 		{"an AOF rewrite is running", "replica", withInfo(fields{"aof_enabled": "1", "aof_rewrite_in_progress": "1"}), want{UnsafeToStop: "refuse to exit"}},
 		{"an AOF rewrite is scheduled", "replica", withInfo(fields{"aof_enabled": "1", "aof_rewrite_scheduled": "1"}), want{UnsafeToStop: "refuse to exit"}},
 
-		{"only the AOF is on", "valkey-alone", withInfo(fields{"aof_enabled": "1"}), want{Duty: driver.Alone}},
-		{"SIGTERM saves", "valkey-alone", withSettings(fields{"shutdown-on-sigterm": "save"}), want{Duty: driver.Alone}},
-		{"SIGTERM does not save", "primary", withSettings(fields{"shutdown-on-sigterm": "nosave"}), want{Duty: driver.CannotHandOver, Loss: noPersistence}},
+		{"only the AOF is on", "valkey-alone", withInfo(fields{"aof_enabled": "1"}), want{HandOverMode: driver.Alone}},
+		{"SIGTERM saves", "valkey-alone", withSettings(fields{"shutdown-on-sigterm": "save"}), want{HandOverMode: driver.Alone}},
+		{"SIGTERM does not save", "primary", withSettings(fields{"shutdown-on-sigterm": "nosave"}), want{HandOverMode: driver.CannotHandOver, Loss: noPersistence}},
 		{"redis.conf turns the AOF on", "primary", func(a *answers) { a.File["appendonly"] = "yes" },
-			want{Duty: driver.CannotHandOver, Loss: "its configuration file has appendonly yes"}},
+			want{HandOverMode: driver.CannotHandOver, Loss: "its configuration file has appendonly yes"}},
 		{"redis.conf makes the primary a replica", "primary", func(a *answers) { a.File["replicaof"] = "127.0.0.1" },
-			want{Duty: driver.CannotHandOver, Loss: "would drop its data"}},
-		{"redis.conf has replicaof no one", "primary", func(a *answers) { a.File["replicaof"] = "no" }, want{Duty: driver.CannotHandOver}},
-		{"the replicas have just left", "primary", withInfo(fields{"slave0": "", "slave1": ""}), want{Duty: driver.CannotHandOver}},
+			want{HandOverMode: driver.CannotHandOver, Loss: "would drop its data"}},
+		{"redis.conf has replicaof no one", "primary", func(a *answers) { a.File["replicaof"] = "no" }, want{HandOverMode: driver.CannotHandOver}},
+		{"the replicas have just left", "primary", withInfo(fields{"slave0": "", "slave1": ""}), want{HandOverMode: driver.CannotHandOver}},
 		{"FAILOVER is running", "primary", withInfo(fields{"master_failover_state": "waiting-for-sync"}),
-			want{Duty: driver.CannotHandOver, UnsafeToStop: "FAILOVER command is in progress"}},
+			want{HandOverMode: driver.CannotHandOver, UnsafeToStop: "FAILOVER command is in progress"}},
 
 		{"the link is down", "replica", withInfo(fields{"master_link_status": "down"}), want{Status: wire.StatusUnhealthy, Reason: "not connected"}},
 		{"the only replica", "replica", func(a *answers) { delete(a.Primary.Info, "slave1") }, want{}},
@@ -140,21 +140,21 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			want{Status: wire.StatusUnhealthy, Reason: "but Sentinel names"}},
 		{"one of five Sentinels is down", "sentinel-one-down", func(a *answers) {
 			a.Sentinel.Group.Sentinels = append(a.Sentinel.Group.Sentinels, fields{"flags": "sentinel"}, fields{"flags": "sentinel"})
-		}, want{Duty: driver.CanHandOver}},
+		}, want{HandOverMode: driver.CanHandOver}},
 		{"one of four Sentinels is down", "sentinel-one-down", func(a *answers) {
 			a.Sentinel.Group.Sentinels = append(a.Sentinel.Group.Sentinels, fields{"flags": "sentinel"})
-		}, want{Duty: driver.CanHandOver, UnsafeToStop: "too few Sentinels would remain"}},
-		{"Sentinel knows no replica", "sentinel-primary", func(a *answers) { a.Sentinel.Group.Replicas, a.Own.Info["slave0"] = nil, "" }, want{Duty: driver.Alone}},
+		}, want{HandOverMode: driver.CanHandOver, UnsafeToStop: "too few Sentinels would remain"}},
+		{"Sentinel knows no replica", "sentinel-primary", func(a *answers) { a.Sentinel.Group.Replicas, a.Own.Info["slave0"] = nil, "" }, want{HandOverMode: driver.Alone}},
 		{"Sentinel may promote no replica", "sentinel-primary", func(a *answers) {
 			for _, replica := range a.Sentinel.Group.Replicas {
 				replica["slave-priority"] = "0"
 			}
-		}, want{Duty: driver.CannotHandOver}},
+		}, want{HandOverMode: driver.CannotHandOver}},
 
 		{"a cluster member is loading", "cluster-replica", func(a *answers) { a.Own.Info["loading"], a.Cluster = "1", nil },
 			want{Status: wire.StatusJoining, Reason: "loading its data"}},
-		{"the shard has no replica", "cluster-primary", withNodes(".* slave .*", ""), want{Duty: driver.Alone, Loss: noPersistence}},
-		{"all replicas have nofailover", "cluster-primary", withNodes(" slave ", " slave,nofailover "), want{Duty: driver.CannotHandOver, Loss: noPersistence}},
+		{"the shard has no replica", "cluster-primary", withNodes(".* slave .*", ""), want{HandOverMode: driver.Alone, Loss: noPersistence}},
+		{"all replicas have nofailover", "cluster-primary", withNodes(" slave ", " slave,nofailover "), want{HandOverMode: driver.CannotHandOver, Loss: noPersistence}},
 		{"a primary has no slots", "cluster-primary", withNodes(" 0-5460", ""), want{}},
 	} {
 		t.Run(row.name, func(t *testing.T) { row.want.Check(t, judgeRecording(t, row.recording, row.change)) })
@@ -295,8 +295,8 @@ func TestAnUnknownValueIsNamedAndNeverReadAsSafe(t *testing.T) {
 	check("cluster-primary", "cluster_state", func(a *answers) { a.Cluster.Info["cluster_state"] = "new" })
 	check("cluster-primary", "a flag of member", withNodes(" slave ", " slave,new "))
 	check("cluster-primary", "a slot of member", withNodes(" 0-5460", " new"))
-	if f := judgeRecording(t, "sentinel-primary", withInfo(fields{"loading": "2"})); f.Duty != driver.CanHandOver {
-		t.Errorf("want the primary to keep its duty; got %v", f.Duty)
+	if f := judgeRecording(t, "sentinel-primary", withInfo(fields{"loading": "2"})); f.HandOverMode != driver.CanHandOver {
+		t.Errorf("want the primary to keep its duty; got %v", f.HandOverMode)
 	}
 }
 

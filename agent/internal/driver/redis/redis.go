@@ -55,7 +55,7 @@ func rights(c driver.Config) string {
 const roleSecondary = "SECONDARY"
 
 type redis struct {
-	driver.Plain
+	driver.Base
 	config     driver.Config
 	servers    driver.Pool[*goredis.Client]
 	sentinel   *sentinel // nil if the config file names no Sentinel

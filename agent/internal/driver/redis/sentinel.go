@@ -137,7 +137,7 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 		f.Rewrites = []string{file}
 	}
 	if own.isPrimary() {
-		f.Duty = driver.CanHandOver
+		f.HandOverMode = driver.CanHandOver
 	}
 	g := s.Group
 	if g == nil {
@@ -162,7 +162,7 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 	case own.isPrimary() && listed > 0:
 		// The server has returned after a failover, or is being promoted. In both cases clients do not use it as the primary.
 		f.Role, f.Shards[0].Role, f.Shards[0].Lag = "RECOVERING", "RECOVERING", nil
-		f.Duty = driver.None
+		f.HandOverMode = driver.NoHandOverNeeded
 		f.Remove(driver.Loss)
 		f.Degrade(wire.StatusUnhealthy, "it still reports the role of primary, but Sentinel names %s", g.Primary.address())
 		if !a.Stray {
@@ -175,9 +175,9 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 	case !own.isPrimary() && (listed <= 0 || isDown(entries[listed])):
 		f.Degrade(wire.StatusUnhealthy, "Sentinel does not yet report this server as a running replica")
 	case own.isPrimary() && len(g.Replicas)+g.unlisted()+len(own.replicas()) == 0:
-		f.Duty = driver.Alone
+		f.HandOverMode = driver.Alone
 	case own.isPrimary() && len(g.Replicas) > 0 && len(g.promotable())+g.unlisted() == 0:
-		f.Duty = driver.CannotHandOver
+		f.HandOverMode = driver.CannotHandOver
 		f.Mark(driver.NoSuccessor, allPriorityZero)
 	}
 	return g.absentees()

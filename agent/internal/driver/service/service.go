@@ -25,7 +25,7 @@ var Kind = driver.Kind{
 }
 
 type service struct {
-	driver.Plain
+	driver.Base
 	config driver.Config
 }
 

@@ -20,8 +20,8 @@ const (
 	lastRetry        = 10 * time.Minute
 )
 
-// outlook keeps the latest prediction and the server's certificates for status checks. refresh.go keeps them fresh.
-type outlook struct {
+// predictionCache keeps the latest prediction and the server's certificates for status checks. refresh.go keeps them fresh.
+type predictionCache struct {
 	mu sync.Mutex // no other lock is taken, and no I/O is done, while mu is held
 
 	predicting schedule
@@ -55,7 +55,7 @@ func (s *schedule) advance(asked time.Time, interval time.Duration, failed bool)
 
 // keepPrediction records the prediction of an ordinary restart, unless a later one is known. A known harm stays if the prediction
 // has failed, or could not judge that harm.
-func (o *outlook) keepPrediction(began time.Time, status *serverStatus, p *prediction) {
+func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, p *prediction) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if began.Before(o.predicting.asked) {
@@ -96,7 +96,7 @@ func raisesLimit(h record.Harm, limits []record.ReplicaLimit) bool {
 
 // keepPorts records a reading of the certificates, unless a later one is known. A port that could not be read keeps its last
 // certificate. keepPorts returns what is known afterwards.
-func (o *outlook) keepPorts(began time.Time, ports []port) []port {
+func (o *predictionCache) keepPorts(began time.Time, ports []port) []port {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if began.Before(o.reading.asked) {
@@ -122,8 +122,8 @@ func (o *outlook) keepPorts(began time.Time, ports []port) []port {
 	return ports
 }
 
-// agenda returns when the prediction and the certificates are due, and the files on which the prediction depends.
-func (o *outlook) agenda() (predict, read time.Time, files []string) {
+// dueTimes returns when the prediction and the certificates are due, and the files on which the prediction depends.
+func (o *predictionCache) dueTimes() (predict, read time.Time, files []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.predicting.due, o.reading.due, o.files
@@ -131,7 +131,7 @@ func (o *outlook) agenda() (predict, read time.Time, files []string) {
 
 // report returns the facts for a status check. The certificates are reported even if the server does not answer, because they may be
 // the reason.
-func (o *outlook) report(status *serverStatus) (_ *record.NextStart, certificates []record.Certificate) {
+func (o *predictionCache) report(status *serverStatus) (_ *record.NextStart, certificates []record.Certificate) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, p := range o.ports {

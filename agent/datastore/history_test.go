@@ -57,7 +57,7 @@ func TestOtherWorkKeepsItsAgeIfANewAgentMissesItAtFirst(t *testing.T) {
 }
 
 func TestANewAgentKnowsThatItsDeadServerWasThePrimary(t *testing.T) {
-	p := (&primary{adjust: func(f *driver.Facts) { f.Duty = driver.CannotHandOver }}).start(t)
+	p := (&primary{adjust: func(f *driver.Facts) { f.HandOverMode = driver.CannotHandOver }}).start(t)
 	p.facts()
 	p.with(func() { p.down = true })
 	p.startAgent()
@@ -134,7 +134,7 @@ func TestAnUnknownLagIsExcusedOnlyAfterARestartOfTheAgent(t *testing.T) {
 			var tracker driver.LagTracker[time.Time]
 			p.adjust = func(f *driver.Facts) {
 				f.StartID = c.start
-				_, behind, _ := tracker.Measure(t.Context(), 10*time.Second, driver.Measurement[time.Time]{Position: time.Now(), Asked: time.Now(), Doubt: p.store.LagDoubt(),
+				_, behind, _ := tracker.Measure(t.Context(), 10*time.Second, driver.Measurement[time.Time]{Position: time.Now(), Asked: time.Now(), Grace: p.store.LagGrace(),
 					Applied: func(context.Context) (func(time.Time) bool, error) { return time.Now().Add(-c.lag).After, nil }})
 				if behind != "" {
 					f.Degrade(wire.StatusUnhealthy, "%s", behind)
