@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/internal/exec"
 	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/controller/internal/holds"
-	"github.com/replicante-io/playbooks/controller/internal/plan"
+	"github.com/replicante-io/playbooks/controller/internal/planner"
 	"github.com/replicante-io/playbooks/controller/internal/rules"
 	"github.com/replicante-io/playbooks/controller/internal/runners"
 	"github.com/replicante-io/playbooks/controller/internal/scheduler"
@@ -37,7 +37,7 @@ type term struct {
 	runners    *runners.Pool
 	witness    *runners.Witness
 	starter    *start.Starter
-	planner    *plan.Planner
+	planner    *planner.Planner
 	history    *history.Recorder
 	conditions *conditions.Keeper
 	executor   *exec.Executor
@@ -120,7 +120,7 @@ func (t *term) addServices(config Config) {
 		Clock: s.Clock, Wall: t.wall, Term: s.Term.Term, Grace: config.Grace,
 	}
 	t.starter = start.New(s.Store, fleet, selector, t.runners)
-	t.planner = &plan.Planner{Store: s.Store, Fleet: fleet, Selector: selector, Starter: t.starter, Runners: t.runners}
+	t.planner = &planner.Planner{Store: s.Store, Fleet: fleet, Selector: selector, Starter: t.starter, Runners: t.runners}
 	t.executor = &exec.Executor{Store: s.Store, Term: s.Term.Term, Agents: config.Agents, Selector: selector}
 	t.statuses = cluster.NewStatusCache(s.Inventory, t.spawn)
 	t.holds = holds.New(holds.Config{

@@ -136,8 +136,8 @@ type start struct {
 	found []finding
 }
 
-// recall adds the schedule's last run to the forecast if that run is waiting for a window or a freeze. The argument wait may be nil.
-func (s *schedule) recall(wait *record.Wait) {
+// addWaitingRun adds the schedule's last run to the forecast if that run is waiting for a window or a freeze. The argument wait may be nil.
+func (s *schedule) addWaitingRun(wait *record.Wait) {
 	if wait == nil || wait.For != record.WaitWindow && wait.For != record.WaitFreeze && (wait.For != record.WaitCluster || wait.Until == nil) {
 		return
 	}
@@ -190,7 +190,7 @@ func (s *start) decideIn(t *target) {
 	}
 	mine := place{s, t, o.at}
 	in.queue = slices.DeleteFunc(in.queue, func(p place) bool { return p.begins.Before(s.at) })
-	if !t.later && !mine.meetOthers(&closed, deadline) {
+	if !t.later && !mine.checkQueue(&closed, deadline) {
 		return
 	}
 	if o.at.After(s.at) {
@@ -202,8 +202,8 @@ func (s *start) decideIn(t *target) {
 	}
 }
 
-// meetOthers records the first queued run that blocks the new run. It returns false if the new run is skipped as a result.
-func (p place) meetOthers(closed *finding, deadline time.Time) bool {
+// checkQueue records the first queued run that blocks the new run. It returns false if the new run is skipped as a result.
+func (p place) checkQueue(closed *finding, deadline time.Time) bool {
 	in := p.target.class
 	for _, other := range in.queue {
 		if p.target.spec.Concurrency == record.Shared && other.target.spec.Concurrency == record.Shared {

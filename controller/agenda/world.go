@@ -157,7 +157,7 @@ func newForecast(w *World) *forecast {
 		classes[key].clusters.add(name)
 	}
 	for _, s := range f.schedules {
-		s.recall(w.Waits[s.LastRunID])
+		s.addWaitingRun(w.Waits[s.LastRunID])
 	}
 	heap.Init(&f.due)
 	return f

@@ -14,8 +14,8 @@ import (
 // maxAttention limits how many waiting children the campaign's record lists.
 const maxAttention = 20
 
-// works reports whether a cluster has an open child that can proceed without an operator.
-func works(n *ledger.Node) bool {
+// progresses reports whether a cluster has an open child that can proceed without an operator.
+func progresses(n *ledger.Node) bool {
 	return n.Followed() && !n.NeedsPerson()
 }
 
@@ -85,9 +85,9 @@ func (e *Engine) addOrder(n *ledger.Node, order record.ChildOrder) {
 	e.ledger.SetChild(n, child)
 }
 
-// giveOrders emits an effect for each order that is not yet in flight. It delays a pause order while the child is queued, because a
+// emitOrders emits an effect for each order that is not yet in flight. It delays a pause order while the child is queued, because a
 // queued run cannot be paused.
-func (e *Engine) giveOrders() {
+func (e *Engine) emitOrders() {
 	for _, n := range e.ledger.Nodes {
 		child := n.Child()
 		if child == nil || child.Order == "" || e.sent[child.RunID] == child.Orders || child.Order == record.OrderPause && child.State == record.RunPending {
@@ -191,7 +191,7 @@ func (e *Engine) observe(run *record.Run) {
 func (e *Engine) sync(n *ledger.Node) {
 	child, entry := *n.Child(), n.LastEntry()
 	run := e.children[child.RunID]
-	if run == nil || e.ledger.Ended() || begins(child.Order) || entry.Name != child.Stage || entry.State == record.NodeStageDone || failedForWorse(n) {
+	if run == nil || e.ledger.Ended() || begins(child.Order) || entry.Name != child.Stage || entry.State == record.NodeStageDone || failedToRecover(n) {
 		return
 	}
 	if child.State != run.State {
@@ -359,7 +359,7 @@ func (e *Engine) noteAttention() {
 // heldUpSince returns the value of record.Campaign.HeldUpTS. If the children's waits are still routine, it returns nil and sets a
 // timer, so that a healthy child causes no commit of its campaign.
 func (e *Engine) heldUpSince() (since *time.Time) {
-	for _, n := range e.ledger.Filter(works) {
+	for _, n := range e.ledger.Filter(progresses) {
 		child := e.children[n.Child().RunID]
 		if child == nil || child.HeldUpFrom() == nil {
 			return nil

@@ -127,8 +127,8 @@ func (e *Engine) retry(c policy.Command) {
 		"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)]),
 	}})
 	for _, n := range clusters {
-		if cause := (&record.Error{Code: record.CauseRetried}); failedForWorse(n) {
-			e.takeBack(n, cause)
+		if cause := (&record.Error{Code: record.CauseRetried}); failedToRecover(n) {
+			e.undoHealthFailure(n, cause)
 		} else {
 			e.requeue(n, cause)
 		}
@@ -151,12 +151,12 @@ func (e *Engine) resolve(c policy.Command) {
 	n := e.ledger.Node(c.Node)
 	c.Report(e.ledger, record.Event{Type: record.EventNodeResolved, Node: c.Node, Data: record.Document{"state": string(c.State)}})
 	switch cause := (&record.Error{Code: record.CauseResolved, Data: withText(byWhom(c), "state", string(c.State))}); {
-	case failedForWorse(n):
-		e.takeBack(n, cause)
+	case failedToRecover(n):
+		e.undoHealthFailure(n, cause)
 	case !n.Worse():
 		e.passCluster(n, cause)
 	}
-	e.acceptAsItIs(n)
+	e.resetHealthBaseline(n)
 }
 
 // In the functions below, an empty stage name means the approval of the whole campaign.

@@ -123,7 +123,7 @@ func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 	e.ledger.SetNow(now)
 	if claimed && !e.ledger.Ended() {
 		e.ledger.ForgiveAbsence()
-		e.forgiveAbsence()
+		e.extendAfterTakeover()
 		e.ledger.AddEvent(record.Event{Type: record.EventRunClaimed, Data: record.Document{"term": e.ledger.Run.Term}})
 	}
 	for i := range children {
@@ -193,7 +193,7 @@ func (e *Engine) Apply(now time.Time, in Inputs) (record.Commit, Effects, map[in
 func (e *Engine) advance() bool {
 	run := &e.ledger.Run
 	e.worse = e.watch()
-	switch working := e.ledger.Filter(works); {
+	switch working := e.ledger.Filter(progresses); {
 	case run.State == record.RunPendingApprove:
 		return e.awaitApproval(e.ledger.Spec.Approval, "", run.ApprovalUntil)
 	case run.State == record.RunPaused:
@@ -203,8 +203,8 @@ func (e *Engine) advance() bool {
 		}
 		e.wait = &record.Wait{For: record.WaitPause, Data: data}
 		return false
-	case e.ledger.Running() && e.overspent() >= 0:
-		e.overBudget(e.overspent())
+	case e.ledger.Running() && e.firstOverBudget() >= 0:
+		e.overBudget(e.firstOverBudget())
 	case e.ledger.Running() && e.ledger.StageWait(record.WaitApproval) != nil:
 		return e.awaitApproval(e.ledger.StageSpec().Approval, e.ledger.StageSpec().Name, e.ledger.StageWait(record.WaitApproval).Until)
 	case e.ledger.Running() && slices.ContainsFunc(e.ledger.Nodes, unreviewed):
@@ -233,7 +233,7 @@ func (e *Engine) advance() bool {
 
 // finish completes an Apply. It emits orders and reviews, and updates the run's derived fields.
 func (e *Engine) finish() {
-	e.giveOrders()
+	e.emitOrders()
 	e.askReviews()
 	e.noteAttention()
 	e.noteOutages()
@@ -276,8 +276,8 @@ func (e *Engine) end() {
 	left := e.ledger.Filter(func(n *ledger.Node) bool { return n.State.Retried() })
 	switch {
 	case outcome == record.RunCancelled, outcome == record.RunFailed && why.Code != record.CodeClustersFailed:
-	case outcome == record.RunFailed && e.overspent() >= 0: // more clusters may have failed in the meantime
-		why = e.budgetError(e.overspent())
+	case outcome == record.RunFailed && e.firstOverBudget() >= 0: // more clusters may have failed in the meantime
+		why = e.budgetError(e.firstOverBudget())
 	case len(failed) > 0:
 		outcome, why = record.RunFailed, &record.Error{Code: record.CodeClustersFailed, Data: failures(failed)}
 	case len(left) > 0:

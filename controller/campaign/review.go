@@ -111,7 +111,7 @@ func (e *Engine) onFindings(f Findings) {
 		e.ledger.SetWatch(n, f.watch)
 	}
 	if cause := n.LastEntry().Cause; cause != nil && cause.Code == record.CauseResolved { // the cluster was resolved after the campaign had ended
-		e.acceptAsItIs(n)
+		e.resetHealthBaseline(n)
 	}
 }
 

@@ -267,7 +267,7 @@ func (e *Engine) plan() (*record.PlanCampaign, *record.Error) {
 }
 
 func (e *Engine) planCluster(stage *playbook.Stage, n *ledger.Node) record.PlanCluster {
-	cluster := record.PlanCluster{Cluster: n.ID(), Waiting: e.hold(stage, n)}
+	cluster := record.PlanCluster{Cluster: n.ID(), Waiting: e.startBlocker(stage, n)}
 	cluster.Params, cluster.Error = e.params(stage, n)
 	if cluster.Waiting == nil {
 		cluster.Waiting = e.wouldWait(stage, n)

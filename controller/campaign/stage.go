@@ -13,7 +13,7 @@ func (e *Engine) advanceStage() bool {
 	}
 	stage, st := e.ledger.StageSpec(), e.ledger.Stage()
 	limited := stage.OnFailure != playbook.FailureContinue
-	spare, waiting := e.spare(e.ledger.Run.StageIndex), e.inStage((*ledger.Node).NeedsPerson)
+	spare, waiting := e.failuresLeft(e.ledger.Run.StageIndex), e.inStage((*ledger.Node).NeedsPerson)
 	switch {
 	case st.Counts[record.NodePending]+st.Counts[record.NodeRunning] == 0:
 		e.ledger.CloseClusterStage(e.stageEnd(e.ledger.Run.StageIndex))
@@ -23,7 +23,7 @@ func (e *Engine) advanceStage() bool {
 		return false
 	case e.startChildren():
 		return true
-	case len(e.inStage(works)) > 0:
+	case len(e.inStage(progresses)) > 0:
 		e.wait = nil
 	case len(waiting) > 0:
 		e.waitForChildren(waiting, record.Document{})
@@ -106,17 +106,17 @@ func (e *Engine) failStage(err *record.Error) {
 	e.ledger.Fail(err)
 }
 
-// spare returns how many more clusters of a stage may fail. It is negative if too many have failed.
-func (e *Engine) spare(index int) int {
+// failuresLeft returns how many more clusters of a stage may fail. It is negative if too many have failed.
+func (e *Engine) failuresLeft(index int) int {
 	st := &e.ledger.Run.Stages[index]
 	return e.ledger.Spec.Stages[index].MaxFailures.Of(st.Total) + st.AcceptedFailures - st.Counts[record.NodeFailed]
 }
 
-// overspent returns the index of the first stage whose failures stop the campaign, or -1. It checks all stages, because a cluster
+// firstOverBudget returns the index of the first stage whose failures stop the campaign, or -1. It checks all stages, because a cluster
 // can fail after its stage has ended.
-func (e *Engine) overspent() int {
+func (e *Engine) firstOverBudget() int {
 	for i := range e.ledger.Spec.Stages {
-		if e.ledger.Spec.Stages[i].OnFailure != playbook.FailureContinue && e.spare(i) < 0 {
+		if e.ledger.Spec.Stages[i].OnFailure != playbook.FailureContinue && e.failuresLeft(i) < 0 {
 			return i
 		}
 	}

@@ -31,7 +31,7 @@ func (e *Engine) room() (room, wave int) {
 			open[entry.Batch] = open[entry.Batch] || entry.State == record.NodeStageActing
 		}
 	}
-	all := e.inStage(works)
+	all := e.inStage(progresses)
 	for i, amount := range stage.Batch {
 		size, wave := max(1, amount.Of(e.ledger.Stage().Total)), from+i+1
 		switch {
@@ -69,8 +69,8 @@ func (e *Engine) startChildren() (moved bool) {
 			if n.Failed() { // check max_failures before starting more children
 				return true
 			}
-		case e.hold(stage, n) != nil && e.ledger.Due(e.ledger.Run.Campaign.StartBy):
-			e.tooLate(n, e.holds[n].For)
+		case e.startBlocker(stage, n) != nil && e.ledger.Due(e.ledger.Run.Campaign.StartBy):
+			e.failTooLate(n, e.holds[n].For)
 			moved = true
 		case e.holds[n] != nil:
 			held = append(held, n)
@@ -113,7 +113,7 @@ func (e *Engine) leaveOut(stage *playbook.Stage, n *ledger.Node) bool {
 	return true
 }
 
-func (e *Engine) tooLate(n *ledger.Node, reason record.WaitReason) {
+func (e *Engine) failTooLate(n *ledger.Node, reason record.WaitReason) {
 	e.failCluster(n, &record.Error{Code: record.CauseTooLate, Data: record.Document{"for": string(reason)}})
 }
 
@@ -126,7 +126,7 @@ func (e *Engine) awaitRecovery() (moved bool) {
 	}
 	for _, n := range e.ledger.Nodes {
 		if entry := n.LastEntry(); entry != nil && entry.State == record.NodeStagePending {
-			e.tooLate(n, record.WaitHealth)
+			e.failTooLate(n, record.WaitHealth)
 			moved = true
 		}
 	}
@@ -165,8 +165,8 @@ func (e *Engine) start(stage *playbook.Stage, n *ledger.Node) Start {
 	return start
 }
 
-// hold returns why a cluster cannot begin its child now, or nil.
-func (e *Engine) hold(stage *playbook.Stage, n *ledger.Node) *record.Wait {
+// startBlocker returns why a cluster cannot begin its child now, or nil.
+func (e *Engine) startBlocker(stage *playbook.Stage, n *ledger.Node) *record.Wait {
 	known := e.holds[n]
 	if known != nil && known.For != record.WaitQueue && e.ledger.Now.Sub(known.Since) < recheck && (known.Until == nil || known.Until.After(e.ledger.WallClock())) {
 		return known
@@ -219,7 +219,7 @@ func (e *Engine) Turns(now time.Time) map[string]record.Turn {
 		}
 		turn.Open = e.ledger.StageOpen() && e.ledger.StageSpec().Name == turn.Stage
 		if turn.Open {
-			turn.Wait = e.hold(e.ledger.StageSpec(), n)
+			turn.Wait = e.startBlocker(e.ledger.StageSpec(), n)
 		}
 		turns[n.ID()] = turn
 	}

@@ -26,7 +26,7 @@ type Unwell struct {
 	InBatch bool // whether the node is in an open batch of any run
 }
 
-func failedForWorse(n *ledger.Node) bool {
+func failedToRecover(n *ledger.Node) bool {
 	return n.Failed() && n.Error != nil && n.Error.Code == record.CodeClusterWorse
 }
 
@@ -44,7 +44,7 @@ func (e *Engine) watch() *record.Wait {
 		}
 		until := w.SinceTS.Add(time.Duration(w.TimeoutMS) * time.Millisecond)
 		if len(w.Lost) > 0 && e.ledger.Due(&until) {
-			e.failWorse(n, data)
+			e.failUnrecovered(n, data)
 			continue
 		}
 		worse++
@@ -102,8 +102,8 @@ func has(sorted []string, id string) bool {
 	return found
 }
 
-// failWorse fails a cluster that has not recovered. The failure counts in the cluster's latest stage, even if that stage has ended.
-func (e *Engine) failWorse(n *ledger.Node, data record.Document) {
+// failUnrecovered fails a cluster that has not recovered. The failure counts in the cluster's latest stage, even if that stage has ended.
+func (e *Engine) failUnrecovered(n *ledger.Node, data record.Document) {
 	data["stage"], data["timeout"] = n.Watch.Stage, (time.Duration(n.Watch.TimeoutMS) * time.Millisecond).String()
 	e.failCluster(n, &record.Error{Code: record.CodeClusterWorse, Data: data})
 	if at := e.ledger.SpecIndex(n.LastEntry().Name); e.ledger.Run.Stages[at].State == record.StageDone {
@@ -111,8 +111,8 @@ func (e *Engine) failWorse(n *ledger.Node, data record.Document) {
 	}
 }
 
-// takeBack undoes failWorse. The cluster does not repeat a stage that it has already passed.
-func (e *Engine) takeBack(n *ledger.Node, cause *record.Error) {
+// undoHealthFailure undoes failUnrecovered. The cluster does not repeat a stage that it has already passed.
+func (e *Engine) undoHealthFailure(n *ledger.Node, cause *record.Error) {
 	if n.LastEntry().Name == n.Watch.Stage {
 		e.passCluster(n, cause)
 		return
@@ -134,8 +134,8 @@ func (e *Engine) changeWatch(n *ledger.Node, change func(*record.Watch)) {
 	}
 }
 
-// acceptAsItIs accepts the cluster's current health as the baseline for later comparisons.
-func (e *Engine) acceptAsItIs(n *ledger.Node) {
+// resetHealthBaseline accepts the cluster's current health as the baseline for later comparisons.
+func (e *Engine) resetHealthBaseline(n *ledger.Node) {
 	e.changeWatch(n, func(w *record.Watch) {
 		w.Down, w.Lost, w.SinceTS, w.WellTS = e.unhealthyIDs(n), nil, nil, nil
 	})
@@ -153,9 +153,9 @@ func (e *Engine) unhealthyIDs(n *ledger.Node) []string {
 // restartWatch restarts a cluster's recovery timeout.
 func restartWatch(w *record.Watch) { w.SinceTS, w.WellTS = nil, nil }
 
-// forgiveAbsence extends the recovery timeouts by the time without a leader. It also restarts the settle periods, because nobody
+// extendAfterTakeover extends the recovery timeouts by the time without a leader. It also restarts the settle periods, because nobody
 // watched the clusters meanwhile.
-func (e *Engine) forgiveAbsence() {
+func (e *Engine) extendAfterTakeover() {
 	absence := max(0, e.ledger.Now.Sub(e.ledger.Run.UpdateTS))
 	for _, n := range e.ledger.Nodes {
 		e.changeWatch(n, func(w *record.Watch) {

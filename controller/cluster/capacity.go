@@ -47,16 +47,16 @@ func NewCapacity(clock record.Clock) *Capacity {
 	return &Capacity{clock: clock, clusters: map[string]*clusterState{}}
 }
 
-// of returns the state of a cluster, and creates it if necessary. The caller holds mu.
-func (c *Capacity) of(cluster string) *clusterState {
+// stateOf returns the state of a cluster, and creates it if necessary. The caller holds mu.
+func (c *Capacity) stateOf(cluster string) *clusterState {
 	if c.clusters[cluster] == nil {
 		c.clusters[cluster] = &clusterState{locks: map[string]*lock{}, freed: map[string]time.Time{}}
 	}
 	return c.clusters[cluster]
 }
 
-// tidy drops the state of a cluster if it is empty. The caller holds mu.
-func (c *Capacity) tidy(cluster string) {
+// dropIfEmpty drops the state of a cluster if it is empty. The caller holds mu.
+func (c *Capacity) dropIfEmpty(cluster string) {
 	if state := c.clusters[cluster]; state != nil && len(state.places) == 0 && len(state.locks) == 0 && len(state.waiters) == 0 {
 		delete(c.clusters, cluster)
 	}

@@ -101,7 +101,7 @@ func (v *Inventory) noteTunnel(before, n *record.Node, tunnel *membership.Connec
 		return
 	}
 	// Reading a key again is no sign of life, because the key may have outlived its agent.
-	if gone, _ := v.departed(tunnel.Instance); gone || !isNews(n, before) {
+	if gone, _ := v.departed(tunnel.Instance); gone || !isUrgentChange(n, before) {
 		n.ObservedTS = before.ObservedTS
 	}
 }

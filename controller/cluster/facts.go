@@ -57,7 +57,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.StoreID, n.StoreVersion = info.StoreID, info.StoreVersion.Number
 	n.StartID, n.BootID = record.CleanText(info.StartID, record.MaxName), record.CleanText(info.BootID, record.MaxName)
 	n.NoProbe, n.Upkeep = info.NoProbe, upkeepOf(info.Upkeep)
-	takeSafety(n, info.UnsafeToStop, info.MinHealthyCopies, info.Hangs)
+	setSafetyFacts(n, info.UnsafeToStop, info.MinHealthyCopies, info.Hangs)
 	// Prefer the journal ID in the agent's response, because a third party may have written the etcd key.
 	if info.JournalID != "" {
 		n.JournalID = record.CleanText(info.JournalID, record.MaxName)
@@ -72,7 +72,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	if info.Role != "" {
 		n.Role = info.Role
 	}
-	if err := takeFacts(n, attributes); err != nil {
+	if err := setAttributes(n, attributes); err != nil {
 		n.DropFacts("the answer of " + theAgent(n) + " cannot be used: " + err.Error())
 	}
 	if hasAliases(n) {
@@ -187,12 +187,12 @@ func (v *Inventory) nodeInfo(ctx context.Context, agent wire.Agent, timeout time
 	}
 }
 
-// keep updates the inventory with agents' responses. It tells the cluster's runs what has changed, because the nodes' keys may
+// applyResponses updates the inventory with agents' responses. It tells the cluster's runs what has changed, because the nodes' keys may
 // show the change late or never.
 //
 // A response is dropped as stale if the node's key or another response arrived after the query was sent. A node with an
 // unreadable key is not updated either, and the reason is added to its response.
-func (v *Inventory) keep(cluster string, answers []*record.Node) {
+func (v *Inventory) applyResponses(cluster string, answers []*record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	changed, proven := false, map[string]bool{}
@@ -224,7 +224,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 		old := known.ObservedTS == nil || n.ObservedTS.Sub(*known.ObservedTS) > keepEvery
 		if old || !reflect.DeepEqual(fresh, *known) {
 			fresh.ObservedTS = n.ObservedTS
-			if fresh.Present && isNews(&fresh, known) {
+			if fresh.Present && isUrgentChange(&fresh, known) {
 				news = append(news, fresh)
 			}
 			if hasNewSide(&fresh, known) {
@@ -240,7 +240,7 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 		v.wakeSaver()
 	}
 	v.judgeWrites(cluster, changed)
-	v.tell(cluster, v.noteSplits(cluster, news, proven))
+	v.notifyRuns(cluster, v.noteSplits(cluster, news, proven))
 	for _, n := range answers {
 		if known := v.nodes[cluster][n.NodeID]; known != nil {
 			n.SplitSide = known.SplitSide
@@ -248,15 +248,15 @@ func (v *Inventory) keep(cluster string, answers []*record.Node) {
 	}
 }
 
-// tell passes changed nodes on to the runs of their cluster. The caller holds mu.
-func (v *Inventory) tell(cluster string, news []record.Node) {
+// notifyRuns passes changed nodes on to the runs of their cluster. The caller holds mu.
+func (v *Inventory) notifyRuns(cluster string, news []record.Node) {
 	if len(news) > 0 {
 		v.Changed(cluster, false, news, nil)
 	}
 }
 
-// isNews reports whether a node has changed in a way that runs must learn of at once.
-func isNews(now, known *record.Node) bool {
+// isUrgentChange reports whether a node has changed in a way that runs must learn of at once.
+func isUrgentChange(now, known *record.Node) bool {
 	return now.Status != known.Status || now.Role != known.Role || now.StartID != known.StartID || now.BootID != known.BootID ||
 		now.UnsafeToStop != known.UnsafeToStop || now.Hangs != known.Hangs || now.Upkeep.Urgency() != known.Upkeep.Urgency()
 }

@@ -22,11 +22,11 @@ func (state *clusterState) precedes(other, p *place) bool {
 	if p.hold != nil {
 		return other.unbroken && !p.hold.IsReplacement()
 	}
-	return other.hold != nil && (other.turn && p.request.Yields && !p.unbroken || p.request.Unbroken && state.has(other))
+	return other.hold != nil && (other.turn && p.request.Yields && !p.unbroken || p.request.Unbroken && state.holdHasLock(other))
 }
 
-// has reports whether a hold has locked its node.
-func (state *clusterState) has(p *place) bool {
+// holdHasLock reports whether a hold has locked its node.
+func (state *clusterState) holdHasLock(p *place) bool {
 	held := state.locks[p.hold.Node]
 	return held != nil && held.runID == p.id
 }
@@ -34,7 +34,7 @@ func (state *clusterState) has(p *place) bool {
 // giveTurns lets the holds that wait for nodes go next.
 func (state *clusterState) giveTurns(now time.Time) {
 	for _, p := range state.places {
-		if p.hold != nil && p.wantsTurn && p.run != nil && !state.has(p) {
+		if p.hold != nil && p.wantsTurn && p.run != nil && !state.holdHasLock(p) {
 			p.turn, state.turnsSince = true, now
 			p.run.Unlocked(p.hold.Node)
 		}
@@ -91,7 +91,7 @@ func (state *clusterState) wake() {
 		if p.awaitsHold != "" {
 			blocked[p.awaitsHold] = p.id
 		}
-		if p.hold != nil && state.has(p) {
+		if p.hold != nil && state.holdHasLock(p) {
 			holds = append(holds, p.hold)
 		}
 	}
@@ -131,12 +131,12 @@ func (c *Capacity) Holds(cluster, runID string) []*record.Hold {
 func (c *Capacity) ForTrial(cluster, runID string) (*Capacity, []*record.Hold) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer c.tidy(cluster)
-	trial, state := NewCapacity(c.clock), c.of(cluster)
-	copied := trial.of(cluster)
+	defer c.dropIfEmpty(cluster)
+	trial, state := NewCapacity(c.clock), c.stateOf(cluster)
+	copied := trial.stateOf(cluster)
 	var holds []*record.Hold
 	for _, p := range state.places {
-		if p.hold != nil && state.has(p) {
+		if p.hold != nil && state.holdHasLock(p) {
 			holds, copied.places = append(holds, p.hold), append(copied.places, &place{id: p.id, hold: p.hold})
 			copied.locks[p.hold.Node] = new(*state.locks[p.hold.Node])
 		}

@@ -210,7 +210,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 			gone[key.Cluster] = append(gone[key.Cluster], key.Node)
 		case unreadable != nil:
 			seen[key] = true
-			v.setAside(key, "the node's key in etcd cannot be read: "+unreadable.Error(), now)
+			v.ignoreKey(key, "the node's key in etcd cannot be read: "+unreadable.Error(), now)
 			gone[key.Cluster] = append(gone[key.Cluster], key.Node)
 		case change.Gone:
 			v.vanish(key, now)
@@ -300,7 +300,7 @@ func (v *Inventory) drop(key record.NodeKey) {
 	delete(v.unreadable, key)
 	delete(v.took, key)
 	delete(v.tunnels.heard, key)
-	v.tell(key.Cluster, v.noteSplits(key.Cluster, nil, nil))
+	v.notifyRuns(key.Cluster, v.noteSplits(key.Cluster, nil, nil))
 }
 
 // Present reports whether a node has a live key.

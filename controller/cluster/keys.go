@@ -24,7 +24,7 @@ func nodeOf(n *membership.Node) record.Node {
 		MachineID: record.CleanText(n.MachineID, record.MaxName), Machine: record.CleanText(n.Machine, record.MaxName),
 	}
 	node.Effects, node.Upkeep, node.NeverHealthy = effectsOf(n), n.Upkeep.Storable(), !n.WasHealthy
-	takeSafety(&node, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs)
+	setSafetyFacts(&node, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs)
 	if _, err := time.ParseDuration(n.ProbeTimeout); err == nil {
 		node.ProbeTimeout = n.ProbeTimeout
 	}
@@ -45,7 +45,7 @@ func nodeOf(n *membership.Node) record.Node {
 	if c := n.Certificate; c != nil {
 		node.Certificate = &record.Certificate{NotBefore: record.Time(c.NotBefore), NotAfter: record.Time(c.NotAfter)}
 	}
-	if err := takeFacts(&node, n.Attributes); err != nil {
+	if err := setAttributes(&node, n.Attributes); err != nil {
 		node.DropFacts("the node's key in etcd is not used as it is: " + err.Error())
 	}
 	if node.Status != "" {
@@ -90,14 +90,14 @@ func effectsOf(n *membership.Node) map[string]record.Effect {
 	return effects
 }
 
-// takeSafety sets the facts that decide whether a node may be taken out of service. The node's Status must already be set.
-func takeSafety(n *record.Node, unsafeToStop string, minHealthyCopies int, hangs bool) {
+// setSafetyFacts sets the facts that decide whether a node may be taken out of service. The node's Status must already be set.
+func setSafetyFacts(n *record.Node, unsafeToStop string, minHealthyCopies int, hangs bool) {
 	n.UnsafeToStop, n.MinHealthyCopies = record.CleanText(unsafeToStop, record.MaxName), max(0, minHealthyCopies)
 	n.Hangs = hangs && n.Status == record.StatusUnknown
 }
 
-// takeFacts sets a node's attributes, and validates all its facts.
-func takeFacts(n *record.Node, attributes map[string]any) error {
+// setAttributes sets a node's attributes, and validates all its facts.
+func setAttributes(n *record.Node, attributes map[string]any) error {
 	normal, err := record.Normalize(attributes)
 	if err != nil {
 		return fmt.Errorf("attributes: %w", err)
@@ -228,7 +228,7 @@ func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now ti
 	if gone && v.nodes[key.Cluster][key.Node] == nil {
 		return
 	}
-	v.setAside(key, reason, now)
+	v.ignoreKey(key, reason, now)
 	known := v.nodes[key.Cluster][key.Node]
 	known.Disabled = true
 	dropDangers(known)
@@ -239,8 +239,8 @@ func (v *Inventory) disable(fresh *record.Node, reason string, gone bool, now ti
 	known.LastRole, known.MinHealthyCopies = cmp.Or(fresh.Role, known.LastRole), cmp.Or(fresh.MinHealthyCopies, known.MinHealthyCopies)
 }
 
-// setAside ignores a node's key for the given reason, and treats the node as if it had no key. The caller holds mu.
-func (v *Inventory) setAside(key record.NodeKey, reason string, now time.Time) {
+// ignoreKey ignores a node's key for the given reason, and treats the node as if it had no key. The caller holds mu.
+func (v *Inventory) ignoreKey(key record.NodeKey, reason string, now time.Time) {
 	known := v.cluster(key.Cluster)[key.Node]
 	if known == nil {
 		known = &record.Node{NodeID: key.Node, ClusterID: key.Cluster, NeverHealthy: true}

@@ -114,15 +114,15 @@ func (l *Limiter) work(c *calls, call func()) {
 	for call != nil {
 		call()
 		l.mu.Lock()
-		l.over(c)
+		l.releaseSlot(c)
 		c, call = l.next()
 		l.start()
 		l.mu.Unlock()
 	}
 }
 
-// over frees the slot of a finished call. The caller holds mu.
-func (l *Limiter) over(c *calls) {
+// releaseSlot frees the slot of a finished call. The caller holds mu.
+func (l *Limiter) releaseSlot(c *calls) {
 	l.busy--
 	c.busy--
 	if c.busy == 0 && len(c.waiting) == 0 {

@@ -36,8 +36,8 @@ type waiter struct {
 func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by run) reservation.Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(cluster)
-	defer c.tidy(cluster)
+	state := c.stateOf(cluster)
+	defer c.dropIfEmpty(cluster)
 	nodes, place := request.Nodes, state.place(runID)
 	if place != nil {
 		place.request.Yields, place.request.Unbroken = request.Yields, request.Unbroken
@@ -89,7 +89,7 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 		if len(w.unsettled) == 0 {
 			state.waiters = slices.Delete(state.waiters, at, at+1)
 		}
-		tell(state.waiters[at:], dropped)
+		wakeWaiters(state.waiters[at:], dropped)
 	}
 	return reservation.Answer{Locked: nodes}
 }
@@ -98,8 +98,8 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 func (c *Capacity) OutOfService(cluster string) map[string]reservation.Holder {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer c.tidy(cluster)
-	return c.of(cluster).outOfService()
+	defer c.dropIfEmpty(cluster)
+	return c.stateOf(cluster).outOfService()
 }
 
 // outOfService returns the locked nodes that runs take out of service.
@@ -111,7 +111,7 @@ func (state *clusterState) outOfService() map[string]reservation.Holder {
 		}
 	}
 	for _, p := range state.places {
-		if p.hold != nil && state.has(p) {
+		if p.hold != nil && state.holdHasLock(p) {
 			nodes[p.hold.Node] = reservation.Holder{RunID: p.id, Unsettled: state.locks[p.hold.Node].unsettled, Hold: p.hold}
 		}
 	}
@@ -171,7 +171,7 @@ func (state *clusterState) wait(w *waiter, holders map[string]reservation.Holder
 	if !busy {
 		w.nodes = nil
 	}
-	tell(state.waiters[at+1:], without(before, w.nodes)) // the run no longer wants these nodes
+	wakeWaiters(state.waiters[at+1:], without(before, w.nodes)) // the run no longer wants these nodes
 }
 
 func (state *clusterState) lock(node, runID string) {
@@ -184,7 +184,7 @@ func (state *clusterState) lock(node, runID string) {
 func (c *Capacity) Unlock(cluster, runID string, nodes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(cluster)
+	state := c.stateOf(cluster)
 	for _, node := range nodes {
 		state.unlock(node, runID, c.clock.Now())
 	}
@@ -193,7 +193,7 @@ func (c *Capacity) Unlock(cluster, runID string, nodes []string) {
 	} else {
 		state.giveTurns(c.clock.Now())
 	}
-	c.tidy(cluster)
+	c.dropIfEmpty(cluster)
 }
 
 func (state *clusterState) unlock(node, runID string, now time.Time) {
@@ -203,11 +203,11 @@ func (state *clusterState) unlock(node, runID string, now time.Time) {
 	}
 	delete(state.locks, node)
 	state.freed[node] = now
-	tell(state.waiters, []string{node})
+	wakeWaiters(state.waiters, []string{node})
 }
 
-// tell notifies waiters, in order, that they should try again to lock nodes.
-func tell(waiters []*waiter, nodes []string) {
+// wakeWaiters notifies waiters, in order, that they should try again to lock nodes.
+func wakeWaiters(waiters []*waiter, nodes []string) {
 	for _, w := range waiters {
 		for _, node := range nodes {
 			w.run.Unlocked(node)
@@ -219,9 +219,9 @@ func tell(waiters []*waiter, nodes []string) {
 func (c *Capacity) Withdraw(cluster, runID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(cluster)
+	state := c.stateOf(cluster)
 	state.withdraw(runID)
-	c.tidy(cluster)
+	c.dropIfEmpty(cluster)
 }
 
 func (state *clusterState) withdraw(runID string) {
@@ -231,7 +231,7 @@ func (state *clusterState) withdraw(runID string) {
 	}
 	nodes := state.waiters[at].nodes
 	state.waiters = slices.Delete(state.waiters, at, at+1)
-	tell(state.waiters[at:], nodes)
+	wakeWaiters(state.waiters[at:], nodes)
 }
 
 // RestoreLocks sets the locks of a claimed run to exactly the nodes in the argument busy. The argument unsettled lists the busy
@@ -239,7 +239,7 @@ func (state *clusterState) withdraw(runID string) {
 func (c *Capacity) RestoreLocks(cluster, runID string, busy, unsettled []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(cluster)
+	state := c.stateOf(cluster)
 	state.withdraw(runID)
 	keep := make(map[string]bool, len(busy))
 	for _, node := range busy {
@@ -252,22 +252,22 @@ func (c *Capacity) RestoreLocks(cluster, runID string, busy, unsettled []string)
 		}
 	}
 	state.markUnsettled(runID, unsettled)
-	c.tidy(cluster)
+	c.dropIfEmpty(cluster)
 }
 
 // MarkUnsettled records that a run is done with nodes, but keeps their locks because actions may still be running.
 func (c *Capacity) MarkUnsettled(cluster, runID string, nodes []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.of(cluster).markUnsettled(runID, nodes)
-	c.tidy(cluster)
+	c.stateOf(cluster).markUnsettled(runID, nodes)
+	c.dropIfEmpty(cluster)
 }
 
 func (state *clusterState) markUnsettled(runID string, nodes []string) {
 	for _, node := range nodes {
 		if held := state.locks[node]; held != nil && held.runID == runID && !held.unsettled {
 			held.unsettled = true
-			tell(state.waiters, []string{node})
+			wakeWaiters(state.waiters, []string{node})
 		}
 	}
 }
@@ -287,10 +287,10 @@ func (state *clusterState) lockedBy(runID string) []string {
 func (c *Capacity) Ended(cluster, runID string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(cluster)
+	state := c.stateOf(cluster)
 	state.withdraw(runID)
 	state.markUnsettled(runID, state.lockedBy(runID))
-	c.tidy(cluster)
+	c.dropIfEmpty(cluster)
 }
 
 // InBatch reports whether a run has locked a node for an open batch.

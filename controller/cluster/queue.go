@@ -71,7 +71,7 @@ func (p *place) conflicts(other *place) bool {
 func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(r.Cluster)
+	state := c.stateOf(r.Cluster)
 	p := newPlace(r, c.nextPlace())
 	state.places = append(state.places, p)
 	if by := state.blocking(p); by != nil && ifFree {
@@ -86,7 +86,7 @@ func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
 func (c *Capacity) Admit(r *record.Run) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(r.Cluster)
+	state := c.stateOf(r.Cluster)
 	p := state.place(r.ID)
 	if p == nil || state.blocking(p) != nil {
 		return false
@@ -100,7 +100,7 @@ func (c *Capacity) Admit(r *record.Run) bool {
 func (c *Capacity) Reenter(r *record.Run, tell run) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(r.Cluster)
+	state := c.stateOf(r.Cluster)
 	last := newPlace(r, c.nextPlace())
 	last.run = tell
 	state.places = append(slices.DeleteFunc(state.places, func(p *place) bool { return p.id == r.ID }), last)
@@ -127,7 +127,7 @@ func (c *Capacity) Restore(r *record.Run) {
 
 // restore inserts a run into the queue by its QueuedTS. The caller holds mu.
 func (c *Capacity) restore(r *record.Run) {
-	state := c.of(r.Cluster)
+	state := c.stateOf(r.Cluster)
 	p := newPlace(r, r.CreatedTS)
 	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.NeedsOperator(), yields(r), r.Touched()
 	// Assume that an admitted run must not overlap with a hold, until its runner reports otherwise.
@@ -146,7 +146,7 @@ func (c *Capacity) restore(r *record.Run) {
 func (c *Capacity) Enqueue(r *record.Run, tell run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(r.Cluster)
+	state := c.stateOf(r.Cluster)
 	if state.place(r.ID) == nil {
 		c.restore(r)
 	}
@@ -158,8 +158,8 @@ func (c *Capacity) Enqueue(r *record.Run, tell run) {
 func (c *Capacity) InTheWay(r *record.Run) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer c.tidy(r.Cluster)
-	if by := c.of(r.Cluster).blocking(newPlace(r, time.Time{})); by != nil {
+	defer c.dropIfEmpty(r.Cluster)
+	if by := c.stateOf(r.Cluster).blocking(newPlace(r, time.Time{})); by != nil {
 		return by.id
 	}
 	return ""
@@ -211,14 +211,14 @@ func (state *clusterState) ahead(p *place) *place {
 func (c *Capacity) Attach(cluster, id string, r run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(cluster)
+	state := c.stateOf(cluster)
 	for _, p := range state.places {
 		if p.id == id {
 			p.attach(r)
 		}
 	}
 	state.admit()
-	c.tidy(cluster)
+	c.dropIfEmpty(cluster)
 }
 
 // Leave removes a run from the queue.
@@ -228,10 +228,10 @@ func (c *Capacity) Leave(cluster, id string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	state := c.of(cluster)
+	state := c.stateOf(cluster)
 	state.places = slices.DeleteFunc(state.places, func(p *place) bool { return p.id == id })
 	state.admit()
-	c.tidy(cluster)
+	c.dropIfEmpty(cluster)
 }
 
 // admit admits the runs that may begin, and tells the others which run they wait for. The caller holds mu.

@@ -50,7 +50,7 @@ func (v *Inventory) Refresh(ctx context.Context) error {
 func (v *Inventory) poll(ctx context.Context, n *record.Node) {
 	v.askNode(ctx, n, new(atomic.Pointer[time.Time]))
 	if ctx.Err() == nil {
-		v.keep(n.ClusterID, []*record.Node{n})
+		v.applyResponses(n.ClusterID, []*record.Node{n})
 	}
 	v.askLater(n.Key())
 }

@@ -262,7 +262,7 @@ func TestAnAnswerFromBeforeTheKeyIsNotKept(t *testing.T) {
 	known := deliver(t, v, keyOf("UNHEALTHY"))
 	before := known.ObservedTS.Add(-time.Second)
 	known.Status, known.ObservedTS = record.StatusHealthy, &before
-	v.keep("c", []*record.Node{&known})
+	v.applyResponses("c", []*record.Node{&known})
 	if now := v.Known("c")[0]; now.Status != record.StatusUnhealthy {
 		t.Errorf("want the status of the key, UNHEALTHY; got %+v", now)
 	}

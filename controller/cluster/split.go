@@ -96,13 +96,13 @@ func (v *Inventory) confirmSide(ctx context.Context, n *record.Node) {
 	v.askNode(wire.WithMaxAge(ctx, 0), n, new(atomic.Pointer[time.Time]))
 	answered := ctx.Err() == nil && !n.HidesSide()
 	if answered {
-		v.keep(n.ClusterID, []*record.Node{n})
+		v.applyResponses(n.ClusterID, []*record.Node{n})
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.confirming, n.Key())
 	if known := v.nodes[n.ClusterID][n.NodeID]; answered && known != nil && n.Side().Continues(known.Side()) {
-		v.tell(n.ClusterID, v.noteSplits(n.ClusterID, nil, map[string]bool{n.NodeID: true}))
+		v.notifyRuns(n.ClusterID, v.noteSplits(n.ClusterID, nil, map[string]bool{n.NodeID: true}))
 	}
 }
 

@@ -91,7 +91,7 @@ func (c *StatusCheck) Within(ctx context.Context, names []string, limit time.Dur
 	for i, q := range queries {
 		switch {
 		case q.answered.Load():
-			c.inventory.learn(q)
+			c.inventory.adaptTimeout(q)
 			nodes[i] = q.node
 			answered = append(answered, &nodes[i])
 		case ctx.Err() == nil:
@@ -102,7 +102,7 @@ func (c *StatusCheck) Within(ctx context.Context, names []string, limit time.Dur
 			nodes[i] = c.inventory.unanswered(nodes[i], "did not answer within "+limit.String())
 		}
 	}
-	c.inventory.keep(c.cluster, answered)
+	c.inventory.applyResponses(c.cluster, answered)
 	return nodes
 }
 
@@ -120,7 +120,7 @@ func (c *StatusCheck) round(ctx context.Context, names []string, since time.Time
 // cached nodes and their queries.
 func (c *StatusCheck) send(ctx context.Context, names []string) (nodes []record.Node, queries []*query) {
 	v := c.inventory
-	nodes = v.of(c.cluster, names)
+	nodes = v.cachedNodes(c.cluster, names)
 	queries = make([]*query, len(nodes))
 	var round sync.WaitGroup
 	for i := range nodes {
@@ -166,7 +166,7 @@ func (c *StatusCheck) askAll(ctx context.Context, names []string, since time.Tim
 		select {
 		case <-q.done:
 			delete(c.open, name)
-			v.learn(q)
+			v.adaptTimeout(q)
 			if q.delayed > defaultWait {
 				late, seen.Stalled = true, max(seen.Stalled, q.delayed)
 			}
@@ -182,7 +182,7 @@ func (c *StatusCheck) askAll(ctx context.Context, names []string, since time.Tim
 			nodes[i] = v.unanswered(nodes[i], "has not answered yet")
 		}
 	}
-	v.keep(c.cluster, answered)
+	v.applyResponses(c.cluster, answered)
 	seen.Nodes = nodes
 	return seen, late
 }
@@ -234,8 +234,8 @@ func (q *query) awaitLate(ctx context.Context, silent func() bool) (waited bool)
 	return waited
 }
 
-// of returns the cached state of the named nodes.
-func (v *Inventory) of(cluster string, names []string) []record.Node {
+// cachedNodes returns the cached state of the named nodes.
+func (v *Inventory) cachedNodes(cluster string, names []string) []record.Node {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	nodes := make([]record.Node, len(names))
@@ -268,8 +268,8 @@ func (v *Inventory) silent(n *record.Node) bool {
 	return known == nil || !known.Present || known.Status == record.StatusUnreachable || known.AgentURL != n.AgentURL
 }
 
-// learn adapts the time that later rounds wait for an agent, if the agent was slow or did not respond.
-func (v *Inventory) learn(q *query) {
+// adaptTimeout adapts the time that later rounds wait for an agent, if the agent was slow or did not respond.
+func (v *Inventory) adaptTimeout(q *query) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	switch {

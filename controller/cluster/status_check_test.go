@@ -157,7 +157,7 @@ func TestAStatusCheckThatRunsOutOfTimeKeepsTheAnswersThatItHas(t *testing.T) {
 		if nodes[0].Status != record.StatusHealthy || nodes[1].Status != record.StatusUnreachable || !strings.Contains(nodes[1].StatusReason, "replicore process") {
 			t.Errorf("want the first node HEALTHY, and the second UNREACHABLE because of its replica; got %+v", nodes)
 		}
-		if known := check.inventory.of("c", []string{wire.NoPort})[0]; known.Status != record.StatusHealthy {
+		if known := check.inventory.cachedNodes("c", []string{wire.NoPort})[0]; known.Status != record.StatusHealthy {
 			t.Errorf("the node is blamed for its replica: %+v", known)
 		}
 	})

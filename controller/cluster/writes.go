@@ -102,7 +102,7 @@ func (v *Inventory) takeWitnesses() (nodes []record.Node) {
 func (v *Inventory) askWitness(ctx context.Context, n *record.Node) {
 	v.askNode(ctx, n, new(atomic.Pointer[time.Time]))
 	if ctx.Err() == nil && n.Status != record.StatusUnreachable {
-		v.keep(n.ClusterID, []*record.Node{n})
+		v.applyResponses(n.ClusterID, []*record.Node{n})
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -36,7 +36,7 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	if err != nil {
 		return time.Time{}, err
 	}
-	still := standsStill(&run)
+	still := runWaitsForPerson(&run)
 	after := silenceAfter
 	// The node of an overdue hold is unlikely to come back soon. During an outage, the datastore's own alerts must fire.
 	if run.Hold != nil && run.Hold.Overdue != "" || run.Writes.Alarmed() {
@@ -95,12 +95,12 @@ func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, n
 	if failed != nil {
 		return 0, failed
 	}
-	now := q.hook.theirNow()
+	now := q.hook.receiverNow()
 	wanted := q.hook.silenceOf(d, nodes, now)
 	var kept *silence
 	for i := range e.silences {
 		s := &e.silences[i]
-		if len(nodes) > 0 && kept == nil && s.EndsAt.After(now) && s.silencesAs(&wanted) {
+		if len(nodes) > 0 && kept == nil && s.EndsAt.After(now) && s.sameMatchers(&wanted) {
 			kept = s
 		} else if soon := now.Add(after); s.EndsAt.After(soon) {
 			failed = q.silenceUntil(ctx, e, s, soon)
@@ -175,7 +175,7 @@ func (q *queue) rememberSilences(e *entry) {
 	defer q.finding.Unlock()
 	q.earlier[e.run] = e.silences
 	e.silences, e.searched = nil, false
-	now := q.hook.theirNow()
+	now := q.hook.receiverNow()
 	maps.DeleteFunc(q.earlier, func(_ string, silences []silence) bool {
 		return !slices.ContainsFunc(silences, func(s silence) bool { return s.EndsAt.After(now) })
 	})

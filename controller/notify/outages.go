@@ -25,7 +25,7 @@ func (n *Notifier) OutageHooks(cluster string) (hooks []string) {
 
 // TellOutage is TellSchedule for the beginning or the end of an outage.
 func (n *Notifier) TellOutage(ctx context.Context, name, cluster string, e record.Event) bool {
-	return n.tell(ctx, name, "cluster", cluster, e.TS, func(h *hook, to *receiver) (message, error) {
+	return n.sendStandalone(ctx, name, "cluster", cluster, e.TS, func(h *hook, to *receiver) (message, error) {
 		return h.outageMessage(to, cluster, text.ForOutageEvent(e), n.term.Installation, n.config.URL)
 	})
 }

@@ -42,7 +42,7 @@ func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.Schedule
 // the message, has rejected it permanently, or has been failing for a day.
 func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *record.Schedule, result *record.ScheduleResult) bool {
 	e := text.ForEvent(scheduleEvent(schedule, result))
-	return n.tell(ctx, name, "schedule", schedule.Name, e.TS, func(h *hook, to *receiver) (message, error) {
+	return n.sendStandalone(ctx, name, "schedule", schedule.Name, e.TS, func(h *hook, to *receiver) (message, error) {
 		return h.scheduleMessage(to, schedule, e, n.term.Installation, n.config.URL)
 	})
 }

@@ -36,8 +36,8 @@ type silenceMatcher struct {
 	IsEqual bool   `json:"isEqual"`
 }
 
-// silencesAs reports whether two silences have the same matchers.
-func (s *silence) silencesAs(other *silence) bool {
+// sameMatchers reports whether two silences have the same matchers.
+func (s *silence) sameMatchers(other *silence) bool {
 	sorted := func(matchers []silenceMatcher) []silenceMatcher {
 		return slices.SortedFunc(slices.Values(matchers), func(a, b silenceMatcher) int { return strings.Compare(a.Name, b.Name) })
 	}
@@ -92,7 +92,7 @@ func (h *hook) listSilences(ctx context.Context) (map[string][]silence, *sendErr
 	_, err := all.Token() // skip the opening bracket
 	for err == nil && all.More() {
 		var s silence
-		if err = all.Decode(&s); err == nil && s.run() != "" && s.EndsAt.After(h.theirNow()) {
+		if err = all.Decode(&s); err == nil && s.run() != "" && s.EndsAt.After(h.receiverNow()) {
 			found[s.run()] = append(found[s.run()], s)
 		}
 	}
@@ -109,5 +109,5 @@ func (h *hook) noteClock(header http.Header) {
 	}
 }
 
-// theirNow returns the current time on the receiver's clock.
-func (h *hook) theirNow() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())).UTC() }
+// receiverNow returns the current time on the receiver's clock.
+func (h *hook) receiverNow() time.Time { return time.Now().Add(time.Duration(h.ahead.Load())).UTC() }

@@ -31,7 +31,7 @@ func (s notingStore) Commit(ctx context.Context, term int64, commit record.Commi
 func (s notingStore) Claim(ctx context.Context, term int64, runID string) (record.Run, []record.RunNode, error) {
 	run, nodes, err := s.Store.Claim(ctx, term, runID)
 	if err == nil {
-		s.n.waits.set(run.ID, standsStill(&run))
+		s.n.waits.set(run.ID, runWaitsForPerson(&run))
 	}
 	return run, nodes, err
 }
@@ -49,7 +49,7 @@ func (n *Notifier) commit(commit record.Commit, write func(record.Commit) error)
 	}
 	err := write(commit)
 	if err == nil {
-		n.waits.set(commit.Run.ID, standsStill(&commit.Run))
+		n.waits.set(commit.Run.ID, runWaitsForPerson(&commit.Run))
 	}
 	for _, q := range notified {
 		if err == nil {

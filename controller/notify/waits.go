@@ -42,8 +42,8 @@ func waitsForPerson(e *record.Event) bool {
 	return needsPerson(record.WaitReason(reason), e.Data["until"] != nil, about)
 }
 
-// standsStill reports whether a run is waiting for an operator.
-func standsStill(run *record.Run) bool {
+// runWaitsForPerson reports whether a run is waiting for an operator.
+func runWaitsForPerson(run *record.Run) bool {
 	return run.Waiting != nil && needsPerson(run.Waiting.For, run.Waiting.Until != nil, run.Waiting.Data)
 }
 

@@ -36,14 +36,14 @@ func (e *stepper) onAccepted(in Accepted) {
 	delete(e.view.Silent, e.ledger.Node(in.Node))
 	if n := e.nodeOfAction(in.Node, in.ActionID); n != nil && n.LastAction().State == record.ActionSaved {
 		e.ledger.AcceptAction(n)
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 }
 
 func (e *stepper) onSilent(in AgentSilent) {
 	if n := e.ledger.Node(in.Node); n != nil && (n.Acts() || n.AwaitsEnd()) {
 		e.view.Silent[n] = choose.Silence{Reason: in.Reason, Since: cmp.Or(e.view.Silent[n].Since, e.ledger.Now)}
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 }
 
@@ -128,9 +128,9 @@ func (e *stepper) endAction(n *ledger.Node, end Ended) {
 		e.taskActionEnded(n)
 		return
 	}
-	e.hastenExit()
+	e.skipExitBackoff()
 	e.noteActionEnd(n)
-	e.agenda.add(n)
+	e.worklist.add(n)
 	switch {
 	case a.State == record.ActionDone:
 		e.actionDone(n)
@@ -330,7 +330,7 @@ func (e *stepper) afterSettled(n *ledger.Node, cause *record.Error, actor string
 	if n.BatchEntry() == nil {
 		return
 	}
-	e.agenda.add(n)
+	e.worklist.add(n)
 	if n.AwaitsEnd() && n.LastAction().State == record.ActionDone {
 		e.actionDone(n)
 	} else if n.LastEntry().State == record.NodeStageSettling {

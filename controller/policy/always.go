@@ -36,7 +36,7 @@ func (e *core) unwindAfter(n *ledger.Node, state record.NodeState, err *record.E
 	e.facts.cancelSteps(n)
 	delete(e.view.Silent, n)
 	e.ledger.SkipTo(n, e.nextAlways(n.LastEntry().Step+1))
-	e.agenda.add(n)
+	e.worklist.add(n)
 	return true
 }
 
@@ -48,7 +48,7 @@ func (e *core) unwindForEnd(n *ledger.Node) {
 		e.endNode(n, record.NodeUnknown, n.LastAction().Error)
 	case n.Unwinding() && e.ledger.Run.Kill:
 		e.facts.cancelSteps(n)
-		e.unwound(n, false)
+		e.finishUnwinding(n, false)
 	case entry.Interrupted != nil || !e.mayUnwind(n) || e.nextAlways(entry.Step) < 0 || n.LastActionOf(entry) == nil:
 	case e.ledger.Step(n).Always:
 		e.ledger.Interrupt(n, "", nil)
@@ -61,8 +61,8 @@ func (e *core) unwindForEnd(n *ledger.Node) {
 	}
 }
 
-// unwound is called when a node is done with its `always` steps. The argument complete is true if the last of them has passed.
-func (e *core) unwound(n *ledger.Node, complete bool) {
+// finishUnwinding is called when a node is done with its `always` steps. The argument complete is true if the last of them has passed.
+func (e *core) finishUnwinding(n *ledger.Node, complete bool) {
 	stop := *n.LastEntry().Interrupted
 	skipped := slices.ContainsFunc(e.ledger.StageSpec().Steps[stop.Step:], func(s playbook.Step) bool { return !s.Always })
 	if stop.Error != nil {
@@ -70,7 +70,7 @@ func (e *core) unwound(n *ledger.Node, complete bool) {
 		e.endNode(n, stop.State, stop.Error)
 	} else {
 		e.ledger.EndUnwinding(n, complete && !skipped)
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 }
 
@@ -87,9 +87,9 @@ func (e *core) withAlwaysLeft(n *ledger.Node, entry *record.NodeStage, from int,
 	return &more
 }
 
-// attendMembers puts all members of open batches on the agenda.
-func (e *core) attendMembers() {
+// enqueueMembers puts all members of open batches on the worklist.
+func (e *core) enqueueMembers() {
 	for _, n := range e.ledger.Members() {
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 }

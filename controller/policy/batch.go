@@ -78,7 +78,7 @@ func (e *stager) tryBatch(g *group) bool {
 		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.isBlocked(g) || limited,
 		NotAfter: g.notAfter, Seen: e.facts.answers[key],
 	})
-	e.noteMet(g, key, &b)
+	e.clearMetWaits(g, key, &b)
 	switch b.Stop {
 	case choose.CalendarOpen:
 		g.blocked = nil // the group gives up its at_once slot, and followCalendar sets its wait
@@ -106,7 +106,7 @@ func (e *stager) tryBatch(g *group) bool {
 			g.refusedAt = e.refusals.changes
 		} else {
 			e.refusals.refusedOn = e.facts.open[key].ID
-			e.spendSelection(key)
+			e.dropSelectionAnswer(key)
 		}
 	case choose.NotHeld:
 		e.awaitHolders(g, ledger.IDs(b.Nodes), e.view.Holders)
@@ -116,8 +116,8 @@ func (e *stager) tryBatch(g *group) bool {
 	return false
 }
 
-// noteMet ends the waits for conditions that are met, and keeps asking for the facts that choose.Batch needs.
-func (e *stager) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
+// clearMetWaits ends the waits for conditions that are met, and keeps asking for the facts that choose.Batch needs.
+func (e *stager) clearMetWaits(g *group, key FactKey, b *choose.BatchVerdict) {
 	if b.Met(choose.PauseOver) && choose.BatchPause(e.Records(), g.Group) != nil {
 		e.ledger.SetGroupWait(g.Group, nil)
 	}
@@ -140,7 +140,7 @@ func (e *stager) noteMet(g *group, key FactKey, b *choose.BatchVerdict) {
 		e.ledger.EnsureEntry(w.Node)
 		e.ledger.SetNodeWait(w.Node, w.Wait)
 		if w.Wait != nil {
-			e.agenda.add(w.Node)
+			e.worklist.add(w.Node)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func (e *stager) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool 
 		e.ledger.SetGroupWait(g.Group, b.Wait)
 		if len(b.Held) > 0 {
 			e.askSelection(key, ledger.IDs(b.Held)...)
-			e.spendSelection(key)
+			e.dropSelectionAnswer(key)
 		}
 		return false
 	}
@@ -234,7 +234,7 @@ func (e *stager) onLockAnswer(in LockAnswer) {
 		return
 	}
 	if e.ledger.Group(in.Group) == nil {
-		e.giveBack(in.Locked)
+		e.unlockUnused(in.Locked)
 		return
 	}
 	g := e.batches.groups[e.ledger.Group(in.Group).Index]
@@ -248,7 +248,7 @@ func (e *stager) onLockAnswer(in LockAnswer) {
 	case wanted && choose.CalendarAllows(e.view):
 		e.openBatch(g, in.Locked)
 	default:
-		e.giveBack(in.Locked)
+		e.unlockUnused(in.Locked)
 	}
 }
 
@@ -278,7 +278,7 @@ func (e *stager) onUnlocked(in Unlocked) {
 		if n.WaitsAtTurn() {
 			e.ledger.SetNodeWait(n, nil)
 		}
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 	e.invalidateStatuses() // the other run may have left the nodes in any state
 	e.retryRefused()
@@ -288,7 +288,7 @@ func (e *stager) onUnlocked(in Unlocked) {
 func (e *stager) openBatch(g *group, ids []string) {
 	e.facts.cancel(e.selectionKey(g))
 	wanted := min(e.wanted(), len(ids))
-	e.giveBack(ids[wanted:])
+	e.unlockUnused(ids[wanted:])
 	if wanted > 0 {
 		e.ledger.OpenBatch(g.Group, ids[:wanted])
 		e.reportSkippedMaintenance()
@@ -311,7 +311,7 @@ func (e *stager) enterBatch(g *group) (entered bool) {
 		e.ledger.EnterBatch(g.Group, n, wasHealthy, choose.StartID(r, &n.Fact))
 		e.ledger.SetOpened(n, opened)
 		e.cycle.entries++
-		e.agenda.add(n)
+		e.worklist.add(n)
 		entered = true
 	}
 	return entered

@@ -177,7 +177,7 @@ func (e *Engine) unpause() {
 		case entry.State == record.NodeStageAwaiting && !n.Sleeps():
 			e.awaitEffect(n, n.InDoubt())
 		default:
-			e.agenda.add(n)
+			e.worklist.add(n)
 		}
 	}
 	for _, n := range e.ledger.Members() {
@@ -193,7 +193,7 @@ func (e *Engine) cancel(c Command) {
 	if c.Kill {
 		e.stop(record.RunCancelling)
 		for _, n := range e.ledger.Filter((*ledger.Node).Acts) {
-			e.agenda.add(n)
+			e.worklist.add(n)
 		}
 	} else {
 		event.Data = e.stopSoon(record.RunCancelling)

@@ -15,7 +15,7 @@ type core struct {
 	ledger   *ledger.Ledger
 	view     *choose.View
 	cycle    cycle
-	agenda   agenda
+	worklist worklist
 	facts    factRequests
 	refusals refusals
 	refused  map[*ledger.Node]string // see refusal()
@@ -113,7 +113,7 @@ func (e *core) reportPause(err *record.Error, data record.Document) {
 // stopAsking cancels the requests for locks and facts, and unlocks the nodes that have not entered their batch.
 // Requests that check whether a node is gone stay open until the run has ended.
 func (e *core) stopAsking() {
-	e.giveBack(e.ledger.DropChosen())
+	e.unlockUnused(e.ledger.DropChosen())
 	e.cycle.effects.WithdrawLocks = true
 	// Forget the locks of other runs. Once the lock requests are withdrawn, this run is not told when those locks are released.
 	clear(e.view.Holders)
@@ -121,7 +121,7 @@ func (e *core) stopAsking() {
 	e.invalidateStatuses()
 	e.facts.cancelIf(func(r FactRequest) bool { return r.Key.Purpose != ForRemoval || e.ledger.Ended() })
 	if e.nextAlways(0) >= 0 { // `always` steps still run, and have to request their facts again
-		e.attendMembers()
+		e.enqueueMembers()
 	}
 }
 
@@ -147,8 +147,8 @@ func (e *core) unlock(n *ledger.Node) {
 	}
 }
 
-// giveBack unlocks nodes that did not enter a batch.
-func (e *core) giveBack(ids []string) {
+// unlockUnused unlocks nodes that did not enter a batch.
+func (e *core) unlockUnused(ids []string) {
 	for _, n := range e.ledger.Named(ids) {
 		e.unlock(n)
 	}

@@ -159,7 +159,7 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 
 // watchNode builds the state that an open run keeps only in memory for a node.
 func (e *Engine) watchNode(n *ledger.Node) {
-	e.agenda.add(n)
+	e.worklist.add(n)
 	e.checkGone(n)
 	e.ledger.TrackHealth(n)
 }
@@ -194,9 +194,9 @@ func (e *Engine) begin(now time.Time) {
 	e.view.TimeChanged()
 	e.cycle = cycle{}
 	e.orders.begin()
-	e.facts.begin(e.agenda.postponed)
-	e.stops.begin(e.agenda.postponed)
-	e.agenda.begin()
+	e.facts.begin(e.worklist.postponed)
+	e.stops.begin(e.worklist.postponed)
+	e.worklist.begin()
 }
 
 // advance makes decisions until none is left. It handles finished work before new work. Steps start last, because any other decision
@@ -210,19 +210,19 @@ func (e *Engine) advance() {
 	}
 }
 
-// advanceNode takes one node from the agenda, and reports whether there was one.
+// advanceNode takes one node from the worklist, and reports whether there was one.
 func (e *Engine) advanceNode() bool {
-	if n := e.agenda.next(); n != nil {
-		if attended := e.attend(n); !attended {
-			e.agenda.ready = append(e.agenda.ready, n)
+	if n := e.worklist.next(); n != nil {
+		if attended := e.processWait(n); !attended {
+			e.worklist.ready = append(e.worklist.ready, n)
 		}
 		return true
 	}
-	n := e.agenda.nextReady()
+	n := e.worklist.nextReady()
 	if n == nil {
 		return false
 	}
-	attended := *e.agenda.starting.At(n) || e.attend(n) // a node may be in the ready list twice
+	attended := *e.worklist.starting.At(n) || e.processWait(n) // a node may be in the ready list twice
 	if !attended {
 		e.runSteps(n)
 	}

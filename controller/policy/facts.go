@@ -146,8 +146,8 @@ func (f *factRequests) awaits(key FactKey, id int64) bool {
 	return f.isOpen(key) && f.open[key].ID == id
 }
 
-// spend drops an answer but keeps its request open. The next decision with this key waits for a new answer.
-func (f *factRequests) spend(key FactKey) { delete(f.answers, key) }
+// dropAnswer drops an answer but keeps its request open. The next decision with this key waits for a new answer.
+func (f *factRequests) dropAnswer(key FactKey) { delete(f.answers, key) }
 
 // cancel closes a request and drops its answer. An answer can exist without a request, because processing its facts may close the request.
 func (f *factRequests) cancel(key FactKey) {
@@ -214,7 +214,7 @@ func (e *core) onAssumed(in Assumed) {
 func (e *core) answer(key FactKey, seen *choose.Facts) {
 	e.facts.answers[key] = seen
 	if n := e.ledger.Node(key.Node); n != nil {
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 }
 
@@ -246,10 +246,10 @@ func (e *core) selectionKey(g *group) FactKey {
 	return e.stageKey(ForSelection, g)
 }
 
-// spendSelection drops the answer that one group has used. A shared answer stays for the other groups.
-func (e *core) spendSelection(key FactKey) {
+// dropSelectionAnswer drops the answer that one group has used. A shared answer stays for the other groups.
+func (e *core) dropSelectionAnswer(key FactKey) {
 	if !choose.SharesFacts(e.view) {
-		e.facts.spend(key)
+		e.facts.dropAnswer(key)
 	}
 }
 
@@ -296,7 +296,7 @@ func (e *core) askBlockers() {
 	if !slices.Equal(e.facts.open[key].Nodes, ids) || e.facts.open[key].Every != every {
 		e.facts.cancel(key)
 	}
-	e.facts.spend(key)
+	e.facts.dropAnswer(key)
 	if len(ids) > 0 {
 		e.facts.askBy(due, key, every, false, ids...)
 	}

@@ -35,7 +35,7 @@ func (e *Engine) runFinalCheck() bool {
 	if seen == nil {
 		return false
 	}
-	e.facts.spend(lastingKey)
+	e.facts.dropAnswer(lastingKey)
 	e.judgeWrites()
 	verdict := choose.FinalCheck(e.Records(), seen)
 	e.ledger.SetFinalCheck(verdict.Wait)

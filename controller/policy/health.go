@@ -20,7 +20,7 @@ func (e *stager) checkHealth(g *group) bool {
 		e.facts.cancel(e.stageKey(ForGate, g))
 		e.ledger.SetGroupWait(g.Group, nil)
 		e.ledger.SkipTo(members[0], step)
-		e.agenda.add(members[0])
+		e.worklist.add(members[0])
 		return true
 	}
 	if rec := e.ledger.GroupRecord(g.Group); rec.State != record.GroupChecking || rec.Waiting == nil {
@@ -49,7 +49,7 @@ func (e *stager) pollHealth(g *group, members []*ledger.Node) *choose.HealthVerd
 	if seen == nil {
 		return nil
 	}
-	e.facts.spend(key)
+	e.facts.dropAnswer(key)
 	verdict := choose.Health(e.view, g.Group, members, seen)
 	for _, n := range members {
 		e.ledger.NoteHealth(n, verdict.Healthy(n))
@@ -136,7 +136,7 @@ func (e *stager) statusChanged(n *ledger.Node) {
 		e.ledger.EndFailoverWait(n)
 	}
 	if n.Part().Entered && n.Healthy() { // the exit from maintenance may be waiting for this node
-		e.hastenExit()
+		e.skipExitBackoff()
 	}
 	e.view.StatusChanged()
 	if delay, late := choose.LateEffect(e.Records(), n); late {

@@ -56,7 +56,7 @@ func (e *Engine) onAsked(in Asked) {
 	if h != *e.ledger.Run.Hold {
 		e.ledger.SetHold(h)
 	}
-	e.agenda.add(n)
+	e.worklist.add(n)
 }
 
 func (e *Engine) audit(request *record.RequestRecord) {
@@ -84,7 +84,7 @@ func (e *stepper) clearHold(n *ledger.Node, fact *record.Node) {
 		e.passStep(n)
 	case e.ledger.Run.Hold.IsReplacement(): // a replacement hold is created as already granted or released
 		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageAwaiting, nil)
-		e.agenda.add(n)
+		e.worklist.add(n)
 	case fact.Status == record.StatusUnreachable && !choose.NeedsNoAgent(e.Records(), n):
 		e.holder.cleared = time.Time{}
 		if n.LastEntry().Waiting == nil {
@@ -120,7 +120,7 @@ func (e *Engine) onSuperseded() {
 	if e.ledger.Run.Hold != nil && !e.ledger.Ended() && !e.ledger.Run.Kill {
 		e.ledger.SetKill(true)
 		e.withdraw("superseded", "")
-		e.attendMembers()
+		e.enqueueMembers()
 	}
 }
 
@@ -139,7 +139,7 @@ func (e *core) releaseHold(by string, event record.Event) {
 	e.ledger.SetHold(h)
 	event.Type, event.Node = record.EventHoldReleased, h.Node
 	e.ledger.AddEvent(event)
-	e.agenda.add(e.ledger.Node(h.Node))
+	e.worklist.add(e.ledger.Node(h.Node))
 }
 
 // checkHold releases a reboot hold once the machine has rebooted. After any release, it passes the hold step as soon as the agent answers.
@@ -150,7 +150,7 @@ func (e *stepper) checkHold(n *ledger.Node) {
 		return
 	}
 	fact := e.facts.ask(key, factsEvery, false, n.ID()).Node(n.ID())
-	e.facts.spend(key)
+	e.facts.dropAnswer(key)
 	switch {
 	case fact == nil || fact.Status == record.StatusUnreachable:
 	case h.Is(record.HoldReleased):
@@ -175,7 +175,7 @@ func (e *stepper) watchHolder() bool {
 		if e.ledger.Due(choose.HolderDeadline(e.Records(), e.holder.heard)) {
 			if e.ledger.Run.RestoredTS != nil { // the hold may have been granted after the backup, so its node must not rejoin
 				e.ledger.SetKill(true)
-				e.attendMembers()
+				e.enqueueMembers()
 			}
 			e.withdraw("silent", "")
 			return true
@@ -215,18 +215,18 @@ func (e *Engine) onHolds(holds Holds) {
 			}
 			e.ledger.EndRecovery(n)
 			e.checkGone(n)
-			e.agenda.add(n)
+			e.worklist.add(n)
 		}
 	}
 	if choose.SkipsMaintenance(e.Records()) != nil {
-		e.attendMembers() // their steps no longer wait for maintenance
+		e.enqueueMembers() // their steps no longer wait for maintenance
 	}
 	e.invalidateStatuses()
-	e.waitAgain()
+	e.restartWaitTimeouts()
 }
 
-// waitAgain restarts the timeouts of the waits for guards and limits.
-func (e *stager) waitAgain() {
+// restartWaitTimeouts restarts the timeouts of the waits for guards and limits.
+func (e *stager) restartWaitTimeouts() {
 	if !e.ledger.StageOpen() {
 		return
 	}
@@ -242,7 +242,7 @@ func (e *stager) waitAgain() {
 // onBlockedTooLong applies on_timeout after a wait for a guard or a limit. If the run waits without a timeout, the wait restarts instead.
 func (e *stager) onBlockedTooLong(err *record.Error) {
 	if choose.WaitsWithoutTimeout(e.Records()) {
-		e.waitAgain()
+		e.restartWaitTimeouts()
 	} else {
 		e.onTimeout(err)
 	}

@@ -24,7 +24,7 @@ func (e *Engine) onStalled(length time.Duration) {
 	}
 	for n, silence := range e.view.Silent {
 		e.view.Silent[n] = choose.Silence{Reason: silence.Reason, Since: silence.Since.Add(length)}
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 }
 
@@ -65,12 +65,12 @@ func (e *stepper) restored() {
 	if e.ledger.Run.Error == nil {
 		e.ledger.SetError(err)
 	}
-	e.doubtMaintenance()
+	e.markMaintenanceUncertain()
 }
 
-// doubtMaintenance records that the run may have left maintenance on, on any node. A resume or a retry makes the run responsible for
+// markMaintenanceUncertain records that the run may have left maintenance on, on any node. A resume or a retry makes the run responsible for
 // turning maintenance off again.
-func (e *stepper) doubtMaintenance() {
+func (e *stepper) markMaintenanceUncertain() {
 	if e.ledger.Spec.Maintenance == nil {
 		return
 	}

@@ -89,7 +89,7 @@ func (e *stepper) trackLost() bool {
 	if until != nil {
 		lost = nil
 	} else if m.AgentsUntil != nil && len(lost) == 0 {
-		e.attendMembers() // the agents are back, so steps may start again
+		e.enqueueMembers() // the agents are back, so steps may start again
 	}
 	if !slices.Equal(lost, m.Lost) || until != m.AgentsUntil {
 		m.Lost, m.LostTS, m.AgentsUntil = lost, cmp.Or(m.LostTS, new(e.ledger.Now)), until
@@ -139,9 +139,9 @@ func (e *stepper) setMaintenance(state record.MaintenanceState) {
 	e.ledger.SetMaintenance(record.Maintenance{State: state, Since: e.ledger.Now, AlreadyOn: alreadyOn, Error: m.Error, Lost: m.Lost, LostTS: m.LostTS,
 		Released: m.Released})
 	// Release the nodes that were chosen for a batch, because a maintenance task would remove their locks.
-	e.giveBack(e.ledger.DropChosen())
+	e.unlockUnused(e.ledger.DropChosen())
 	e.clearTasks()
-	e.attendMembers()
+	e.enqueueMembers()
 }
 
 // advanceRound advances the current attempt to enter or exit maintenance, as choose.Round decides.
@@ -181,8 +181,8 @@ func (e *stepper) advanceRound() bool {
 	return true
 }
 
-// hastenExit skips the backoff before the next attempt to exit maintenance, because another node has become available.
-func (e *core) hastenExit() {
+// skipExitBackoff skips the backoff before the next attempt to exit maintenance, because another node has become available.
+func (e *core) skipExitBackoff() {
 	if m := e.ledger.Maintenance(); m.NextTS != nil {
 		m.NextTS = nil
 		e.ledger.SetMaintenance(m)
@@ -233,7 +233,7 @@ func (e *stepper) failMaintenance(code string) *record.Error {
 func (e *stepper) taskSettled(n *ledger.Node, writtenOff bool) {
 	if entry := n.BatchEntry(); entry != nil && entry.State == record.NodeStageReady {
 		e.ledger.SetNodeWait(n, nil)
-		e.agenda.add(n)
+		e.worklist.add(n)
 	}
 	a, on := n.LastAction(), e.ledger.MaintenanceIs(record.MaintenanceEntering, record.MaintenanceOn, record.MaintenanceAlreadyOn)
 	harmless := writtenOff || a.Error != nil && a.Error.Code == record.CodeNeverStarted

@@ -99,7 +99,7 @@ func (e *Engine) appeared(fact *record.Node) {
 	if n.Absent || n.GoneTS != nil {
 		e.ledger.ClearGone(n, false)
 		e.facts.cancel(nodeKey(ForRemoval, n))
-		e.agenda.add(n)
+		e.worklist.add(n)
 		e.statusChanged(n)
 	}
 	if n.Removed() {
@@ -205,7 +205,7 @@ func (e *Engine) returned(n *ledger.Node) {
 	if e.ledger.Pass.AfterOutcome() { // the regular stages are over, so only a retry can take the node
 		return
 	}
-	if awaitedItsPass(n) { // only admitNewcomers lets a newcomer into a pass
+	if removedWhileAdded(n) { // only admitNewcomers lets a newcomer into a pass
 		e.ledger.SetNode(n, record.NodeAdded, &record.Error{Code: record.CauseReturned})
 		return
 	}
@@ -220,8 +220,8 @@ func (e *Engine) returned(n *ledger.Node) {
 	e.ledger.AddPending(e.ledger.PendingIn(n), n)
 }
 
-// awaitedItsPass reports whether a REMOVED node was still ADDED when it was removed.
-func awaitedItsPass(n *ledger.Node) bool {
+// removedWhileAdded reports whether a REMOVED node was still ADDED when it was removed.
+func removedWhileAdded(n *ledger.Node) bool {
 	before := len(n.History) - 2
 	return before >= 0 && n.History[before].State == record.NodeAdded
 }

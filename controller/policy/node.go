@@ -48,7 +48,7 @@ func (e *core) endNode(n *ledger.Node, state record.NodeState, err *record.Error
 	}
 	if n.Unwinding() {
 		e.ledger.Interrupt(n, state, err)
-		e.unwound(n, false)
+		e.finishUnwinding(n, false)
 		return
 	}
 	e.ensurePendingEntry(n)
@@ -285,7 +285,7 @@ func (e *core) await(n *ledger.Node, state record.NodeStageState, reason record.
 	record.KeyStep.Set(data, e.ledger.Step(n).Name)
 	e.ledger.SetEntry(n, n.LastEntry(), state, nil)
 	e.ledger.SetNodeWait(n, e.ledger.NewWait(reason, timeout, n.ID(), data))
-	e.agenda.add(n)
+	e.worklist.add(n)
 }
 
 // checkGone polls a node's agent once the grace period is over, to find out whether the node is really gone.

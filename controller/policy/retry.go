@@ -67,7 +67,7 @@ func (e *Engine) putBack() bool {
 	}
 	e.ledger.SetPutBack(nil)
 	if e.ledger.StageOpen() {
-		e.attendMembers() // until now, the failures of the retried nodes may have blocked their next steps
+		e.enqueueMembers() // until now, the failures of the retried nodes may have blocked their next steps
 		e.ledger.RestartLadder()
 		e.ledger.SetBatchesAhead(choose.BatchesAhead(e.Records(), e.wanted()))
 	}

@@ -118,7 +118,7 @@ func (e *Engine) closePass() bool {
 }
 
 func (e *Engine) endPass(outcome record.RunState) {
-	e.giveBack(e.ledger.DropChosen())
+	e.unlockUnused(e.ledger.DropChosen())
 	e.ledger.EndPass(outcome)
 	e.resetGroups()
 	e.stopAsking()
@@ -175,7 +175,7 @@ func (e *Engine) onAdmit() {
 		e.ledger.Start()
 		if err := e.ledger.Run.Error; err != nil && err.Code == record.CodeRestored {
 			e.pauseNow(err)
-			e.doubtMaintenance()
+			e.markMaintenanceUncertain()
 		}
 	}
 }

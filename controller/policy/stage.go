@@ -52,7 +52,7 @@ func (e *stager) openStage() bool {
 	}
 	e.ledger.SetStageWait(t.Wait)
 	if t.Outcome == choose.Wait {
-		e.facts.spend(key)
+		e.facts.dropAnswer(key)
 		e.facts.ask(key, factsEvery, true)
 		return false
 	}
@@ -180,11 +180,11 @@ func (e *stager) advanceGroups() bool {
 	active := 0
 	e.batches.selecting = false
 	for _, g := range e.batches.groups {
-		moved := e.hasPlace(g) && e.advanceGroup(g)
+		moved := e.occupiesSlot(g) && e.advanceGroup(g)
 		if moved {
 			return true
 		}
-		if e.hasPlace(g) {
+		if e.occupiesSlot(g) {
 			active++
 		}
 	}
@@ -205,8 +205,8 @@ func (e *stager) advanceGroups() bool {
 	return true
 }
 
-// hasPlace reports whether a group occupies an at_once slot: it has an open batch, is in its batch_pause, or waits for locks.
-func (e *stager) hasPlace(g *group) bool {
+// occupiesSlot reports whether a group occupies an at_once slot: it has an open batch, is in its batch_pause, or waits for locks.
+func (e *stager) occupiesSlot(g *group) bool {
 	return e.ledger.GroupRecord(g.Group).State != record.GroupIdle || choose.BatchPause(e.Records(), g.Group) != nil || g.locking > 0 || e.isBlocked(g)
 }
 
@@ -218,14 +218,14 @@ func (e *stager) followCalendar(open bool) {
 	}
 	for _, g := range e.batches.groups {
 		switch {
-		case e.hasPlace(g):
+		case e.occupiesSlot(g):
 		case !open && len(e.ledger.Pending(g.Group)) > 0:
 			e.invalidateStatuses()
 			e.facts.cancel(e.selectionKey(g))
 			for _, n := range e.ledger.Pending(g.Group) {
 				if n.WaitsAtTurn() {
 					e.ledger.SetNodeWait(n, nil)
-					e.agenda.add(n)
+					e.worklist.add(n)
 				}
 			}
 			e.ledger.SetGroupWait(g.Group, choose.CalendarWait(e.view, g.Group))
@@ -244,7 +244,7 @@ func (e *stager) nextGroups(places int) ([]*ledger.Group, choose.Outcome) {
 	var idle []*ledger.Group
 	enough := e.wanted() == 0
 	for _, g := range e.batches.groups {
-		if e.hasPlace(g) {
+		if e.occupiesSlot(g) {
 			continue
 		}
 		pending := len(e.ledger.Pending(g.Group)) > 0
@@ -293,7 +293,7 @@ func (e *stager) tryBatches(turn []*ledger.Group) bool {
 		e.ledger.DropStageWait(record.WaitGuard)
 		e.facts.cancel(key)
 	default:
-		e.facts.spend(key)
+		e.facts.dropAnswer(key)
 		if e.facts.isOpen(key) && choose.AsksAll(e.view) {
 			e.askSelection(key) // the polling interval may have changed
 		}

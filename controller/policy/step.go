@@ -16,8 +16,8 @@ import (
 // maxExplainSteps limits the evaluation steps spent on explaining a false `expect` or `wait_for`.
 const maxExplainSteps = 100_000
 
-// attend processes a node's current wait. It returns false if the node waits for nothing, so that its next step may start.
-func (e *stepper) attend(n *ledger.Node) bool {
+// processWait processes a node's current wait. It returns false if the node waits for nothing, so that its next step may start.
+func (e *stepper) processWait(n *ledger.Node) bool {
 	if e.ledger.Ending() && n.BatchEntry() != nil && !n.Acts() {
 		e.unwindForEnd(n)
 	}
@@ -196,7 +196,7 @@ func (e *stepper) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) 
 // awaitFact handles the error of an expression in a step. The node waits a while for an absent fact, and fails at once for anything else.
 func (e *stepper) awaitFact(n *ledger.Node, key string, err error) {
 	entry := n.LastEntry()
-	e.facts.spend(nodeKey(ForStep, n))
+	e.facts.dropAnswer(nodeKey(ForStep, n))
 	delete(e.stops.cleared, n)
 	data := choose.WithStatus(e.placeInStep(n, key).Data(err), &n.Fact)
 	switch {
@@ -216,7 +216,7 @@ func (e *stepper) awaitFact(n *ledger.Node, key string, err error) {
 // awaitAgent delays a stop until the node's agent answers, and then repeats the safety checks. The node fails after the grace period.
 func (e *stepper) awaitAgent(n *ledger.Node) {
 	entry := n.LastEntry()
-	e.facts.spend(nodeKey(ForStep, n))
+	e.facts.dropAnswer(nodeKey(ForStep, n))
 	delete(e.stops.cleared, n)
 	data := choose.WithStatus(record.Document{"stage": entry.Name, "agent_url": n.Fact.AgentURL}, &n.Fact)
 	switch {
@@ -250,7 +250,7 @@ func (e *stepper) roomToStart() bool {
 // postpone leaves a node's step to the next Apply.
 func (e *stepper) postpone(n *ledger.Node) {
 	e.cycle.effects.Continue = true
-	e.agenda.postponed = append(e.agenda.postponed, n)
+	e.worklist.postponed = append(e.worklist.postponed, n)
 }
 
 // unsendable returns why an action with these arguments cannot be sent to a node, or nil.
@@ -300,7 +300,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	if err != nil {
 		return err
 	}
-	*e.agenda.starting.At(n) = true
+	*e.worklist.starting.At(n) = true
 	e.cycle.entries++
 	e.cycle.reserved += record.Size(action.Args)
 	if !n.Changed() {
@@ -315,10 +315,10 @@ func (e *stepper) startPrepared() bool {
 	e.cycle.effects.StartActions = slices.Grow(e.cycle.effects.StartActions, len(e.cycle.starts))
 	for _, s := range e.cycle.starts {
 		n := s.node
-		*e.agenda.starting.At(n) = false
+		*e.worklist.starting.At(n) = false
 		switch entry := n.LastEntry(); {
 		case !e.mayStart(n) || entry.State != record.NodeStageReady || !e.ledger.IsCurrent(entry) || s.step != e.ledger.Step(n):
-			e.agenda.add(n)
+			e.worklist.add(n)
 		case e.yield():
 			e.postpone(n)
 		default:
@@ -332,7 +332,7 @@ func (e *stepper) startPrepared() bool {
 		}
 	}
 	e.cycle.starts, e.cycle.reserved = nil, 0
-	return len(e.agenda.due) > 0
+	return len(e.worklist.due) > 0
 }
 
 func (e *stepper) passStep(n *ledger.Node) {
@@ -343,9 +343,9 @@ func (e *stepper) passStep(n *ledger.Node) {
 	if !n.Unwinding() {
 		e.ledger.PassStep(n)
 	} else if !e.unwindAfter(n, "", nil) {
-		e.unwound(n, !e.ledger.Run.Kill)
+		e.finishUnwinding(n, !e.ledger.Run.Kill)
 	}
-	e.agenda.add(n)
+	e.worklist.add(n)
 }
 
 // verify treats a node's UNKNOWN step as passed once the node is healthy and its agent has reported the end of the action.
@@ -356,7 +356,7 @@ func (e *stepper) verify(n *ledger.Node) {
 	if seen == nil {
 		return
 	}
-	e.facts.spend(key)
+	e.facts.dropAnswer(key)
 	why := choose.Unhealthy(e.view, n, seen)
 	if why == nil && n.Unsettled() {
 		why = &record.Error{Code: record.CauseNotEnded}

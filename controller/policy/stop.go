@@ -52,7 +52,7 @@ func (e *stepper) advanceStops() (moved bool) {
 		return e.setStopWaits(nil)
 	}
 	seen := e.facts.answers[stopKey]
-	e.facts.spend(stopKey)
+	e.facts.dropAnswer(stopKey)
 	if seen != nil && choose.MayWork(e.Records()) && choose.SwitchedOff(e.view, seen) {
 		e.ledger.AddEvent(record.Event{Type: record.EventMaintenanceSwitchedOff})
 		e.setMaintenance(record.MaintenanceUnsure)
@@ -176,7 +176,7 @@ func (e *stepper) skippedAndDue(n *ledger.Node, seen *choose.Facts) (step int, d
 func (e *stepper) endClearanceWait(n *ledger.Node) {
 	delete(e.stops.asked, n)
 	e.ledger.SetHeld(n, false)
-	e.agenda.add(n)
+	e.worklist.add(n)
 }
 
 // wouldStart reports whether a node still matches the stage's `targets` and its step's `when`.

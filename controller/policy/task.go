@@ -31,7 +31,7 @@ func (e *stepper) advanceTasks(next []*ledger.Node) (moved bool) {
 		outcome := e.advanceTask(n, seen)
 		moved, asks = moved || outcome == choose.Open, asks || outcome == choose.Ask
 	}
-	e.facts.spend(taskKey)
+	e.facts.dropAnswer(taskKey)
 	if asks {
 		e.facts.ask(taskKey, taskFactsEvery, true)
 	} else {
@@ -84,7 +84,7 @@ func (e *stepper) startTaskStep(n *ledger.Node, seen *choose.Facts) choose.Outco
 	step := e.taskStep(n)
 	mayBeDone := step.WaitFor != nil && choose.Attempted(e.Records(), n)
 	switch until := n.Part().Until; {
-	case until != nil && !e.ledger.Due(until), *e.agenda.starting.At(n):
+	case until != nil && !e.ledger.Due(until), *e.worklist.starting.At(n):
 		return choose.Wait
 	case !e.view.Locked[n]:
 		e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{Task: true, Request: reservation.Request{Nodes: []string{n.ID()}, Idle: true}})
@@ -136,7 +136,7 @@ func (e *stepper) startTaskAction(n *ledger.Node, step *playbook.Step, seen *cho
 func (e *stepper) taskActionEnded(n *ledger.Node) {
 	delete(e.view.Silent, n)
 	e.unlock(n)
-	e.agenda.add(n) // the node's next step may have waited for this action
+	e.worklist.add(n) // the node's next step may have waited for this action
 	a, part := n.LastAction(), n.Part()
 	part.FailedAttempts++
 	switch {

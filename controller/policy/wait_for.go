@@ -76,7 +76,7 @@ func (e *stepper) checkEffect(n *ledger.Node) {
 	if seen == nil {
 		return
 	}
-	e.facts.spend(key)
+	e.facts.dropAnswer(key)
 	data := effectData(step, n.InDoubt())
 	switch why := e.missingEffect(n, step.WaitFor, seen); {
 	case why == nil:

@@ -186,7 +186,7 @@ func (d *draft) addStep(node, stage string, step record.PlanNodeStep) {
 // finish completes the plan from the last records of the simulation. Call it once.
 func (d *draft) finish(r *ledger.Records, seen *choose.Facts, stopped *record.Error) record.Plan {
 	d.Error = cmp.Or(d.Error, stopped)
-	if d.Error == nil && d.foresees(r.Run.Error) {
+	if d.Error == nil && d.isNewProblem(r.Run.Error) {
 		d.Error = r.Run.Error
 	}
 	d.dropHidden()
@@ -208,8 +208,8 @@ func (d *draft) finish(r *ledger.Records, seen *choose.Facts, stopped *record.Er
 	return d.Plan
 }
 
-// foresees reports whether the simulated run's final error predicts a new problem, rather than repeating a known one.
-func (d *draft) foresees(err *record.Error) bool {
+// isNewProblem reports whether the simulated run's final error predicts a new problem, rather than repeating a known one.
+func (d *draft) isNewProblem(err *record.Error) bool {
 	return err != nil && !d.ending && err.Code != record.CodeNodesFailed && (d.RunID == "" || err.Code != record.CodeNodesLeft)
 }
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/controller/internal/forecast"
+	"github.com/replicante-io/playbooks/controller/internal/restartimpact"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -39,10 +39,10 @@ func WithSettings(ctx context.Context, a agents, nodes []record.Node) record.Dif
 	t := factsOf(nodes)
 	asked := nodes[:min(len(nodes), maxAsked)]
 	var predicting sync.WaitGroup
-	predicting.Go(func() { t.Restart, t.Harms = forecast.ForNodes(ctx, a, asked) })
+	predicting.Go(func() { t.Restart, t.Harms = restartimpact.ForNodes(ctx, a, asked) })
 	reading, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	answers := a.AskSettings(reading, slices.DeleteFunc(slices.Clone(asked), func(n record.Node) bool { return forecast.WhyNotAsked(&n, record.FeatureSettings) != "" }))
+	answers := a.AskSettings(reading, slices.DeleteFunc(slices.Clone(asked), func(n record.Node) bool { return restartimpact.WhyNotAsked(&n, record.FeatureSettings) != "" }))
 	predicting.Wait()
 
 	gaps := map[string]*record.StartReport{}
@@ -51,7 +51,7 @@ func WithSettings(ctx context.Context, a agents, nodes []record.Node) record.Dif
 		if i >= maxAsked {
 			answer.NotChecked = "only the first " + strconv.Itoa(maxAsked) + " nodes are asked"
 		} else if !answered {
-			answer.NotChecked = cmp.Or(forecast.WhyNotAsked(&nodes[i], record.FeatureSettings), "the agent did not answer within "+timeout.String())
+			answer.NotChecked = cmp.Or(restartimpact.WhyNotAsked(&nodes[i], record.FeatureSettings), "the agent did not answer within "+timeout.String())
 		}
 		gaps[nodes[i].NodeID] = (&record.StartReport{NotChecked: answer.NotChecked}).Storable()
 	}

@@ -39,7 +39,7 @@ func (p *Pool) Create(ctx context.Context, create *record.Commit, spec *playbook
 	p.config.Witness.Stored(&create.Run)
 	r := p.newRunner(claimed{run: run.Snapshot(create.Run), nodes: create.Nodes, spec: spec, isNew: true}, policy.Refused{})
 	if options.AwaitPlace {
-		return p.ownPlaced(ctx, r), nil
+		return p.ownAndAwaitDecision(ctx, r), nil
 	}
 	p.own(r)
 	return run.Snapshot(create.Run), nil
@@ -48,9 +48,9 @@ func (p *Pool) Create(ctx context.Context, create *record.Commit, spec *playbook
 // placeTimeout limits how long Create waits for the first decision of a new run.
 const placeTimeout = time.Second
 
-// ownPlaced starts the runner of a new run, and returns the run after its first decision. By then the run has been admitted, or
+// ownAndAwaitDecision starts the runner of a new run, and returns the run after its first decision. By then the run has been admitted, or
 // knows which run it waits for.
-func (p *Pool) ownPlaced(ctx context.Context, r *run.Runner) record.Run {
+func (p *Pool) ownAndAwaitDecision(ctx context.Context, r *run.Runner) record.Run {
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	decided := r.Post(ctx, policy.Tick{})

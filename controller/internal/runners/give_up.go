@@ -62,9 +62,9 @@ func (f *refusals) note(err error) bool {
 	return true
 }
 
-// leave gives up on a run that this leader can neither advance nor end. The run keeps its locks and its queue position until
+// giveUp stops working on a run that this leader can neither advance nor end. The run keeps its locks and its queue position until
 // another leader can handle it.
-func (p *Pool) leave(ctx context.Context, id string, err error) {
+func (p *Pool) giveUp(ctx context.Context, id string, err error) {
 	p.mu.Lock()
 	p.left[id] = &record.RejectedError{Code: record.CodeNotStorable, Data: record.Document{"run": id, "error": err.Error()}}
 	p.mu.Unlock()
@@ -73,8 +73,8 @@ func (p *Pool) leave(ctx context.Context, id string, err error) {
 	p.recordLeft(ctx, id, record.CodeNotStorable, err)
 }
 
-// claimOrLeave claims a run. If the run's records cannot be read, it gives up on the run and returns false.
-func (p *Pool) claimOrLeave(ctx context.Context, id string) (claimed, bool, error) {
+// claimOrGiveUp claims a run. If the run's records cannot be read, it gives up on the run and returns false.
+func (p *Pool) claimOrGiveUp(ctx context.Context, id string) (claimed, bool, error) {
 	backoff := store.Backoff()
 	for try := 1; ; try++ {
 		c, err := p.claim(ctx, id)
@@ -84,7 +84,7 @@ func (p *Pool) claimOrLeave(ctx context.Context, id string) (claimed, bool, erro
 		case ctx.Err() != nil, errors.Is(err, store.ErrStaleTerm), errors.Is(err, store.ErrNotFound):
 			return c, false, err
 		case try == maxRefusals:
-			p.leave(ctx, id, err)
+			p.giveUp(ctx, id, err)
 			return c, false, nil
 		case !backoff.Wait(ctx):
 			return c, false, fmt.Errorf("claim run %s: %w", id, ctx.Err())
@@ -102,11 +102,11 @@ func UnknownFeature(err error, about record.Document) error {
 	return &record.RejectedError{Code: record.CodeUnknownFeature, Data: about, Problems: problems}
 }
 
-// leaveUnknown gives up on a run if its playbook needs a feature that this version lacks, and reports whether it did so.
+// giveUpIfUnsupported gives up on a run if its playbook needs a feature that this version lacks, and reports whether it did so.
 //
 // The run is not claimed, and only its wait reason changes in the store. Nodes on which it may have begun work stay locked until
 // a newer leader takes over. A run that has begun also keeps its queue position.
-func (p *Pool) leaveUnknown(ctx context.Context, id string) (bool, error) {
+func (p *Pool) giveUpIfUnsupported(ctx context.Context, id string) (bool, error) {
 	var run record.Run
 	err := store.RetryUnavailable(ctx, func() (err error) {
 		run, err = p.shared.Store.Run(ctx, id)

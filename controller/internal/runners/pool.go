@@ -127,7 +127,7 @@ func (p *Pool) supervise(ctx context.Context, r *run.Runner) error {
 			return fmt.Errorf("advance run %s: %w", r.ID(), err)
 		case errors.Is(err, store.ErrNotFound): // the claim below finds out whether the run itself is missing
 		case !refused.note(err):
-			p.leave(ctx, r.ID(), err)
+			p.giveUp(ctx, r.ID(), err)
 			return nil
 		default:
 			p.config.Log.Warn("the last commit of a run was refused or may not have been stored; claiming and reading the run again",
@@ -136,7 +136,7 @@ func (p *Pool) supervise(ctx context.Context, r *run.Runner) error {
 		if !backoff.Wait(ctx) {
 			return nil
 		}
-		c, readable, err := p.claimOrLeave(ctx, r.ID())
+		c, readable, err := p.claimOrGiveUp(ctx, r.ID())
 		switch {
 		case ctx.Err() != nil:
 			return nil

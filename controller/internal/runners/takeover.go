@@ -76,14 +76,14 @@ func (p *Pool) takeOverRun(ctx context.Context, head *record.Run) (*run.Runner, 
 	if head.Rests() {
 		return nil, nil
 	}
-	left, err := p.leaveUnknown(ctx, head.ID)
+	left, err := p.giveUpIfUnsupported(ctx, head.ID)
 	if left || errors.Is(err, store.ErrNotFound) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	c, readable, err := p.claimOrLeave(ctx, head.ID)
+	c, readable, err := p.claimOrGiveUp(ctx, head.ID)
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, nil
 	}

@@ -142,16 +142,16 @@ func (s *Starter) OpenCampaigns(r *record.Run, plan *record.PlanCampaign) (warni
 	})
 	slices.SortFunc(others, func(a, b *run.Runner) int { return cmp.Compare(a.ID(), b.ID()) })
 	for _, other := range others {
-		if data := s.comesTo(other, own); data != nil && len(warnings) < MaxListed {
+		if data := s.overlapData(other, own); data != nil && len(warnings) < MaxListed {
 			warnings = append(warnings, record.Error{Code: record.CodeOpenCampaign, Data: data})
 		}
 	}
 	return warnings
 }
 
-// comesTo returns the data for a warning that another campaign will reach some of the clusters. It returns nil if the campaign
+// overlapData returns the data for a warning that another campaign will reach some of the clusters. It returns nil if the campaign
 // will reach none.
-func (s *Starter) comesTo(other *run.Runner, clusters map[string]bool) record.Document {
+func (s *Starter) overlapData(other *run.Runner, clusters map[string]bool) record.Document {
 	head, records := other.Records()
 	spec, err := playbook.Load(head.Playbook.Spec)
 	if err != nil {

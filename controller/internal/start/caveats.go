@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/controller/internal/forecast"
+	"github.com/replicante-io/playbooks/controller/internal/restartimpact"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/playbook"
@@ -78,12 +78,12 @@ func caveatData(why string, caveats ...policy.Met) record.Document {
 
 // Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook has start_check and
 // stops servers.
-func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook.Spec, known []record.Node) forecast.Result {
+func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook.Spec, known []record.Node) restartimpact.Result {
 	stops := func(stage playbook.Stage) bool { return stage.StopsServer() }
 	if !spec.StartCheck || !slices.ContainsFunc(spec.Stages, stops) {
-		return forecast.Result{}
+		return restartimpact.Result{}
 	}
-	return forecast.ForRun(ctx, f.Inventory, &run.Run, known, policy.Restarted(run, spec, known))
+	return restartimpact.ForRun(ctx, f.Inventory, &run.Run, known, policy.Restarted(run, spec, known))
 }
 
 // checkAllowed refuses a new run if a targeted node does not allow one of its built-in actions. Otherwise the run would fail on

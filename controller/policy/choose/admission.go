@@ -126,10 +126,10 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	// clients.
 	stoppable := serves(n) || TraitsOf(v.Records).ExternalWork && !knownNotServing(n)
 	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact))
-	if why := cmp.Or(v.awaitsShard(n), a.awaitsHold(n)); why != nil || !protects(v.Records) || free {
+	if why := cmp.Or(v.shardBlocker(n), a.holdBlocker(n)); why != nil || !defaultLimitApplies(v.Records) || free {
 		return why
 	}
-	explicit, _ := v.mostOut(len(v.Nodes))
+	explicit, _ := v.lowestMaxUnavailable(len(v.Nodes))
 	switch most := cmp.Or(a.perCluster, explicit); {
 	case healthy && a.perCluster > 0 && len(a.out)+more > most, !healthy && most > 0 && len(a.stopped)+more > most:
 		return &shortage{node: n, rule: record.RuleLimit, limit: most}
@@ -138,7 +138,7 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	case healthy && a.perGroup > 0 && a.outInGroup+more > a.perGroup && inGroup(v.Records, a.group, n):
 		return &shortage{node: n, rule: record.RuleLimit, limit: a.perGroup, ofGroup: true}
 	}
-	siblings := slices.DeleteFunc(a.outByShard.beside(v, n), func(other *ledger.Node) bool { return !healthy && !a.stopped[other.ID()] })
+	siblings := slices.DeleteFunc(a.outByShard.otherCopies(v, n), func(other *ledger.Node) bool { return !healthy && !a.stopped[other.ID()] })
 	if len(siblings) > 0 && !v.Simulated && !v.Run.Overrides(record.RuleLimit) {
 		return &shortage{node: n, rule: record.RuleLimit, limit: 1, siblings: siblings}
 	}
@@ -148,14 +148,14 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	return nil
 }
 
-// awaitsShard returns the split, the pending failover or the outage of writes that keeps the current stage from touching a node, or nil.
-func (v *View) awaitsShard(n *ledger.Node) *shortage {
-	return cmp.Or(v.awaitsReunion(n), v.awaitsFailover(n), v.awaitsWrites(n))
+// shardBlocker returns the split, the pending failover or the outage of writes that keeps the current stage from touching a node, or nil.
+func (v *View) shardBlocker(n *ledger.Node) *shortage {
+	return cmp.Or(v.splitBlocker(n), v.failoverBlocker(n), v.outageBlocker(n))
 }
 
-// canCure reports whether the current stage would cure a node by stopping it, and can do so now without any risk.
-func canCure(v *View, g *ledger.Group, n *ledger.Node) bool {
-	if !n.Fact.RestartCures() || !protects(v.Records) || !stopsNode(v.StageSpec().Steps, &n.Fact) || n.Fact.UnsafeToStop != "" {
+// canRepairByRestart reports whether the current stage would cure a node by stopping it, and can do so now without any risk.
+func canRepairByRestart(v *View, g *ledger.Group, n *ledger.Node) bool {
+	if !n.Fact.RestartCures() || !defaultLimitApplies(v.Records) || !stopsNode(v.StageSpec().Steps, &n.Fact) || n.Fact.UnsafeToStop != "" {
 		return false
 	}
 	a := newAdmission(v, g, v.ownLocks())
@@ -166,7 +166,7 @@ func canCure(v *View, g *ledger.Group, n *ledger.Node) bool {
 // admit counts one more node as out of service, or returns why the cluster cannot spare the node.
 func (a *admission) admit(n *ledger.Node) *shortage {
 	if a.stopped[n.ID()] || n.Fact.NeverHealthy {
-		return a.view.awaitsShard(n)
+		return a.view.shardBlocker(n)
 	}
 	why := a.lacks(n, !a.out[n.ID()], 1)
 	if why == nil && (!a.view.Simulated || !a.out[n.ID()]) {
@@ -179,7 +179,7 @@ func (a *admission) admit(n *ledger.Node) *shortage {
 // admitted returns how many nodes from the start of the list the cluster can spare, in addition to the locked nodes.
 // It also returns why the next node was refused.
 func admitted(v *View, g *ledger.Group, nodes []*ledger.Node, locked map[string]reservation.Holder) (int, *shortage) {
-	if admits(v) || sparesHolds(v) {
+	if admissionApplies(v) || holdRuleApplies(v) {
 		a := newAdmission(v, g, locked)
 		for i, n := range nodes {
 			if why := a.admit(n); why != nil {

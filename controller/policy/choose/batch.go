@@ -187,7 +187,7 @@ func (b *batch) nodesReady() Outcome {
 	}
 	for _, c := range blocked {
 		if c.expired == c.reason {
-			b.Failed = append(b.Failed, v.gaveUp(c.node, c.err))
+			b.Failed = append(b.Failed, v.timeoutFailure(c.node, c.err))
 		} else {
 			b.Held, waiting = append(b.Held, c.node), append(waiting, c)
 		}
@@ -230,10 +230,10 @@ func (v *View) AllLocked(nodes []*ledger.Node) bool {
 
 // AnyHeld reports whether another run is known to work on one of the nodes.
 func (v *View) AnyHeld(ids []string) bool {
-	return len(v.Holders) > 0 && slices.ContainsFunc(ids, func(id string) bool { return worksOn(v.Holders, id) })
+	return len(v.Holders) > 0 && slices.ContainsFunc(ids, func(id string) bool { return lockedForBatch(v.Holders, id) })
 }
 
-func worksOn(holders map[string]reservation.Holder, id string) bool {
+func lockedForBatch(holders map[string]reservation.Holder, id string) bool {
 	holder, locked := holders[id]
 	return locked && !holder.Unsettled
 }
@@ -242,7 +242,7 @@ func worksOn(holders map[string]reservation.Holder, id string) bool {
 // node while that node stays locked.
 func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[string]reservation.Holder) *record.Wait {
 	w := r.GroupRecord(g).Waiting
-	if w != nil && w.For == record.WaitNode && worksOn(holders, w.Node) && w.IsForRun(holders[w.Node].RunID) && slices.Contains(ids, w.Node) {
+	if w != nil && w.For == record.WaitNode && lockedForBatch(holders, w.Node) && w.IsForRun(holders[w.Node].RunID) && slices.Contains(ids, w.Node) {
 		return w
 	}
 	for _, id := range ids {
@@ -251,7 +251,7 @@ func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[stri
 		} else if holder.Ahead {
 			return aheadWait(r, holder)
 		}
-		if worksOn(holders, id) {
+		if lockedForBatch(holders, id) {
 			return &record.Wait{For: record.WaitNode, Since: r.Now, Stage: r.StageSpec().Name, Node: id,
 				Data: record.WaitData(nil, record.KeyCause.Is(record.CauseLocked), record.KeyRun.Is(holders[id].RunID))}
 		}

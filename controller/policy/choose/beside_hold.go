@@ -12,8 +12,8 @@ import (
 // A rollback or a cleanup does not wait for nodes that are down, because it may be their cure. A hold is different: its holder was told
 // that the cluster can spare the node. So neither pass stops a serving node whose shard would lack copies because of a hold.
 
-// sparesHolds reports whether that rule applies to the current stage.
-func sparesHolds(v *View) bool {
+// holdRuleApplies reports whether that rule applies to the current stage.
+func holdRuleApplies(v *View) bool {
 	return v.Pass.AfterOutcome() && !v.Simulated && !v.Run.Overrides(record.RuleCopies)
 }
 
@@ -21,13 +21,13 @@ func sparesHolds(v *View) bool {
 // does not count, because a cleanup usually switches something back on.
 func stopsAfterOutcome(v *View, n *ledger.Node) bool {
 	stage := v.StageSpec()
-	return sparesHolds(v) && serves(n) && (stopsNode(stage.Steps, &n.Fact) || v.Pass.Kind == record.PassRollback && MayStopNode(stage, &n.Fact))
+	return holdRuleApplies(v) && serves(n) && (stopsNode(stage.Steps, &n.Fact) || v.Pass.Kind == record.PassRollback && MayStopNode(stage, &n.Fact))
 }
 
 // withHeld returns the locked nodes together with the held nodes, if the rule applies. The argument may already have a hold that the
 // run has not heard of yet.
 func withHeld(v *View, locked map[string]reservation.Holder) map[string]reservation.Holder {
-	if !sparesHolds(v) || len(v.Holds) == 0 {
+	if !holdRuleApplies(v) || len(v.Holds) == 0 {
 		return locked
 	}
 	all := map[string]reservation.Holder{}
@@ -38,8 +38,8 @@ func withHeld(v *View, locked map[string]reservation.Holder) map[string]reservat
 	return all
 }
 
-// awaitsHold returns a shard that could spare a node only if its held copies were in service, or nil.
-func (a *admission) awaitsHold(n *ledger.Node) *shortage {
+// holdBlocker returns a shard that could spare a node only if its held copies were in service, or nil.
+func (a *admission) holdBlocker(n *ledger.Node) *shortage {
 	if len(a.held) == 0 || !stopsAfterOutcome(a.view, n) {
 		return nil
 	}
@@ -54,10 +54,10 @@ func (a *admission) awaitsHold(n *ledger.Node) *shortage {
 	return nil
 }
 
-// missedFirst returns the pending nodes of a rollback whose servers are down, and whose shards cannot spare another copy. If there are
+// downNodesFirst returns the pending nodes of a rollback whose servers are down, and whose shards cannot spare another copy. If there are
 // none, it returns all pending nodes. A hold that a person has given up can leave such a node, and the usual order would then take the
 // shard out of service.
-func missedFirst(v *View, pending []*ledger.Node) []*ledger.Node {
+func downNodesFirst(v *View, pending []*ledger.Node) []*ledger.Node {
 	left := newCopies(v, nil)
 	missed := slices.DeleteFunc(slices.Clone(pending), func(n *ledger.Node) bool {
 		if currentStatus(n).Status != record.StatusUnavailable || v.HoldOn(n) != nil {

@@ -15,8 +15,8 @@ func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) boo
 	return caveat.AppliesTo(step.CaveatKind(), effect, status)
 }
 
-// forbidding returns the first of a node's caveats that forbids the step, or nil.
-func forbidding(run *record.Run, step *playbook.Step, fact *record.Node) *record.Caveat {
+// blockingCaveat returns the first of a node's caveats that forbids the step, or nil.
+func blockingCaveat(run *record.Run, step *playbook.Step, fact *record.Node) *record.Caveat {
 	for _, caveat := range fact.Upkeep.AllCaveats() {
 		if caveat.Forbids(run) && Concerns(&caveat, step, fact) {
 			return &caveat

@@ -42,7 +42,7 @@ func whyExcluded(v *View, n *ledger.Node, seen *Facts) *record.Error {
 		}
 		for _, need := range needs {
 			node["needs_"+string(need)] = true
-			if !received(v.Records, n, need) && targeted() {
+			if !hasRestarted(v.Records, n, need) && targeted() {
 				return notNeeded(need, upkeep)
 			}
 		}

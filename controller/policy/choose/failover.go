@@ -144,9 +144,9 @@ func withPrimaryStatus(data record.Document, n *ledger.Node) record.Document {
 	return WithStatus(data, currentStatus(n))
 }
 
-// awaitsFailover returns the pending failover that keeps the current stage from touching a node, or nil.
-func (v *View) awaitsFailover(n *ledger.Node) *shortage {
-	if !v.heedsFailovers() {
+// failoverBlocker returns the pending failover that keeps the current stage from touching a node, or nil.
+func (v *View) failoverBlocker(n *ledger.Node) *shortage {
+	if !v.failoverRuleApplies() {
 		return nil
 	}
 	f, stage := &v.state().failovers, v.StageSpec()
@@ -161,8 +161,8 @@ func (v *View) awaitsFailover(n *ledger.Node) *shortage {
 	return nil
 }
 
-// heedsFailovers reports whether a pending failover may block the current stage.
-func (v *View) heedsFailovers() bool {
+// failoverRuleApplies reports whether a pending failover may block the current stage.
+func (v *View) failoverRuleApplies() bool {
 	return !v.Simulated && mayBlock(v.Records) && !v.Run.Overrides(record.RuleFailover) && len(v.state().failovers.awaited) > 0
 }
 

@@ -91,7 +91,7 @@ func finalProblem(r *ledger.Records, n *ledger.Node, fact *record.Node) map[stri
 		return WithStatus(map[string]any{"node": n.ID()}, fact)
 	}
 	for _, need := range needs {
-		if why := fact.Upkeep.Needs(need); why != "" && received(r, n, need) {
+		if why := fact.Upkeep.Needs(need); why != "" && hasRestarted(r, n, need) {
 			return map[string]any{"node": n.ID(), "need": string(need), "why": record.CleanText(why, maxReasonText)}
 		}
 	}
@@ -101,9 +101,9 @@ func finalProblem(r *ledger.Records, n *ledger.Node, fact *record.Node) map[stri
 // exempt reports whether somebody else is responsible for a node, because it is held, disabled or forgotten.
 func exempt(r *ledger.Records, n *ledger.Node) bool { return r.HoldOn(n) != nil || n.Withdrawn() }
 
-// received reports whether the run has restarted or rebooted a node. A reboot includes a restart. An UNKNOWN action counts, because
+// hasRestarted reports whether the run has restarted or rebooted a node. A reboot includes a restart. An UNKNOWN action counts, because
 // a reboot often ends before its agent can report.
-func received(r *ledger.Records, n *ledger.Node, need record.Effect) bool {
+func hasRestarted(r *ledger.Records, n *ledger.Node, need record.Effect) bool {
 	return slices.ContainsFunc(n.Actions, func(a record.Action) bool {
 		if a.State == record.ActionFailed || a.Pass == record.PassMaintenance || a.Pass.AfterOutcome() {
 			return false

@@ -44,7 +44,7 @@ func Health(v *View, g *ledger.Group, members []*ledger.Node, seen *Facts) *Heal
 	h.settled = settled
 	if !settled && !v.Due(wait.Until) && !seen.steps.Spent() { // an expression over its cost limit would fail again
 		h.Relapse = len(h.unhealthy) > 0 && wait.OnlySettles()
-		wait.Data = gateData(v, members, reasons, seen)
+		wait.Data = healthCheckData(v, members, reasons, seen)
 		h.Wait = &wait
 	}
 	return h
@@ -115,9 +115,9 @@ func hasOnlyClusterFault(fact *record.Node) bool {
 	return fact != nil && fact.Status == record.StatusUnhealthy && fact.Upkeep != nil && fact.Upkeep.ClusterFault
 }
 
-// heldByClusterFault reports whether only a fault of the whole cluster keeps the nodes from passing. The nodes must have been unhealthy
+// blockedByClusterFault reports whether only a fault of the whole cluster keeps the nodes from passing. The nodes must have been unhealthy
 // before their batch. Otherwise the steps may have caused the fault, and going on would spread it.
-func heldByClusterFault(v *View, reasons map[*ledger.Node]*unmet, seen *Facts) bool {
+func blockedByClusterFault(v *View, reasons map[*ledger.Node]*unmet, seen *Facts) bool {
 	for n := range reasons {
 		if was := n.LastEntry().WasHealthy; was == nil || *was || !hasOnlyClusterFault(seen.Node(n.ID())) {
 			return false
@@ -142,9 +142,9 @@ func WasHealthy(r *ledger.Records, n *ledger.Node) *bool {
 	return new(n.Fact.Status == record.StatusHealthy)
 }
 
-// gateData describes a running health check. It names a few unhealthy nodes with their reasons, and lists a shared reason only once.
+// healthCheckData describes a running health check. It names a few unhealthy nodes with their reasons, and lists a shared reason only once.
 // If all nodes are healthy, it gives the settle time instead.
-func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, seen *Facts) record.Document {
+func healthCheckData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, seen *Facts) record.Document {
 	steps, named, shared := new(maxExplainSteps), []any{}, map[*record.Error]map[string]any{}
 	for _, n := range members {
 		u := reasons[n]
@@ -169,7 +169,7 @@ func gateData(v *View, members []*ledger.Node, reasons map[*ledger.Node]*unmet, 
 	data := record.WaitData(record.Document{"nodes": int64(len(members))}, record.KeyUnhealthy.Is(int64(len(reasons))))
 	if len(named) > 0 {
 		record.KeyNamed.Set(data, named)
-		if heldByClusterFault(v, reasons, seen) {
+		if blockedByClusterFault(v, reasons, seen) {
 			record.KeyClusterFault.Set(data, true)
 		}
 		if down := passedAndDown(v.Records); len(down) > 0 {
@@ -224,7 +224,7 @@ func NeedsStatusCheck(v *View) bool {
 // limitNeedsStatusCheck reports whether the run has to poll all agents before it applies the default limit and the copies rule.
 // A stage with a guard or a max_unavailable polls them anyway.
 func limitNeedsStatusCheck(v *View) bool {
-	return statusCheckDue(v) && protects(v.Records) && !AsksAll(v)
+	return statusCheckDue(v) && defaultLimitApplies(v.Records) && !AsksAll(v)
 }
 
 func statusCheckDue(v *View) bool {

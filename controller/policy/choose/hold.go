@@ -167,9 +167,9 @@ func awaits(n *ledger.Node) bool {
 	return n != nil && n.BatchEntry() != nil && n.LastEntry().State == record.NodeStageAwaiting
 }
 
-// besideHolds adjusts a wait for display while the run waits without a timeout. It removes the deadline, which does not apply, and
+// withBlockingHold adjusts a wait for display while the run waits without a timeout. It removes the deadline, which does not apply, and
 // adds the hold that is in the way. The wait may be nil.
-func besideHolds(r *ledger.Records, w *record.Wait) *record.Wait {
+func withBlockingHold(r *ledger.Records, w *record.Wait) *record.Wait {
 	if w == nil || !WaitsWithoutTimeout(r) {
 		return w
 	}

@@ -26,7 +26,7 @@ func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) re
 	// If stages run together, each of them sets Unbroken, because the first stage may have ended without requesting any lock.
 	// A rollback does not set it: see SkipsMaintenance.
 	request.Unbroken = mayBlock(v.Records) && v.Spec.Maintenance != nil || v.Together() != nil
-	if admits(v) || sparesHolds(v) {
+	if admissionApplies(v) || holdRuleApplies(v) {
 		request.Admit = func(ids []string, locked map[string]reservation.Holder) int {
 			fit, _ := admitted(v, g, v.Named(ids), locked)
 			return fit
@@ -50,13 +50,13 @@ func explicitLimit(v *View, seen *Facts) *reservation.Limit {
 	if !limited(v) || seen == nil {
 		return nil
 	}
-	most, _ := v.mostOut(len(seen.Nodes))
+	most, _ := v.lowestMaxUnavailable(len(seen.Nodes))
 	return &reservation.Limit{Most: most, Known: seen.Nodes}
 }
 
 // FillsLimit reports whether the run's own open batches use up max_unavailable. If so, the run requests no facts for a new batch.
 func FillsLimit(v *View) bool {
-	most, _ := v.mostOut(len(v.Nodes))
+	most, _ := v.lowestMaxUnavailable(len(v.Nodes))
 	if most == 0 {
 		return false
 	}
@@ -82,14 +82,14 @@ func mayBlock(r *ledger.Records) bool {
 	return !r.Pass.AfterOutcome() && !r.LaterTogether() && !TraitsOf(r).IgnoresAllRules
 }
 
-// protects reports whether the default limit and the copies rule apply to the current stage.
-func protects(r *ledger.Records) bool {
+// defaultLimitApplies reports whether the default limit and the copies rule apply to the current stage.
+func defaultLimitApplies(r *ledger.Records) bool {
 	return Disrupts(r) && TakesOut(r.StageSpec()) && mayBlock(r) && !r.Run.OverrideLimit
 }
 
-// admits reports whether any of the admission rules applies to the current stage.
-func admits(v *View) bool {
-	return protects(v.Records) || v.heedsFailovers() || v.heedsSplits() || v.heedsAlarms() || sparesHolds(v) && len(v.Holds) > 0
+// admissionApplies reports whether any of the admission rules applies to the current stage.
+func admissionApplies(v *View) bool {
+	return defaultLimitApplies(v.Records) || v.failoverRuleApplies() || v.splitRuleApplies() || v.outageRuleApplies() || holdRuleApplies(v) && len(v.Holds) > 0
 }
 
 // DefaultLimit returns how many nodes of a group may be down: the stage's largest batch plus its allowed failures. It is 0 if there is no such limit.
@@ -183,7 +183,7 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 	wait := newLimitWait(v.Records, g)
 	wait.Data = record.WaitData(record.Document{"max_unavailable": int64(limit.Most), "nodes": int64(len(limit.Known)), "out": int64(len(out))},
 		record.KeyCause.Is(record.CauseMaxUnavailable), record.KeyNamed.Is(named))
-	_, ofCluster := v.mostOut(len(limit.Known))
+	_, ofCluster := v.lowestMaxUnavailable(len(limit.Known))
 	if ofCluster {
 		record.KeyClusterRule.Set(wait.Data, true)
 	}

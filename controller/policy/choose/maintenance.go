@@ -109,7 +109,7 @@ func DownInMaintenance(v *View, n *ledger.Node) bool {
 	if entry := n.BatchEntry(); entry != nil {
 		_, silent := v.Silent[n]
 		return (silent || n.GoneTS != nil) && (MayBeLost(v.Records, n) || entry.State == record.NodeStageSettling) ||
-			isDown(n) && slices.Contains(v.DeadPrimaries(), n) && v.awaitsFailover(n) != nil
+			isDown(n) && slices.Contains(v.DeadPrimaries(), n) && v.failoverBlocker(n) != nil
 	}
 	return isDown(n) && !n.Fact.Disabled && !n.Fact.NeverHealthy && !n.Removed() && !n.Failed()
 }

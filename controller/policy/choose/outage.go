@@ -29,15 +29,15 @@ func lostWrites(r *ledger.Records) []record.ShardWrites {
 	})
 }
 
-// heedsAlarms reports whether an alarm about writes may block the current stage.
-func (v *View) heedsAlarms() bool {
+// outageRuleApplies reports whether an alarm about writes may block the current stage.
+func (v *View) outageRuleApplies() bool {
 	return v.Run.Writes.Alarmed() && hasFinalCheck(v) && mayBlock(v.Records)
 }
 
-// awaitsWrites returns the alarm that keeps the current stage from stopping a node, or nil. The run may start a node that is down, and
+// outageBlocker returns the alarm that keeps the current stage from stopping a node, or nil. The run may start a node that is down, and
 // may repeat a restart from which a node has not recovered.
-func (v *View) awaitsWrites(n *ledger.Node) *shortage {
-	if !v.heedsAlarms() || knownNotServing(n) || tookOut(v.Records, n) || !MayStopNode(v.StageSpec(), &n.Fact) {
+func (v *View) outageBlocker(n *ledger.Node) *shortage {
+	if !v.outageRuleApplies() || knownNotServing(n) || tookOut(v.Records, n) || !MayStopNode(v.StageSpec(), &n.Fact) {
 		return nil
 	}
 	for _, shard := range lostWrites(v.Records) {

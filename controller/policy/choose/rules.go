@@ -65,8 +65,8 @@ func (v *View) clusterLimit(nodes int) int {
 	return ClusterLimit(v.document, nodes)
 }
 
-// mostOut returns the lower of the stage's and the cluster's max_unavailable, or 0 if neither is set. On a tie, ofCluster is false.
-func (v *View) mostOut(nodes int) (most int, ofCluster bool) {
+// lowestMaxUnavailable returns the lower of the stage's and the cluster's max_unavailable, or 0 if neither is set. On a tie, ofCluster is false.
+func (v *View) lowestMaxUnavailable(nodes int) (most int, ofCluster bool) {
 	own, cluster := MaxUnavailable(v.StageSpec(), nodes), v.clusterLimit(nodes)
 	if cluster > 0 && (own == 0 || cluster < own) {
 		return cluster, true

@@ -44,7 +44,7 @@ type blockedNode struct {
 func newSelection(v *View, g *ledger.Group, pending []*ledger.Node, try Try) selection {
 	s := selection{view: v, group: g, notAfter: try.NotAfter, byFacts: ReadsFacts(v.StageSpec().OrderBy), queue: v.candidates[:0], rank: rank(v, nil)}
 	if v.Pass.Kind == record.PassRollback {
-		pending = newestBatch(v.Records, missedFirst(v, pending))
+		pending = newestBatch(v.Records, downNodesFirst(v, pending))
 		s.size = len(pending)
 	} else {
 		s.size = min(batchSize(v.Records, batchesBefore(v.Records, g)), try.Wanted)
@@ -97,7 +97,7 @@ func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, s
 // Revisions without SafeDefaults reorder nodes only if unhealthy nodes use up max_unavailable, because the run would otherwise wait
 // forever. Unhealthy nodes then come first, except primaries that still serve.
 func rank(v *View, seen *Facts) func(*ledger.Node) int {
-	if protects(v.Records) {
+	if defaultLimitApplies(v.Records) {
 		return func(n *ledger.Node) int {
 			switch down := n.Fact.Status == record.StatusUnavailable || n.Fact.Hangs; {
 			case n.Fact.Status == record.StatusJoining:
@@ -206,7 +206,7 @@ func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable 
 // sort returns the candidates in the order of their turns. A node whose restart is its cure goes first whatever order_by says, because
 // all other nodes would wait for its recovery in vain.
 func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []blockedNode, err error) {
-	at := slices.IndexFunc(queue, func(c candidate) bool { return canCure(s.view, s.group, c.node) })
+	at := slices.IndexFunc(queue, func(c candidate) bool { return canRepairByRestart(s.view, s.group, c.node) })
 	if at >= 0 {
 		return []candidate{queue[at]}, nil, nil // the node gets a batch of its own
 	}
@@ -228,7 +228,7 @@ func (s *selection) sortByOrder(queue []candidate) (ordered []candidate, undecid
 			ordered = append(ordered, c)
 		case !errors.Is(err, playbook.ErrAbsent):
 			return nil, nil, fmt.Errorf("node %s: %w", c.node.ID(), err)
-		case protects(s.view.Records) && (s.rank(c.node) < 0 || unhealthyWithoutRole(c.node)):
+		case defaultLimitApplies(s.view.Records) && (s.rank(c.node) < 0 || unhealthyWithoutRole(c.node)):
 			down = append(down, c)
 		default:
 			undecided = append(undecided, blockedNode{c, record.WaitFacts, undecidable("order_by", c.node, err)})
@@ -261,7 +261,7 @@ func (s *selection) ranked(candidates []candidate) []candidate {
 // take returns the first candidates that the cluster can spare together. If the cluster can spare none, take() returns the first
 // candidate, and the batch waits for that node.
 func (s *selection) take(ordered []candidate) []candidate {
-	if !admits(s.view) && !s.view.StageSpec().Spread || len(ordered) == 0 {
+	if !admissionApplies(s.view) && !s.view.StageSpec().Spread || len(ordered) == 0 {
 		return ordered[:min(s.size, len(ordered))]
 	}
 	a := newAdmission(s.view, s.group, s.view.ownLocks())
@@ -277,7 +277,7 @@ func (s *selection) take(ordered []candidate) []candidate {
 		if skipped != nil && serves(c.node) && !c.node.Healthy() && !c.node.Fact.NeverHealthy {
 			continue // the node is not down, so it must not overtake the skipped node
 		}
-		if len(inBatch.beside(s.view, c.node)) == 0 && a.admit(c.node) == nil { // no override lifts the first condition
+		if len(inBatch.otherCopies(s.view, c.node)) == 0 && a.admit(c.node) == nil { // no override lifts the first condition
 			taken = append(taken, c)
 			inBatch.add(s.view, c.node)
 		} else if skipped == nil {

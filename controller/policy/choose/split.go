@@ -29,14 +29,14 @@ func findSplits(r *ledger.Records) []record.Split {
 // Splits returns the shards that take writes on several sides.
 func (v *View) Splits() []record.Split { return v.state().splits }
 
-// heedsSplits reports whether a split may block the current stage.
-func (v *View) heedsSplits() bool {
+// splitRuleApplies reports whether a split may block the current stage.
+func (v *View) splitRuleApplies() bool {
 	return !v.Simulated && mayBlock(v.Records) && !v.Run.Overrides(record.RuleSplit) && len(v.Splits()) > 0
 }
 
-// awaitsReunion returns the split that keeps the current stage from touching a node, or nil.
-func (v *View) awaitsReunion(n *ledger.Node) *shortage {
-	if !v.heedsSplits() {
+// splitBlocker returns the split that keeps the current stage from touching a node, or nil.
+func (v *View) splitBlocker(n *ledger.Node) *shortage {
+	if !v.splitRuleApplies() {
 		return nil
 	}
 	stage, splits := v.StageSpec(), v.Splits()
@@ -64,7 +64,7 @@ func keepSplitShown(v *View, next *record.Wait) *record.Wait {
 	old := v.Run.Waiting
 	forNodes := []record.WaitReason{record.WaitNode, record.WaitGuard, record.WaitHealth, record.WaitAgent, record.WaitFacts}
 	if !old.IsSplit() || next.IsSplit() || next != nil && !slices.Contains(forNodes, next.For) ||
-		!v.Progresses() || v.Ending() || !v.StageOpen() || v.BatchOpen() || anyHold(v.Records) || !v.heedsSplits() {
+		!v.Progresses() || v.Ending() || !v.StageOpen() || v.BatchOpen() || anyHold(v.Records) || !v.splitRuleApplies() {
 		return next
 	}
 	at := slices.IndexFunc(v.Splits(), func(s record.Split) bool { return s.Settled })

@@ -33,8 +33,8 @@ func (out shardsOut) add(v *View, n *ledger.Node) {
 	}
 }
 
-// beside returns the other nodes that are out, and share a data shard with n. The list may have duplicates.
-func (out shardsOut) beside(v *View, n *ledger.Node) (others []*ledger.Node) {
+// otherCopies returns the other nodes that are out, and share a data shard with n. The list may have duplicates.
+func (out shardsOut) otherCopies(v *View, n *ledger.Node) (others []*ledger.Node) {
 	for _, id := range v.dataShards(n) {
 		others = append(others, out[id]...)
 	}

@@ -180,7 +180,7 @@ func (s *Stops) Recovered(n *ledger.Node) bool {
 // PutsOff returns why a node has to move to a later batch, or nil. During a split, an open batch would use up the limit, and so block
 // the hold that the repair needs.
 func (s *Stops) PutsOff(n *ledger.Node) *record.Error {
-	switch why := s.view.awaitsReunion(n); {
+	switch why := s.view.splitBlocker(n); {
 	case why != nil && why.split.Settled && !TraitsOf(s.view.Records).ExternalWork:
 		return &record.Error{Code: record.CauseSplit, Data: why.split.Data()}
 	case s.Recovered(n):
@@ -197,8 +197,8 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	healthy := n.Healthy() || !knownNotServing(n) && (was == nil || *was)
 	timeout, onTimeout := WaitTimeout(v.Records)
 	var wait record.Wait
-	caveat := forbidding(&v.Run, v.Step(n), &n.Fact)
-	switch why, obstacle := s.lacks(n, healthy), obstacle(v, n); {
+	caveat := blockingCaveat(&v.Run, v.Step(n), &n.Fact)
+	switch why, obstacle := s.lacks(n, healthy), otherWorkWait(v, n); {
 	case why != nil && (why.rule == record.RuleSplit || why.outage != nil):
 		wait = why.wait(v, g, s.locked)
 	case v.Step(n).HandsOver() && caveat == nil && obstacle == nil:
@@ -219,7 +219,7 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	case obstacle != nil:
 		wait = *obstacle
 	case n.Fact.Objection() != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
-		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(objectionData(&n.Fact, n.Fact.UnsafeToStop),
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(unsafeReasonData(&n.Fact, n.Fact.UnsafeToStop),
 			record.KeyCause.Is(record.CauseUnsafeToStop)))
 	default:
 		return nil
@@ -267,8 +267,8 @@ func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
 		(AwaitsRepair(wait) || cause == record.CauseFailover || cause == record.CauseUnsafeToStop || record.KeyUnsettled.Get(wait.Data))
 }
 
-// objectionData returns the data for a node's objection to a stop or a hand-over.
-func objectionData(fact *record.Node, objection string) record.Document {
+// unsafeReasonData returns the data for a node's objection to a stop or a hand-over.
+func unsafeReasonData(fact *record.Node, objection string) record.Document {
 	return record.Document{}.WithReason("why", objection, fact.Upkeep.Parts(objection))
 }
 
@@ -277,8 +277,8 @@ func workData(w record.OtherWork) record.Document {
 		record.KeyCause.Is(record.CauseOtherWork))
 }
 
-// obstacle returns the wait for other work on a node, or for a hand-over that cannot begin. It returns nil if there is neither.
-func obstacle(v *View, n *ledger.Node) *record.Wait {
+// otherWorkWait returns the wait for other work on a node, or for a hand-over that cannot begin. It returns nil if there is neither.
+func otherWorkWait(v *View, n *ledger.Node) *record.Wait {
 	upkeep, step := n.Fact.Upkeep, v.Step(n)
 	switch work := upkeep.AllOtherWork(); {
 	case upkeep == nil || n.Fact.Disabled && n.Fact.Status == record.StatusUnreachable:
@@ -286,7 +286,7 @@ func obstacle(v *View, n *ledger.Node) *record.Wait {
 		return v.NewWait(record.WaitNode, 0, n.ID(), WithSilence(workData(work[0]), &n.Fact))
 	case n.Fact.Status == record.StatusUnreachable: // see StopsUnheard
 	case upkeep.HandOverBlocked != "" && (step.HandsOver() || n.LastEntry().Postponed > 0):
-		return v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(objectionData(&n.Fact, upkeep.HandOverBlocked),
+		return v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(unsafeReasonData(&n.Fact, upkeep.HandOverBlocked),
 			record.KeyCause.Is(record.CauseHandOverBlocked)))
 	}
 	return nil

@@ -74,7 +74,7 @@ func Targets(v *View, seen *Facts) TargetsVerdict {
 		t.Outcome, t.Err = Fail, Place{Key: "groups", Stage: stage.Name}.Failure(err)
 	}
 	if t.Outcome == Open {
-		t.Missed, t.Later = missed(v, seen), meantForLater(v, t.Others, seen)
+		t.Missed, t.Later = missed(v, seen), matchingLaterStage(v, t.Others, seen)
 	}
 	return t
 }
@@ -110,7 +110,7 @@ func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 			t.Down = append(t.Down, n)
 		}
 	default:
-		t.Undecided = append(t.Undecided, v.gaveUp(n, undecidable(key, n, err)))
+		t.Undecided = append(t.Undecided, v.timeoutFailure(n, undecidable(key, n, err)))
 	}
 }
 
@@ -137,7 +137,7 @@ func dueInStage(r *ledger.Records, n *ledger.Node) (due, chosen bool) {
 	case r.Entry(n) != nil:
 		return false, false
 	case r.Pass.Kind == record.PassRemaining:
-		return wasDue(r, n, stage), false
+		return replacesFallback(r, n, stage), false
 	case r.Pass.Kind != record.PassRetry:
 		return true, false
 	case n.Newcomer && stage.Pick != nil, r.ResumesAt(n) > r.SpecIndex(stage.Name):
@@ -210,9 +210,9 @@ func missed(v *View, seen *Facts) []Failure {
 	return nodes
 }
 
-// meantForLater returns the nodes that currently match a later stage. It applies only when the first stage of the run opens.
+// matchingLaterStage returns the nodes that currently match a later stage. It applies only when the first stage of the run opens.
 // It ignores `pick` stages, because they need not take every node.
-func meantForLater(v *View, others []*ledger.Node, seen *Facts) []Meant {
+func matchingLaterStage(v *View, others []*ledger.Node, seen *Facts) []Meant {
 	if !v.SafeDefaults() || v.Pass.Kind != record.PassMain || v.Run.StageIndex > 0 {
 		return nil
 	}
@@ -247,9 +247,9 @@ func NoTargets(r *ledger.Records, t *TargetsVerdict) *record.Error {
 	return &record.Error{Code: record.CodeNoTargets, Data: data}
 }
 
-// wasDue reports whether a stage can replace a node's fallback stage. This requires that every action of the stage also appears in
+// replacesFallback reports whether a stage can replace a node's fallback stage. This requires that every action of the stage also appears in
 // the fallback stage, with the same arguments.
-func wasDue(r *ledger.Records, n *ledger.Node, stage *playbook.Stage) bool {
+func replacesFallback(r *ledger.Records, n *ledger.Node, stage *playbook.Stage) bool {
 	meant := r.SpecOf(n.MeantFor)
 	return stage.Name == meant.Name || !stage.Always && stage.Pick == nil && !slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {
 		return !step.IsWait() && !slices.ContainsFunc(meant.Steps, func(due playbook.Step) bool { return due.Includes(&step) })
@@ -263,7 +263,7 @@ func RemainingStages(r *ledger.Records) (stages []string) {
 	}
 	left := r.Filter((*ledger.Node).Remains)
 	for i := range r.Spec.Stages {
-		if stage := &r.Spec.Stages[i]; slices.ContainsFunc(left, func(n *ledger.Node) bool { return wasDue(r, n, stage) }) {
+		if stage := &r.Spec.Stages[i]; slices.ContainsFunc(left, func(n *ledger.Node) bool { return replacesFallback(r, n, stage) }) {
 			stages = append(stages, stage.Name)
 		}
 	}

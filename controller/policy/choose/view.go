@@ -309,8 +309,8 @@ func (v *View) factTimeout(n *ledger.Node) time.Duration {
 	return v.Grace
 }
 
-// gaveUp returns the failure of a node whose wait has timed out.
-func (v *View) gaveUp(n *ledger.Node, err *record.Error) Failure {
+// timeoutFailure returns the failure of a node whose wait has timed out.
+func (v *View) timeoutFailure(n *ledger.Node, err *record.Error) Failure {
 	err.Data["stage"], err.Data["waited"] = v.StageSpec().Name, v.factTimeout(n).String()
 	return Failure{n, err}
 }

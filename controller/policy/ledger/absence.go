@@ -22,25 +22,25 @@ type absence struct {
 
 // ForgiveAbsence extends deadlines after a takeover, by the time since the last commit. That gap means that there was no leader, or that
 // the previous leader's clock was different. Health checks restart their settle time.
-func (l *Ledger) ForgiveAbsence() { absence{l, l.Now.Sub(l.Run.UpdateTS), true}.giveBack() }
+func (l *Ledger) ForgiveAbsence() { absence{l, l.Now.Sub(l.Run.UpdateTS), true}.extendDeadlines() }
 
 // ForgiveStall extends deadlines by the time in which this leader could not reach agents. That time does not count as settle time either.
-func (l *Ledger) ForgiveStall(length time.Duration) { absence{l, length, false}.giveBack() }
+func (l *Ledger) ForgiveStall(length time.Duration) { absence{l, length, false}.extendDeadlines() }
 
-func (a absence) giveBack() {
+func (a absence) extendDeadlines() {
 	if a.length <= 0 {
 		return
 	}
 	for _, s := range a.Stopwatches() {
 		if *s.since != nil {
-			*s.since, a.runChanged = a.began(*s.since), true
+			*s.since, a.runChanged = a.shiftStart(*s.since), true
 		}
 	}
 	if until := a.Run.ApprovalUntil; until != nil {
 		a.change().ApprovalUntil = new(until.Add(a.length))
 	}
 	if m := a.Maintenance(); m.LostTS != nil {
-		m.LostTS = a.began(m.LostTS)
+		m.LostTS = a.shiftStart(m.LostTS)
 		a.SetMaintenance(m)
 	}
 	a.SetFinalCheck(a.wait(a.Run.FinalCheck, true))
@@ -51,16 +51,16 @@ func (a absence) giveBack() {
 		}
 	}
 	for _, n := range a.Nodes {
-		a.giveBackTo(n)
+		a.extendNodeDeadlines(n)
 	}
 }
 
-// began moves a start time forward by the length of the outage, but not into the future.
-func (a absence) began(since *time.Time) *time.Time {
+// shiftStart moves a start time forward by the length of the outage, but not into the future.
+func (a absence) shiftStart(since *time.Time) *time.Time {
 	return new(since.Add(max(0, min(a.length, a.Now.Sub(*since)))))
 }
 
-func (a absence) giveBackTo(n *Node) {
+func (a absence) extendNodeDeadlines(n *Node) {
 	if action := n.LastAction(); n.Acts() {
 		switch next := a.deadline(ActionDeadline(action), 0, false); {
 		case next.Equal(ActionDeadline(action)):
@@ -79,11 +79,11 @@ func (a absence) giveBackTo(n *Node) {
 	}
 	a.SetNodeWait(n, a.wait(n.LastEntry().Waiting, false))
 	if n.LostTS != nil {
-		n.LostTS = a.began(n.LostTS)
+		n.LostTS = a.shiftStart(n.LostTS)
 		a.mark(n)
 	}
 	if entry := n.LastBatch(); entry != nil && entry.HealthyTS != nil && (entry.State.InBatch() || entry.Restarted) {
-		entry.HealthyTS = a.began(entry.HealthyTS)
+		entry.HealthyTS = a.shiftStart(entry.HealthyTS)
 		if a.takeover {
 			entry.HealthyTS = nil
 			a.mark(n)

@@ -54,15 +54,15 @@ func (r *Records) RunStopwatch() Stopwatch {
 // Stopwatches lists all stopwatches. The ledger starts, stops and resets every stopwatch in this list, and adjusts it after a takeover.
 func (r *Records) Stopwatches() []Stopwatch { return []Stopwatch{r.RunStopwatch()} }
 
-// working reports whether the stopwatches should run. They run while any group works, even if another group waits for a window or a freeze.
-func (r *Records) working() bool {
+// stopwatchesRun reports whether the stopwatches should run. They run while any group works, even if another group waits for a window or a freeze.
+func (r *Records) stopwatchesRun() bool {
 	w := r.Run.Waiting
 	return r.Running() && (w == nil || w.For != record.WaitApproval && w.For != record.WaitQueue && !ByCalendar(w) || r.BatchWorks())
 }
 
 // Deadline returns the time at which a stopwatch reaches its limit, or nil while the stopwatch is stopped.
 func (r *Records) Deadline(s Stopwatch) *time.Time {
-	if s.limit == 0 || *s.since == nil || !r.working() {
+	if s.limit == 0 || *s.since == nil || !r.stopwatchesRun() {
 		return nil
 	}
 	return new((*s.since).Add(s.limit - time.Duration(*s.spentMS)*time.Millisecond))
@@ -72,7 +72,7 @@ func (r *Records) Deadline(s Stopwatch) *time.Time {
 func (l *runWriter) KeepTime() {
 	for _, s := range l.Stopwatches() {
 		since, spent := *s.since, *s.spentMS
-		switch counts := s.limit > 0 && l.working(); {
+		switch counts := s.limit > 0 && l.stopwatchesRun(); {
 		case counts && since == nil:
 			since = new(l.Now)
 		case !counts && since != nil:

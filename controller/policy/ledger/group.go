@@ -114,17 +114,17 @@ func (r *Records) BatchesOpened() int {
 
 // BatchesBefore returns a group's position in the stage's list of batch sizes.
 func (r *Records) BatchesBefore(g *Group) int {
-	return r.climbed(g, func(rec *record.StageGroup) int { return rec.Batch - rec.LadderFrom })
+	return r.sumOverPasses(g, func(rec *record.StageGroup) int { return rec.Batch - rec.LadderFrom })
 }
 
 // ActedBefore returns how many batches of a group have run an action and passed. See CountActed.
 func (r *Records) ActedBefore(g *Group) int {
-	return r.climbed(g, func(rec *record.StageGroup) int { return rec.Acted })
+	return r.sumOverPasses(g, func(rec *record.StageGroup) int { return rec.Acted })
 }
 
-// climbed sums one counter of a group over all passes that share the stage's failure budget.
-func (r *Records) climbed(g *Group, count func(*record.StageGroup) int) (sum int) {
-	for st := range r.sharing(r.StageSpec().Name) {
+// sumOverPasses sums one counter of a group over all passes that share the stage's failure budget.
+func (r *Records) sumOverPasses(g *Group, count func(*record.StageGroup) int) (sum int) {
+	for st := range r.budgetRecords(r.StageSpec().Name) {
 		for i := range st.Groups {
 			if st.Groups[i].Key == g.Key {
 				sum += count(&st.Groups[i])

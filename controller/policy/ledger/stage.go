@@ -71,9 +71,9 @@ func (r *Records) StageWait(reason record.WaitReason) *record.Wait {
 	return nil
 }
 
-// sharing yields the records of a stage that share their failure budget with the current pass. A retry, a rollback and a cleanup
+// budgetRecords yields the records of a stage that share their failure budget with the current pass. A retry, a rollback and a cleanup
 // each begin a new budget.
-func (r *Records) sharing(stage string) iter.Seq[*record.RunStage] {
+func (r *Records) budgetRecords(stage string) iter.Seq[*record.RunStage] {
 	return func(yield func(*record.RunStage) bool) {
 		stages := r.SinceRetry()
 		for i := range stages {
@@ -100,7 +100,7 @@ type Budget struct {
 // Budget returns the failure budget of a stage.
 func (r *Records) Budget(stage *playbook.Stage) Budget {
 	var b Budget
-	for st := range r.sharing(stage.Name) {
+	for st := range r.budgetRecords(stage.Name) {
 		b.Total += st.Total
 		b.Failed += st.Counts[record.NodeFailed] + st.Counts[record.NodeUnknown]
 		b.Accepted = max(b.Accepted, st.AcceptedFailures)
@@ -200,7 +200,7 @@ func (l *runWriter) AcceptFailures() {
 
 // RestartLadder resets the open stage to its first batch size and first settle time. The failures that remain count as accepted.
 func (l *runWriter) RestartLadder() {
-	for st := range l.sharing(l.StageSpec().Name) {
+	for st := range l.budgetRecords(l.StageSpec().Name) {
 		st.AcceptedFailures = 0
 		for i := range st.Groups {
 			st.Groups[i].Acted = 0

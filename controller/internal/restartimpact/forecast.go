@@ -1,6 +1,6 @@
 // Package forecast combines the agents' predictions of a restart. It says which settings a run would change, and which servers
 // would not come back well.
-package forecast
+package restartimpact
 
 import (
 	"cmp"

@@ -1,6 +1,6 @@
 // Package plan reports what a requested or an open run would do. It collects the current state of the cluster, simulates the run
 // with package preview, and adds warnings.
-package plan
+package planner
 
 import (
 	"cmp"
@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/replicante-io/playbooks/controller/internal/forecast"
+	"github.com/replicante-io/playbooks/controller/internal/restartimpact"
 	"github.com/replicante-io/playbooks/controller/internal/runners"
 	"github.com/replicante-io/playbooks/controller/internal/start"
 	"github.com/replicante-io/playbooks/controller/preview"
@@ -72,7 +72,7 @@ func (p *Planner) ForNode(ctx context.Context, key record.NodeKey) (record.Start
 	if len(nodes) == 0 {
 		return record.StartReport{}, store.ErrNotFound
 	}
-	return *forecast.Ask(ctx, p.Fleet.Inventory, nodes)[key.Node], nil
+	return *restartimpact.Ask(ctx, p.Fleet.Inventory, nodes)[key.Node], nil
 }
 
 // simulate runs a simulation to its end, and adds the current state of the cluster to the resulting plan.
@@ -91,7 +91,7 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 	}
 	plan := simulation.Plan(stopped)
 	plan.NodeCount, plan.Products = len(known), products(known)
-	plan.OtherWork, plan.Objections = otherWork(&plan, spec, known), objections(&plan, spec, known)
+	plan.OtherWork, plan.Objections = otherWork(&plan, spec, known), unsafeToStop(&plan, spec, known)
 	for i := range known {
 		if known[i].NoProbe {
 			plan.NoProbe = append(plan.NoProbe, known[i].NodeID)

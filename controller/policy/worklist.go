@@ -9,31 +9,31 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// agenda lists the nodes that need attention now. Apply visits only these nodes, so its cost does not grow with the size of the run.
-type agenda struct {
+// worklist lists the nodes that need attention now. Apply visits only these nodes, so its cost does not grow with the size of the run.
+type worklist struct {
 	due       []*ledger.Node
 	ready     []*ledger.Node       // nodes that may have a step to start
 	postponed []*ledger.Node       // nodes left for the next Apply
 	visited   []*ledger.Node       // nodes visited in this Apply, whose timers may have changed
-	listed    ledger.PerNode[bool] // true if the node is in agenda.due
+	listed    ledger.PerNode[bool] // true if the node is in worklist.due
 	starting  ledger.PerNode[bool] // true if the node starts a step at the end of this Apply
 }
 
-func (a *agenda) begin() {
+func (a *worklist) begin() {
 	for _, n := range a.postponed {
 		a.add(n)
 	}
 	a.postponed = nil
 }
 
-func (a *agenda) add(n *ledger.Node) {
+func (a *worklist) add(n *ledger.Node) {
 	if listed := a.listed.At(n); !*listed {
 		*listed = true
 		a.due, a.visited = append(a.due, n), append(a.visited, n)
 	}
 }
 
-func (a *agenda) next() *ledger.Node {
+func (a *worklist) next() *ledger.Node {
 	if len(a.due) == 0 {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (a *agenda) next() *ledger.Node {
 	return n
 }
 
-func (a *agenda) nextReady() *ledger.Node {
+func (a *worklist) nextReady() *ledger.Node {
 	if len(a.ready) == 0 {
 		return nil
 	}
@@ -104,12 +104,12 @@ func (t *timers) set(n *ledger.Node, at *time.Time) {
 	}
 }
 
-// wakeNodes puts the nodes whose timers are due on the agenda.
+// wakeNodes puts the nodes whose timers are due on the worklist.
 func (e *Engine) wakeNodes() {
 	for e.timers.Len() > 0 && e.ledger.Due(&e.timers.heap[0].at) {
 		n := e.timers.heap[0].node
 		e.timers.set(n, nil)
-		e.agenda.add(n)
+		e.worklist.add(n)
 		e.checkGone(n)
 		if e.ledger.Due(n.FailoverUntil) {
 			e.statusChanged(n)
@@ -128,9 +128,9 @@ func (e *Engine) updateTimers() {
 		e.timers.mode = mode
 		update(e.ledger.Nodes)
 	}
-	update(e.agenda.visited)
+	update(e.worklist.visited)
 	update(e.ledger.ChangedNodes())
-	e.agenda.visited = e.agenda.visited[:0]
+	e.worklist.visited = e.worklist.visited[:0]
 }
 
 // alarm finds the earliest future deadline. It ignores past deadlines, which are either handled already or blocked by something else.
@@ -154,7 +154,7 @@ func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 	if e.ledger.Ended() {
 		return next.at
 	}
-	if entry := n.LastEntry(); entry != nil && entry.Waiting != nil && (e.timers.mode.matters(entry.State) || n.Unwinding()) {
+	if entry := n.LastEntry(); entry != nil && entry.Waiting != nil && (e.timers.mode.needsTimer(entry.State) || n.Unwinding()) {
 		next.add(entry.Waiting.Until)
 	}
 	next.add(n.Part().Until)
@@ -167,8 +167,8 @@ func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 	return next.at
 }
 
-// matters reports whether a node that waits in the given state needs a timer.
-func (m timerMode) matters(state record.NodeStageState) bool {
+// needsTimer reports whether a node that waits in the given state needs a timer.
+func (m timerMode) needsTimer(state record.NodeStageState) bool {
 	switch state {
 	case record.NodeStageBackoff, record.NodeStageReady:
 		return m.mayStart

@@ -1,4 +1,4 @@
-package plan
+package planner
 
 import (
 	"slices"
@@ -12,9 +12,9 @@ import (
 // maxListed limits the holds, the nodes with other work, and the nodes with objections that a plan lists.
 const maxListed = 8
 
-// objections names the nodes that a plan may stop, and that object to a stop now. A primary that only has to hand over first has no
+// unsafeToStop names the nodes that a plan may stop, and that object to a stop now. A primary that only has to hand over first has no
 // objection that would make the run wait.
-func objections(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
+func unsafeToStop(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
 	for i := range known {
 		n := &known[i]
 		why := n.Objection()
