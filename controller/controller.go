@@ -1,5 +1,5 @@
-// Package controller does the work of the leader. For each term it takes over the open runs, starts new runs, and passes
-// operators' commands to them.
+// Package controller does the work of the leader. For each term it takes over the open runs, starts new runs, and passes operators'
+// commands to them. A run is open until it has ended and all its records have their finish_ts: see record.Run.Open.
 //
 // This package provides the leader's API, and connects the parts that do the work. Package policy decides what a run does, package
 // run carries out those decisions, and package cluster holds the state that runs share. The remaining parts are in the internal
@@ -55,7 +55,7 @@ type agents interface {
 	Exec(ctx context.Context, agent wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error)
 }
 
-// Witness keeps a few bytes outside the primary store.
+// Witness stores a marker of the latest commit outside the primary store, so that a leader can detect a restore from a backup.
 type Witness interface {
 	// Read returns nil if nothing has been written.
 	Read(ctx context.Context) ([]byte, error)

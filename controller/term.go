@@ -250,5 +250,6 @@ func (t *term) spawn(work func(ctx context.Context) error) bool {
 	}
 }
 
-// MovedNote returns the content for the Witness of a store that has moved. If a backup takes that store's place, its open runs pause.
+// MovedNote returns the Witness marker for a store whose data has moved to another store. If the old store is later restored from a
+// backup, the marker makes the leader pause the open runs.
 func MovedNote(installation string) []byte { return runners.MovedNote(installation) }

@@ -1,4 +1,8 @@
-// Package agenda forecasts what schedules, windows and freezes will do if no document changes. It reads neither the clock nor the store.
+// Package agenda computes the calendar of the coming days. It answers when schedules will start runs if no document changes, and which
+// window, freeze or other run will block each start. It reads neither the clock nor the store.
+//
+// It does not look inside a run. Package preview simulates a run's batches, package restartimpact says what its restarts would do to the
+// servers, and package planner combines both into a plan.
 //
 // Package choose evaluates freezes and windows, and package campaign selects the clusters of campaigns. start.go duplicates the
 // scheduler's sequence of checks, and a test in package controller compares the two. The forecast does not know how long runs take.
@@ -101,7 +105,7 @@ type AgendaLine struct {
 	Collisions []Collision `json:"collisions,omitempty" doc:"The first of each kind."`
 }
 
-// Foresee returns the agenda up to the given time. The agenda is cut short if it exceeds the work limit or ctx ends.
+// Foresee computes the agenda up to the given time. The agenda is cut short if it exceeds the work limit or ctx ends.
 func Foresee(ctx context.Context, w *World, until time.Time, zone *time.Location) Agenda {
 	f := newForecast(w)
 	b := &builder{zone: zone, now: w.Now, lines: map[source][]AgendaLine{}}

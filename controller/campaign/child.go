@@ -14,7 +14,7 @@ import (
 // maxAttention limits how many waiting children the campaign's record lists.
 const maxAttention = 20
 
-// progresses reports whether a cluster has an open child that can proceed without an operator.
+// progresses reports whether a cluster has an unfinished child run that can proceed without an operator.
 func progresses(n *ledger.Node) bool {
 	return n.Followed() && !n.NeedsPerson()
 }
@@ -375,8 +375,8 @@ func (e *Engine) heldUpSince() (since *time.Time) {
 	return since
 }
 
-// noteOutages copies the alarms of open children to the campaign's record, so that the campaign shows them first. Each shard is named
-// CLUSTER/SHARD there. A campaign that has ended keeps the alarms from its end.
+// noteOutages copies the alarms of unfinished children to the campaign's record, so that the campaign shows them first. The campaign's
+// record names each shard CLUSTER/SHARD. A campaign that has ended keeps the alarms from its end.
 func (e *Engine) noteOutages() {
 	if e.ledger.Ended() {
 		return

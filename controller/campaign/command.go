@@ -41,7 +41,7 @@ func withAll(c policy.Command) record.Document {
 	return nil
 }
 
-// pause stops new children from starting. If c.All is set, it also pauses the open children.
+// pause stops new children from starting. If c.All is set, it also pauses the unfinished children.
 func (e *Engine) pause(c policy.Command) {
 	e.ledger.Stop(record.RunPausing)
 	c.Report(e.ledger, record.Event{Type: record.EventRunPausing, Data: withAll(c)})
@@ -76,7 +76,7 @@ func (e *Engine) acceptFailures() {
 	}
 }
 
-// cancel cancels the campaign and its open children.
+// cancel cancels the campaign and its unfinished children.
 func (e *Engine) cancel(c policy.Command) {
 	e.ledger.SetKill(c.Kill)
 	e.stop(&record.Error{Code: record.CodeCancelled, Data: byWhom(c)})

@@ -18,7 +18,8 @@ type Fleet interface {
 	Labels(cluster string) map[string]string
 	// HasNodes reports whether the cluster has a node that is not disabled.
 	HasNodes(cluster string) bool
-	// Hold returns why a child could not begin in the cluster now, or nil. The run start.Own does not count as an obstacle.
+	// Hold returns why a child could not begin in the cluster now, or nil. It is unrelated to holds on nodes. The run start.Own does not
+	// count as an obstacle.
 	Hold(cluster string, start Start) *record.Wait
 	// WouldWait returns why a child could not open its first batch now, or nil.
 	WouldWait(cluster string, start Start) *record.Wait

@@ -27,7 +27,7 @@ func (e *Engine) labels(n *ledger.Node) map[string]string {
 }
 
 // relabelled returns an error if a selected cluster's labels have changed and no longer match the stage. It returns nil while the
-// cluster has an open child.
+// cluster has an unfinished child.
 func (e *Engine) relabelled(stage *playbook.Stage, n *ledger.Node) *record.Error {
 	labels := e.fleet.Labels(n.ID())
 	if child := n.Child(); maps.Equal(labels, n.Labels) || child != nil && child.State != "" && !child.State.Final() {
@@ -69,7 +69,7 @@ func (e *Engine) targets(stage *playbook.Stage, cluster string, labels map[strin
 	return selected, nil
 }
 
-// isFor reports whether a stage should select a cluster. It returns false if an earlier stage has started the same run there.
+// isFor reports whether a stage should select a cluster. It returns false if an earlier stage has started the same run in that cluster.
 func (e *Engine) isFor(stage *playbook.Stage, n *ledger.Node) (bool, *record.Error) {
 	for i := range n.Stages {
 		if !leftForLabels(&n.Stages[i]) && e.ledger.Spec.Stages[e.ledger.SpecIndex(n.Stages[i].Name)].Run.Same(stage.Run) {
@@ -90,8 +90,8 @@ func (e *Engine) nextStage(n *ledger.Node, from int) int {
 	return -1
 }
 
-// Ahead returns the first stage that has an open child in a cluster, or that will start a child there according to the current
-// labels. It returns "" if there is no such stage.
+// Ahead returns the first stage that has an unfinished child in a cluster, or that will start a child in that cluster according to the
+// current labels. It returns "" if there is no such stage.
 func (e *Engine) Ahead(cluster string) string {
 	run, n := &e.ledger.Run, e.ledger.Node(cluster)
 	if n == nil && Covers(run, e.fleet, cluster) {

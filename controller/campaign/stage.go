@@ -31,7 +31,7 @@ func (e *Engine) advanceStage() bool {
 	return false
 }
 
-// inStage returns the clusters that have an open child in the current stage and meet a condition.
+// inStage returns the clusters that have an unfinished child in the current stage and meet a condition.
 func (e *Engine) inStage(is func(*ledger.Node) bool) []*ledger.Node {
 	stage := e.ledger.StageSpec().Name
 	return e.ledger.Filter(func(n *ledger.Node) bool { return n.Followed() && n.Child().Stage == stage && is(n) })

@@ -20,8 +20,8 @@ const (
 // room returns how many children may start now, and their wave. Each entry of at_once except the last is a wave that must finish
 // before the next wave starts.
 //
-// A child that waits for an operator keeps its wave open, but counts against max_failures instead of the concurrency limit. A child
-// that ends without qualifying as a canary frees its place in the wave for the next cluster.
+// A child that waits for an operator keeps its wave from finishing, but counts against max_failures instead of the concurrency limit. A
+// child that ends without qualifying as a canary frees its place in the wave for the next cluster.
 func (e *Engine) room() (room, wave int) {
 	stage, from := e.ledger.StageSpec(), e.ledger.Run.Campaign.Waves[e.ledger.StageSpec().Name]
 	taken, open := map[int]int{}, map[int]bool{}

@@ -42,8 +42,8 @@ func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds [
 	})
 }
 
-// AskRestarts asks agents what a restart would do to their servers, given what the other nodes have shown. All nodes must belong to one
-// cluster. The result omits nodes that do not respond.
+// AskRestarts asks agents what a restart would do to their servers, given the unpredicted changes that were observed on other nodes. All
+// nodes must belong to one cluster. The result omits nodes that do not respond.
 func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport {
 	repeatable := map[string][]record.UnpredictedChange{}
 	if len(nodes) > 0 {

@@ -10,8 +10,8 @@ import (
 )
 
 // The replica that holds an agent's tunnel also keeps the node's key. If both die, nobody removes the key, and it reports the node's last
-// status until its lease ends. Runs rely on that lease, because the agent may only be slow to move. People need to know sooner, so such a
-// node is shown as UNREACHABLE, while the record that decisions use stays as it is.
+// status until its lease ends. Runs rely on that lease, because the agent may only be slow to reconnect to another replica. People need
+// to know sooner, so such a node is shown as UNREACHABLE, while the record that decisions use stays as it is.
 
 // departures is implemented by a client of agents that uses tunnels. See tunnel.Hub.Departed.
 type departures interface {
@@ -21,7 +21,7 @@ type departures interface {
 // relay is a replica that the keys of nodes name as the holder of their tunnels.
 type relay struct {
 	nodes  map[record.NodeKey]struct{}
-	lost   bool   // true if the replica is gone, and its agents should have moved by now
+	lost   bool   // true if the replica is gone, and its agents should have reconnected to another replica by now
 	reason string // the status reason of its nodes while it is lost
 }
 
@@ -100,7 +100,7 @@ func (v *Inventory) noteTunnel(before, n *record.Node, tunnel *membership.Connec
 	if !snapshot || before.ObservedTS == nil || before.ObservedTS.After(*n.ObservedTS) {
 		return
 	}
-	// Reading a key again is no sign of life, because the key may have outlived its agent.
+	// Reading a key again does not show that the agent is alive, because the key may have outlived its agent.
 	if gone, _ := v.departed(tunnel.Instance); gone || !isUrgentChange(n, before) {
 		n.ObservedTS = before.ObservedTS
 	}

@@ -255,7 +255,7 @@ func (v *Inventory) notifyRuns(cluster string, news []record.Node) {
 	}
 }
 
-// isUrgentChange reports whether a node has changed in a way that runs must learn of at once.
+// isUrgentChange reports whether a node has changed in a way that must be reported to runs at once.
 func isUrgentChange(now, known *record.Node) bool {
 	return now.Status != known.Status || now.Role != known.Role || now.StartID != known.StartID || now.BootID != known.BootID ||
 		now.UnsafeToStop != known.UnsafeToStop || now.Hangs != known.Hangs || now.Upkeep.Urgency() != known.Upkeep.Urgency()

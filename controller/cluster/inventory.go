@@ -50,8 +50,8 @@ type InventoryConfig struct {
 	// WritesChanged is called like Changed when the writes of a cluster's shards change. Conditions is told of all changes. Both may be nil.
 	WritesChanged func(cluster string, shards map[string]outage.Shard)
 	Conditions    conditions
-	// Disconnected is called like Changed with all nodes of a cluster that still have a key, but whose agents have lost their replica and
-	// have not moved. The map has their status reasons, and must not be changed. The function may be nil.
+	// Disconnected is called like Changed with all nodes of a cluster that still have a key, but whose agents have lost the tunnel to their
+	// replica and have not reconnected. The map has their status reasons, and must not be changed. The function may be nil.
 	Disconnected func(cluster string, reasons map[string]string)
 }
 

@@ -32,8 +32,9 @@ func remember(now, before *record.Node) {
 	}
 }
 
-// withLastDangers completes the report of an agent that cannot query its server, or has not done so yet. Such an agent has not seen the
-// end of other work, or of the need for a restart. Both arguments may be nil.
+// withLastDangers completes the report of an agent that cannot query its server, or has not done so yet. Such an agent cannot know
+// whether other work has ended, or whether a restart is still needed, so both carry over from the previous report. Both arguments may be
+// nil.
 func withLastDangers(now, before *record.Upkeep) *record.Upkeep {
 	if before == nil || len(before.OtherWork) == 0 && before.NeedsRestart == "" && (now != nil || before.NeedsReboot == "" && len(before.Unpredicted) == 0) {
 		return now
@@ -46,7 +47,8 @@ func withLastDangers(now, before *record.Upkeep) *record.Upkeep {
 	return &with
 }
 
-// dropDangers ends what a node has last reported, because a person has disabled the node.
+// dropDangers clears the split, the other work and the need for a restart or a reboot from a node's last report, because a person has
+// disabled the node.
 func dropDangers(n *record.Node) {
 	n.SplitSide = nil
 	if n.Upkeep != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A split must outlast the agents that have reported it. But the last report of a dead primary looks like a second side too, until its
-// key expires. So a split stays only if each side has reported after the other side appeared. Two kinds of report prove that: the first
-// report of a new side, and the answer to confirmSide. Any other report may be older than it seems.
+// A split brain must stay recorded even if the agents that have reported it go silent. But the last report of a dead primary looks like a
+// second side too, until its key expires. So a split stays only if each side has reported after the other side appeared. Two kinds of
+// report prove that: the first report of a new side, and the answer to confirmSide. Any other report may be older than it seems.
 
 // hasNewSide reports whether a node takes writes on a side that its previous report did not have.
 func hasNewSide(now, before *record.Node) bool {

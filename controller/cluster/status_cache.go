@@ -15,7 +15,7 @@ import (
 const (
 	// viewInterval is the minimum interval between rounds of queries to a cluster, however many people view it.
 	viewInterval = 2 * time.Second
-	// maxViewQueries limits the open queries per cluster. In a larger cluster, the agents take turns.
+	// maxViewQueries limits the queries in flight per cluster. In a larger cluster, the agents take turns.
 	maxViewQueries = 200
 	// maxViewCalls limits the concurrent status requests to agents, across all clusters.
 	maxViewCalls = 32
@@ -42,7 +42,7 @@ type cachedCluster struct {
 	used  time.Time
 	begun time.Time     // when the latest round began
 	done  chan struct{} // closed when that round has ended
-	open  int           // the number of open queries
+	open  int           // the number of queries in flight
 	nodes map[string]*cachedNode
 }
 
@@ -114,7 +114,7 @@ func (c *StatusCache) join(cluster, first string, nodes []record.Node) (cached *
 	return cached, cached.done, cached.begun, due
 }
 
-// takeDue chooses the nodes for a round, least recently queried first, and marks their queries as open. It drops the responses of
+// takeDue chooses the nodes for a round, least recently queried first, and marks their queries as in flight. It drops the responses of
 // nodes that are gone.
 func (cached *cachedCluster) takeDue(first string, nodes []record.Node, now time.Time) []record.Node {
 	type turn struct {

@@ -11,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// The inventory sees every report of a node, whoever has asked for it. So it follows the writes of each shard, and runs and conditions
-// take them from here.
+// The inventory sees every report of a node, whoever has asked for it. So the inventory tracks whether each shard accepts writes, and
+// passes that state on to runs and conditions.
 
 // conditions keeps the conditions of clusters. See conditions.Keeper for its methods.
 type conditions interface {
@@ -40,7 +40,8 @@ func (v *Inventory) tracker(cluster string) *outage.Tracker {
 	return v.writes[cluster]
 }
 
-// judgeWrites follows new reports of a cluster's nodes. The argument changed is true if a node's record has changed. The caller holds mu.
+// judgeWrites updates the state of a cluster's writes after new reports of its nodes. The argument changed is true if a node's record has
+// changed. The caller holds mu.
 func (v *Inventory) judgeWrites(cluster string, changed bool) {
 	var ended []outage.Ended
 	if t := v.writes[cluster]; t != nil {
@@ -82,7 +83,8 @@ func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]o
 	do(nodes, v.writes[cluster].Shards())
 }
 
-// takeWitnesses returns the nodes to ask about the writes of their shards. A node is not returned again until askWitness() has asked it.
+// takeWitnesses returns the nodes to ask whether their shards accept writes. A node is not returned again until askWitness() has asked
+// it.
 func (v *Inventory) takeWitnesses() (nodes []record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

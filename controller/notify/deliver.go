@@ -181,8 +181,8 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 	return time.Now().Add(e.backoff.Next()), nil
 }
 
-// sendStandalone makes one attempt to send an event that belongs to no run. The kind, such as "schedule", and the name in "about" are for the log.
-// It returns true if no retry is needed.
+// sendStandalone makes one attempt to send an event that belongs to no run. The kind, such as "schedule", and the name in "about" are
+// for the log. It returns true if no retry is needed.
 func (n *Notifier) sendStandalone(ctx context.Context, name, kind, about string, at time.Time, build func(*hook, *receiver) (message, error)) bool {
 	q, old := n.queue(name), n.clock.Now().Sub(at) >= GiveUpAfter
 	if q == nil {

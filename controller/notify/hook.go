@@ -61,7 +61,7 @@ type hook struct {
 	mu     sync.Mutex // held while the files are read
 	last   *receiver  // the most recent valid contents of the files
 	failed string     // the error from the last read of the files, or ""
-	gone   string     // the URL that answered 410 Gone: nothing more is sent there
+	gone   string     // the URL that answered 410 Gone: nothing more is sent to that URL
 }
 
 func newHook(given Hook, log hclog.Logger) (*hook, error) {

@@ -1,8 +1,8 @@
 // Package notify sends run events to hooks, such as a chat or a pager.
 //
 // Each commit stores, along with its events, a record.Delivery for every hook that should receive them. The leader sends a run's
-// events to each hook in order, and advances the delivery after each event. A new leader continues from there. So a hook gets every
-// event at least once, and may get the last event twice with the same id. An idle notifier does not query the store.
+// events to each hook in order, and advances the delivery after each event. A new leader continues from the stored delivery. So a hook
+// gets every event at least once, and may get the last event twice with the same id. An idle notifier does not query the store.
 package notify
 
 import (

@@ -23,7 +23,8 @@ func (n *Notifier) OutageHooks(cluster string) (hooks []string) {
 	return hooks
 }
 
-// TellOutage is TellSchedule for the beginning or the end of an outage.
+// TellOutage makes one attempt to send the beginning or the end of an outage to a hook. Like TellSchedule, it returns true if no retry is
+// needed.
 func (n *Notifier) TellOutage(ctx context.Context, name, cluster string, e record.Event) bool {
 	return n.sendStandalone(ctx, name, "cluster", cluster, e.TS, func(h *hook, to *receiver) (message, error) {
 		return h.outageMessage(to, cluster, text.ForOutageEvent(e), n.term.Installation, n.config.URL)

@@ -242,7 +242,8 @@ func (e *stepper) attemptFailed(n *ledger.Node) {
 	}
 }
 
-// stepPostponed sends a node back to the safety checks before its step. The node waits there until its facts let the step begin.
+// stepPostponed sends a node back to the safety checks before its step. The node waits at those checks until its facts let the step
+// begin.
 // If a command has postponed the step, no fact shows the reason, so the node first waits for postponedPause.
 func (e *stepper) stepPostponed(n *ledger.Node) {
 	e.ledger.CountPostponed(n)

@@ -50,7 +50,7 @@ func (e *stager) wanted() int {
 	return max(0, wanted)
 }
 
-// advanceGroup takes a batch through its life: it opens, its nodes enter and do their steps, their health is checked, and it closes.
+// advanceGroup advances a batch through its states: it opens, its nodes enter and do their steps, their health is checked, and it closes.
 func (e *stager) advanceGroup(g *group) bool {
 	switch {
 	case e.ledger.GroupRecord(g.Group).State == record.GroupIdle:
@@ -194,8 +194,8 @@ func (e *stager) awaitHolders(g *group, ids []string, holders map[string]reserva
 	}
 }
 
-// isBlocked reports whether another run still stands in the way of the batch that the group has chosen. The choice is void once one of its
-// nodes has left the stage, for example because an operator has forgotten the node.
+// isBlocked reports whether another run still blocks the batch that the group has chosen. The choice is discarded once one of its nodes
+// has left the stage, for example because an operator has forgotten the node.
 func (e *stager) isBlocked(g *group) bool {
 	hasLeft := func(n *ledger.Node) bool { return e.Records().PendingIn(n) != g.Group }
 	return e.view.AnyHeld(g.blocked) && !slices.ContainsFunc(e.ledger.Named(g.blocked), hasLeft)

@@ -111,7 +111,7 @@ func (e *core) reportPause(err *record.Error, data record.Document) {
 }
 
 // stopAsking cancels the requests for locks and facts, and unlocks the nodes that have not entered their batch.
-// Requests that check whether a node is gone stay open until the run has ended.
+// Requests that check whether a node is gone stay active until the run has ended.
 func (e *core) stopAsking() {
 	e.unlockUnused(e.ledger.DropChosen())
 	e.cycle.effects.WithdrawLocks = true

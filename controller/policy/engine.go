@@ -12,7 +12,7 @@
 //   - No step starts once the stage is over its failure budget, or the run is paused, cancelled or failed. Steps that undo
 //     or clean up still run.
 //   - A node leaves a final state only through a command, a rollback or a cleanup, or if it returns after its removal, does not stay
-//     healthy, or comes to need the restart or reboot for which it was skipped.
+//     healthy, or later needs the restart or reboot for which it was skipped.
 package policy
 
 import (
@@ -63,7 +63,8 @@ type Refused struct {
 // Engine advances one run. It is not safe for concurrent use. Drop it if one of its commits fails.
 //
 // The engine has four layers. From the bottom, they are core, stager, stepper and Engine. Each layer can use only the layers below it.
-// Only the ledger is stored. All other state lives in memory, and a new leader rebuilds it.
+// A stage or a batch is open from its start until its end. Only the ledger is stored. All other state lives in memory, and a new leader
+// rebuilds it.
 type Engine struct {
 	stepper
 	where  *playbook.Expr // nil if the run has no `where` filter

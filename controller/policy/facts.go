@@ -29,7 +29,7 @@ const (
 	ForGate                           // whether the nodes of a batch are healthy
 	ForStep                           // whether a step runs, and with which arguments
 	ForVerifying                      // whether a node is healthy after an UNKNOWN step
-	ForRemoval                        // whether a node without an etcd key is still there
+	ForRemoval                        // whether the agent of a node without an etcd key still answers
 	ForSubset                         // which new nodes match the run's `where`
 	ForEffect                         // whether a step has taken effect
 	ForStatus                         // whether the nodes that block the run are still down
@@ -79,7 +79,8 @@ func (e *core) stageKey(purpose FactPurpose, g *group) FactKey {
 	return key
 }
 
-// factRequests are the open requests and their answers. An answer lasts for one Apply, so every decision is made on fresh facts.
+// factRequests holds the active requests for facts, and their answers. An answer lasts for one Apply, so every decision is made on fresh
+// facts.
 type factRequests struct {
 	effects *Effects
 	open    map[FactKey]FactRequest
@@ -101,7 +102,7 @@ func (f *factRequests) begin(postponed []*ledger.Node) {
 }
 
 // ask returns the facts for a key if they arrived with the current call to Engine.Apply. Otherwise it returns nil, and requests
-// the facts unless a request is already open.
+// the facts unless a request is already active.
 func (f *factRequests) ask(key FactKey, every time.Duration, all bool, nodes ...string) *choose.Facts {
 	return f.askBy(false, key, every, all, nodes...)
 }
@@ -123,7 +124,7 @@ func (f *factRequests) askBy(due bool, key FactKey, every time.Duration, all boo
 	return nil
 }
 
-// askRecent requests the facts of all nodes with FactRequest.Recent, unless they have arrived or a request is open.
+// askRecent requests the facts of all nodes with FactRequest.Recent, unless they have arrived or a request is active.
 func (f *factRequests) askRecent(key FactKey) {
 	if f.answers[key] == nil && !f.isOpen(key) {
 		f.send(FactRequest{Key: key, All: true, Every: factsEvery, Recent: true})
@@ -146,7 +147,7 @@ func (f *factRequests) awaits(key FactKey, id int64) bool {
 	return f.isOpen(key) && f.open[key].ID == id
 }
 
-// dropAnswer drops an answer but keeps its request open. The next decision with this key waits for a new answer.
+// dropAnswer drops an answer but keeps its request active. The next decision with this key waits for a new answer.
 func (f *factRequests) dropAnswer(key FactKey) { delete(f.answers, key) }
 
 // cancel closes a request and drops its answer. An answer can exist without a request, because processing its facts may close the request.
@@ -163,7 +164,7 @@ func (f *factRequests) cancel(key FactKey) {
 	}
 }
 
-// renew reissues all open requests with new IDs, so that answers still in flight are ignored.
+// renew reissues all active requests with new IDs, so that answers still in flight are ignored.
 func (f *factRequests) renew() {
 	for _, r := range slices.SortedFunc(maps.Values(f.open), func(a, b FactRequest) int { return cmp.Compare(a.ID, b.ID) }) {
 		f.cancel(r.Key)
@@ -190,7 +191,7 @@ func (e *Engine) onFacts(in Facts) {
 	if !e.facts.awaits(in.Key, in.ID) {
 		return
 	}
-	if in.Key.Purpose == ForWrites { // the leader has weighed the answer; a slow one must not replace newer facts that decisions depend on
+	if in.Key.Purpose == ForWrites { // the inventory has already evaluated the answer; a slow answer must not replace newer facts that decisions depend on
 		return
 	}
 	seen := e.observe(in)

@@ -50,7 +50,7 @@ func (e *Engine) runFinalCheck() bool {
 	return e.takeLateNodes(seen) || e.closePass()
 }
 
-// takeLateNodes begins a pass for the nodes that have come to need the run, and reports whether there are any.
+// takeLateNodes begins a pass for the skipped nodes that now need a restart or a reboot, and reports whether there are any.
 func (e *Engine) takeLateNodes(seen *choose.Facts) bool {
 	stage, late := choose.LateNodes(e.view, seen)
 	if len(late) == 0 {

@@ -35,7 +35,7 @@ func (e *Engine) awaitedDisconnected() map[*ledger.Node]string {
 	}
 	all, asked := false, map[string]bool{}
 	for key, request := range e.facts.open {
-		if key.Purpose == ForWrites { // that poll runs beside the work
+		if key.Purpose == ForWrites { // that poll runs in the background, and no step waits for it
 			continue
 		}
 		all = all || request.All

@@ -43,7 +43,7 @@ func (e *Engine) updateFacts(facts []record.Node, update func(*ledger.Node, *rec
 }
 
 // updateStatus applies the result of a status check. Only a node's key changes the agent's address: the result of a slow check has the
-// address from before that check, and an action that went back there would stay unsettled for ever.
+// address from before that check, and an action that was resent to that old address would stay unsettled for ever.
 func (e *Engine) updateStatus(n *ledger.Node, fact *record.Node) {
 	if known := n.Fact.AgentURL; known != "" && fact.AgentURL != "" && fact.AgentURL != known {
 		fact = new(*fact) // other runs share the result
@@ -52,7 +52,8 @@ func (e *Engine) updateStatus(n *ledger.Node, fact *record.Node) {
 	e.updateFact(n, fact)
 }
 
-// updateFact applies new facts from a node's etcd key or agent. If the agent's address has changed, the node's action is resent there.
+// updateFact applies new facts from a node's etcd key or agent. If the agent's address has changed, the node's action is resent to the
+// new address.
 func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	old := n.Fact
 	if fact.Disabled && !old.Disabled && !e.ledger.Ended() {

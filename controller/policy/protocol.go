@@ -25,7 +25,7 @@ type Tick struct{}
 // all other inputs of its Apply.
 type Stalled struct{ For time.Duration }
 
-// Writes has the writes of all shards of the cluster, by ID. It is nil if no node has a driver.
+// Writes reports for each shard of the cluster whether it accepts writes, by shard ID. It is nil if no node has a driver.
 type Writes map[string]outage.Shard
 
 // Admit lets a queued run begin.
@@ -81,8 +81,9 @@ type AgentSilent struct{ Node, Reason string }
 // AgentAnswers reports that a silent agent answers again.
 type AgentAnswers struct{ Node string }
 
-// Disconnected replaces the nodes whose agents have lost their replica and have not moved, with the reason for each. Requests to them
-// stall until they move or their keys expire. The input changes only the wait that the run shows, and starts no deadline.
+// Disconnected replaces the nodes whose agents have lost the tunnel to their replica and have not reconnected, with the reason for each.
+// Requests to them stall until they reconnect or their keys expire. The input changes only the wait that the run shows, and starts no
+// deadline.
 type Disconnected map[string]string
 
 // ActionWaits reports what a running action waits for on its node. Why is "" if it no longer waits.

@@ -310,7 +310,8 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	return nil
 }
 
-// startPrepared saves the prepared actions that may still start, and adds them to the effects. It reports whether nodes need attention again.
+// startPrepared saves the prepared actions that may still start, and adds them to the effects. It reports whether nodes have to be
+// processed again.
 func (e *stepper) startPrepared() bool {
 	e.cycle.effects.StartActions = slices.Grow(e.cycle.effects.StartActions, len(e.cycle.starts))
 	for _, s := range e.cycle.starts {

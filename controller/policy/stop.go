@@ -19,8 +19,8 @@ var stopKey = FactKey{Purpose: ForStop}
 
 // stops is the engine's in-memory state about the nodes at their stop step.
 type stops struct {
-	asked    map[*ledger.Node]bool // the waiting nodes; false if the open request does not cover the node
-	answered bool                  // true if the open request has been answered at least once
+	asked    map[*ledger.Node]bool // the waiting nodes; false if the active request does not cover the node
+	answered bool                  // true if the active request has been answered at least once
 	locked   map[string]reservation.Holder
 	cleared  map[*ledger.Node]*choose.Facts // the nodes that passed the safety checks in this Apply, with the facts that were checked
 	// lifted is a wait that ended when the run exited maintenance. If the same wait recurs, it keeps its deadline.
@@ -190,7 +190,7 @@ func (e *stepper) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
 	return err == nil && runs
 }
 
-// askStops keeps polling facts for the given nodes. If a node arrived after the open request was made, askStops makes a new request,
+// askStops keeps polling facts for the given nodes. If a node arrived after the active request was made, askStops makes a new request,
 // because the facts must be newer than the node's previous step.
 func (e *stepper) askStops(nodes []*ledger.Node) {
 	s, all := &e.stops, choose.StopAsksAll(e.view)

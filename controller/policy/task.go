@@ -17,7 +17,7 @@ const taskFactsEvery = time.Second
 
 var taskKey = FactKey{Purpose: ForMaintenance}
 
-// advanceTasks assigns maintenance tasks to the given nodes, and advances each open task by one transition.
+// advanceTasks assigns maintenance tasks to the given nodes, and advances each unfinished task by one transition.
 func (e *stepper) advanceTasks(next []*ledger.Node) (moved bool) {
 	first := record.TaskReady
 	if e.ledger.Spec.Maintenance.IsOn() != nil && e.ledger.MaintenanceIs(record.MaintenanceEntering) {

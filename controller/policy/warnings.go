@@ -64,7 +64,7 @@ func noSpareCopies(stage string, tight []choose.Tight) (warnings []record.Error)
 	return warnings
 }
 
-// Met is a caveat that applies to a run, with all nodes that report the same code and message.
+// Met is a caveat whose condition a run meets, with all nodes that report the same code and message.
 type Met struct {
 	record.Caveat
 	Nodes []string

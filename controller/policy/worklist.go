@@ -9,7 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// worklist lists the nodes that need attention now. Apply visits only these nodes, so its cost does not grow with the size of the run.
+// worklist holds the nodes that the engine has to process now. Apply visits only these nodes, so its cost does not grow with the size of
+// the run.
 type worklist struct {
 	due       []*ledger.Node
 	ready     []*ledger.Node       // nodes that may have a step to start
@@ -51,7 +52,7 @@ func (a *worklist) nextReady() *ledger.Node {
 	return n
 }
 
-// timers holds the nodes that need attention later, as a heap with the earliest first.
+// timers holds the nodes that the engine has to process later, as a heap with the earliest first.
 type timers struct {
 	heap  []timer
 	place ledger.PerNode[int] // the node's index in heap plus 1, or 0 if it has no timer
@@ -145,7 +146,7 @@ func (a *alarm) add(deadline *time.Time) {
 	}
 }
 
-// nodeDeadline returns the time at which a node needs attention, or nil.
+// nodeDeadline returns the time at which the engine has to process a node again, or nil.
 func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 	next := alarm{now: e.ledger.Now}
 	if n.Acts() {

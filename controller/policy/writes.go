@@ -26,7 +26,7 @@ const (
 type writesWatch struct {
 	shards Writes
 	polled []*ledger.Node
-	// The shards are judged again when something has changed, and otherwise at most once per writesEvery.
+	// The shards are evaluated again when something has changed, and otherwise at most once per writesEvery.
 	changed  bool
 	judgedAt time.Time
 	// acted is the node whose action has ended last, and settled is writesSettle after that end.
@@ -36,8 +36,8 @@ type writesWatch struct {
 
 func (e *stepper) onWrites(shards Writes) { e.writes.shards, e.writes.changed = shards, true }
 
-// noteWriteShard has the writes judged again if a node's new facts can change which shards the run watches. The state of such a shard
-// may have arrived before these facts, and the leader does not send it twice.
+// noteWriteShard schedules a new evaluation of the writes if a node's new facts can change which shards the run watches. The state of
+// such a shard may have arrived before these facts, and the leader does not send it twice.
 func (e *stepper) noteWriteShard(old, fact *record.Node) {
 	if w := &e.writes; w.shards != nil && !w.changed {
 		w.changed = old.InWriteShard() != fact.InWriteShard() || old.WriteShard() != fact.WriteShard() ||
@@ -93,7 +93,7 @@ func (e *stepper) noteHandOver(n *ledger.Node) {
 	e.ledger.SetHandOver(n, a, result)
 }
 
-// awaitsWrites reports whether the run has to delay its end, to tell the state of writes after its last action. For example, a
+// awaitsWrites reports whether the run has to delay its end, to report the state of writes after its last action. For example, a
 // cancelled hand-over has resumed writes, but no poll has shown that yet.
 func (e *stepper) awaitsWrites() bool {
 	w := &e.writes
@@ -101,7 +101,7 @@ func (e *stepper) awaitsWrites() bool {
 	return w.acted != nil && !e.ledger.Due(w.settled) && (len(e.ledger.Run.Writes.Down()) > 0 || w.acted.LastAction().State != record.ActionDone)
 }
 
-// watchWrites updates the run's record, and keeps the polls open.
+// watchWrites updates the run's record, and keeps polling the shards.
 func (e *stepper) watchWrites() {
 	w := &e.writes
 	if w.changed || len(e.cycle.effects.StartActions) > 0 || len(e.ledger.Run.Writes.Down()) > 0 || e.ledger.Now.Sub(w.judgedAt) >= writesEvery {
@@ -151,7 +151,7 @@ func (e *stepper) judgeWrites() {
 	w.polled = polled
 }
 
-// writesDeadlines returns the times at which the run has to judge its writes again. Each may be nil.
+// writesDeadlines returns the times at which the run has to evaluate the state of writes again. Each may be nil.
 func (e *stepper) writesDeadlines() (deadlines []*time.Time) {
 	if e.writes.shards == nil || e.ledger.Ended() {
 		return nil

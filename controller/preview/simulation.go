@@ -1,4 +1,8 @@
-// Package preview computes what a run would do: its record.Plan. It runs the real engine over a run that is never stored.
+// Package preview simulates a run. It answers which stages, batches and steps the run would go through, as a record.Plan. To find out, it
+// runs the real engine over a run that is never stored.
+//
+// It does no I/O: package planner supplies the facts and completes the plan. It knows neither what a restart does to a server (see
+// package restartimpact) nor when schedules start runs (see package agenda).
 //
 // The simulation assumes that facts never change, every action succeeds, every guard and health check passes, every window is open,
 // and every approval is given. Locks are granted up to the cluster's max_unavailable, as if no node were down.
@@ -32,7 +36,7 @@ type Simulation struct {
 	draft   *draft
 	now     time.Time
 	effects policy.Effects
-	asked   []policy.FactRequest // the open requests
+	asked   []policy.FactRequest // the active requests for facts
 	due     []policy.FactRequest // the requests to answer in the next step
 	started []policy.ActionOrder // actions that have not ended
 	locked  map[string]bool

@@ -65,7 +65,7 @@ type Answer struct {
 // Holder is a run that has locked a node, or asked for it earlier.
 type Holder struct {
 	RunID string
-	// Unsettled is true if the run is done with the node, but one of its actions may still be running there.
+	// Unsettled is true if the run is done with the node, but one of its actions may still be running on the node.
 	Unsettled bool
 	// Ahead is true if this run has priority over the requesting run. Either it began while the requesting run waited for a window or
 	// a freeze, or one of the two runs is a hold.

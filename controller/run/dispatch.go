@@ -45,7 +45,7 @@ const (
 	maxBackoff = 5 * time.Second
 )
 
-// The error codes of package wire must equal those of package record, because the engine knows only the latter. If a code
+// The error codes of package wire must equal those of package record, because the engine knows only package record. If a code
 // differs, this map has a duplicate key and does not compile.
 var _ = map[bool]struct{}{
 	false: {},
@@ -95,7 +95,7 @@ type dispatcher struct {
 	backoff  *retry.Backoff
 }
 
-// Start works in the background until the action's outcome is reported or ctx ends, and then calls done().
+// Start runs in the background until the action's outcome is reported or ctx ends, and then calls done().
 //
 // The first request waits in the limiter without a goroutine. An action that ends within that request never needs its own
 // goroutine.

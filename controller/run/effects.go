@@ -58,8 +58,8 @@ func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bo
 }
 
 // lock returns the answers to lock requests. The answers overtake the mailbox, so the current holds go with them. Otherwise a rollback
-// could open its batch and enter maintenance before it learns of a hold. An empty list is left to the mailbox: it is reliable only
-// once the open batch keeps new holds out.
+// could open its batch and enter maintenance before it is told of a hold. An empty list is left to the mailbox: it is reliable only once
+// the open batch keeps new holds out.
 func (r *Runner) lock(requests []policy.LockRequest) (answers []policy.Input) {
 	if len(requests) == 0 {
 		return nil

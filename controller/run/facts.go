@@ -72,7 +72,7 @@ func (r *Runner) pollAll(ctx context.Context, share *cluster.Share, reuse bool, 
 	return seen
 }
 
-// fullPoll is what the inventory does not remember of a poll of all nodes.
+// fullPoll holds the parts of a poll of all nodes that the inventory does not cache.
 type fullPoll struct {
 	began  time.Time
 	silent map[string]record.Node

@@ -142,12 +142,12 @@ func (m *mailbox) Holds(holds []*record.Hold) {
 	m.merge(func(w *merged) { w.holds = new(policy.Holds(holds)) })
 }
 
-// WritesChanged tells the run the writes of its cluster's shards.
+// WritesChanged tells the run whether its cluster's shards accept writes.
 func (r *Runner) WritesChanged(shards policy.Writes) {
 	r.mailbox.merge(func(w *merged) { w.writes = shards })
 }
 
-// Disconnected tells the run which agents have lost their replica.
+// Disconnected tells the run which agents have lost the tunnel to their replica.
 func (r *Runner) Disconnected(reasons map[string]string) {
 	r.mailbox.merge(func(w *merged) { w.disconnected = new(policy.Disconnected(reasons)) })
 }

@@ -24,10 +24,11 @@ import (
 )
 
 const (
-	// A cluster is judged after each change. Time alone can make a finding too, so it is also judged once per tick while a problem is
-	// pending or work is under way, and otherwise after one of the longer intervals.
+	// A cluster is evaluated after each change. The passing of time can cause a finding too, so a cluster is also evaluated once per tick
+	// while a problem is pending or work is under way, and otherwise after one of the longer intervals.
 	tick, withProblems, withoutProblems = time.Second, 5 * time.Second, time.Minute
-	// A cluster with more than largeCluster nodes rests after it was judged, so that judging takes a small share of the leader's time.
+	// A cluster with more than largeCluster nodes is not evaluated again for a while, so that evaluations take a small share of the leader's
+	// time.
 	largeCluster, restPerNode = 500, 200 * time.Microsecond
 	// saveMax limits the conditions in one write.
 	saveMax = 100

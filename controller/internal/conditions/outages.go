@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// shortestPause is the shortest outage in the history. The leader may need that long to hear that one node's report is wrong.
+	// shortestPause is the shortest outage in the history. The leader may need that long to detect that one node's report is wrong.
 	shortestPause = 2 * time.Second
 	// afterWork is how long after work on a node a pause may still be due to that work, because its report can be one status check late.
 	afterWork = 6 * time.Second
-	// maxUnsent limits the events that wait in one condition. The oldest are dropped, so a hook still learns the latest state.
+	// maxUnsent limits the events that wait in one condition. The oldest are dropped, so a hook still receives the latest state.
 	maxUnsent = 1000
 	// maxSendDelay is the longest delay before a hook that has failed is tried again.
 	maxSendDelay = time.Minute

@@ -160,7 +160,7 @@ func (all primaries) update(before, now *record.Node) (changes []change) {
 				rival = c.From
 			}
 			changes = append(changes, c)
-		case other && !former.lost && last[shard] == role: // a former primary has returned, and has yet to learn of its successor
+		case other && !former.lost && last[shard] == role: // a former primary has returned, and has not detected its successor yet
 			continue
 		case other && !former.lost:
 			former.shared = true

@@ -138,7 +138,7 @@ func (e *entry) stored() record.HistoryEntry {
 	return stored
 }
 
-// rivalries returns the recent entries about a new primary beside the given node.
+// rivalries returns the recent entries about a new primary that appeared while the given node still reported that role.
 func (all *entries) rivalries(node record.NodeKey) (found []*entry) {
 	for _, e := range all.recent[topic{cluster: node.Cluster, kind: record.HistoryPrimary}] {
 		if e.rivalIn != nil && e.From == node.Node {

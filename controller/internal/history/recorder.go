@@ -71,7 +71,7 @@ func New(config Config) *Recorder {
 		earlyRivals: map[record.NodeKey][]int{}, failed: map[record.NodeKey]bool{}, awaited: map[record.NodeKey]*record.Node{}}
 }
 
-// Know takes note of a node that an earlier leader has stored.
+// Know initializes the state of a node from the record that an earlier leader has stored.
 func (r *Recorder) Know(n *record.Node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -159,7 +159,7 @@ func (r *Recorder) add(c change) {
 	case record.HistoryVersion:
 		c.Late = c.Late && !takesOut
 	case record.HistoryRole:
-		if runID != "" && c.From == record.RolePrimary { // the entry about the successor says it all
+		if runID != "" && c.From == record.RolePrimary { // the entry about the successor already covers this change
 			return
 		}
 	}

@@ -9,11 +9,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxListed limits the holds, the nodes with other work, and the nodes with objections that a plan lists.
+// maxListed limits the holds, the nodes with other work, and the nodes that are unsafe to stop that a plan lists.
 const maxListed = 8
 
-// unsafeToStop names the nodes that a plan may stop, and that object to a stop now. A primary that only has to hand over first has no
-// objection that would make the run wait.
+// unsafeToStop lists the nodes that a plan may stop, and that currently report that a stop is unsafe. It omits a primary that only has to
+// hand over its role first, because the run would not wait for that primary.
 func unsafeToStop(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
 	for i := range known {
 		n := &known[i]

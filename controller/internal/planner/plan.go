@@ -1,5 +1,8 @@
-// Package plan reports what a requested or an open run would do. It collects the current state of the cluster, simulates the run
-// with package preview, and adds warnings.
+// Package planner assembles the plan that `replictl plan` shows, for a requested run or for the rest of an existing run. It reads the
+// current state of the cluster, and adds warnings, holds and freezes to the predictions of two other packages.
+//
+// Package preview simulates the run's batches, and package restartimpact says what the restarts would do to the servers. A plan covers
+// one run. For the future starts of schedules, see package agenda.
 package planner
 
 import (

@@ -54,7 +54,7 @@ func unseenRoles(spec *playbook.Spec, known []record.Node) []record.Error {
 }
 
 // primaryFirst warns if a stage takes a primary out of service in its first batch, ahead of nodes with other roles. Only the
-// first such stage is reported. A primary whose restart is its cure goes first on purpose.
+// first such stage is reported. A primary that stays unhealthy until it is restarted goes first on purpose.
 func primaryFirst(plan *record.Plan, spec *playbook.Spec, known []record.Node) []record.Error {
 	if plan.Params[record.ParamPrimaryFirst] == true {
 		return nil

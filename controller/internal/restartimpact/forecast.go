@@ -1,5 +1,7 @@
-// Package forecast combines the agents' predictions of a restart. It says which settings a run would change, and which servers
-// would not come back well.
+// Package restartimpact answers what a restart would do to each server: which settings would change, and whether the server would lose
+// data or fail to start. It asks the agents, and combines their predictions into a record.Forecast. A predicted harm can refuse a run.
+//
+// It simulates neither a run (see package preview) nor schedules (see package agenda). Package planner puts its result into a plan.
 package restartimpact
 
 import (
@@ -36,7 +38,7 @@ func Ask(ctx context.Context, a agents, nodes []record.Node) map[string]*record.
 	return reports
 }
 
-// WhyNotAsked says why a request that needs a feature of the agent would be in vain, or returns "".
+// WhyNotAsked says why a request that needs a feature of the agent cannot succeed, or returns "".
 func WhyNotAsked(n *record.Node, feature string) string {
 	switch {
 	case !n.Present || n.Disabled || n.Status == record.StatusUnreachable:
@@ -76,7 +78,8 @@ type finding struct {
 	record.Harm
 }
 
-// ForRun asks the agents what the run would do. The argument restarted contains the IDs of the known nodes that the run may stop.
+// ForRun asks the agents what the run's restarts would do. The argument restarted contains the IDs of the known nodes that the run may
+// stop.
 func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node, restarted map[string]bool) Result {
 	var targets, others []record.Node
 	for _, n := range known {

@@ -102,7 +102,7 @@ func (p *Pool) Members(cluster string, complete bool, present []record.Node, gon
 	}
 }
 
-// WritesChanged tells the runs of a cluster the writes of its shards.
+// WritesChanged tells the runs of a cluster whether its shards accept writes.
 func (p *Pool) WritesChanged(cluster string, shards map[string]outage.Shard) {
 	for _, r := range p.All() {
 		if r.Cluster() == cluster && !r.IsCampaign() {
@@ -111,7 +111,7 @@ func (p *Pool) WritesChanged(cluster string, shards map[string]outage.Shard) {
 	}
 }
 
-// Disconnected tells the runs of a cluster which agents have lost their replica.
+// Disconnected tells the runs of a cluster which agents have lost the tunnel to their replica.
 func (p *Pool) Disconnected(cluster string, reasons map[string]string) {
 	for _, r := range p.All() {
 		if r.Cluster() == cluster && !r.IsCampaign() {

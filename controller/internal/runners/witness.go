@@ -33,13 +33,13 @@ type note struct {
 	RestoredIn int64 `json:"restored_in,omitempty"`
 }
 
-// MovedNote returns a note that no store can satisfy, so that its next reader detects a restore.
+// MovedNote returns a note that matches no store, so that its next reader detects a restore.
 func MovedNote(installation string) []byte {
 	raw, _ := json.Marshal(note{Installation: installation, RestoredIn: store.MaxTerm}) // cannot fail for a string and a number
 	return raw
 }
 
-// noteStore keeps a few bytes outside the primary store.
+// noteStore stores the note outside the primary store.
 type noteStore interface {
 	Read(ctx context.Context) ([]byte, error)
 	Write(ctx context.Context, note []byte) error

@@ -35,7 +35,7 @@ func pendingNotifications(schedule *record.Schedule) []notification {
 }
 
 // notifyHooks sends the results of a schedule to hooks until none is pending. Delivery is at least once, because the pending
-// hooks are stored with each result and a new leader continues from there.
+// hooks are stored with each result and a new leader continues with those hooks.
 func (s *Scheduler) notifyHooks(ctx context.Context, entry *scheduled) error {
 	backoff := retry.New(minNotifyDelay, maxNotifyDelay)
 	for {

@@ -148,12 +148,12 @@ func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
 	return nil
 }
 
-// shardBlocker returns the split, the pending failover or the outage of writes that keeps the current stage from touching a node, or nil.
+// shardBlocker returns the split, the pending failover or the write outage that keeps the current stage from touching a node, or nil.
 func (v *View) shardBlocker(n *ledger.Node) *shortage {
 	return cmp.Or(v.splitBlocker(n), v.failoverBlocker(n), v.outageBlocker(n))
 }
 
-// canRepairByRestart reports whether the current stage would cure a node by stopping it, and can do so now without any risk.
+// canRepairByRestart reports whether the current stage would repair a node by restarting it, and whether the safety rules allow that now.
 func canRepairByRestart(v *View, g *ledger.Group, n *ledger.Node) bool {
 	if !n.Fact.RestartCures() || !defaultLimitApplies(v.Records) || !stopsNode(v.StageSpec().Steps, &n.Fact) || n.Fact.UnsafeToStop != "" {
 		return false

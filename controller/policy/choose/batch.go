@@ -25,7 +25,7 @@ const (
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
 	NodesReady                         // at least one of the next nodes is ready, and none of them has timed out
 	Spared                             // the safety rules (`limit`, `copies`, `failover`, `split`) allow the first selected node
-	NotHeld                            // no other run is known to work on the selected nodes
+	NotHeld                            // no other run is known to have locked the selected nodes for a batch
 	AllMet
 )
 
@@ -135,8 +135,8 @@ func (b *batch) statusChecked() Outcome {
 	return Open
 }
 
-// stillHealthy blocks all pending nodes except those that this run has left down. The nodes that have passed may be unhealthy for that
-// very reason, as replicas are whose primary did not start.
+// stillHealthy blocks all pending nodes except those that this run has left down. Such a node may be the reason why the nodes that have
+// passed are unhealthy. For example, replicas are unhealthy if their primary did not start.
 func (b *batch) stillHealthy() Outcome {
 	r := b.view.Records
 	b.eligible = b.view.Pending(b.group)
@@ -228,7 +228,8 @@ func (v *View) AllLocked(nodes []*ledger.Node) bool {
 	return !slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return !v.Locked[n] })
 }
 
-// AnyHeld reports whether another run is known to work on one of the nodes.
+// AnyHeld reports whether another run is known to have locked one of the nodes for a batch. "Held" here means locked by any run, not only
+// by a hold.
 func (v *View) AnyHeld(ids []string) bool {
 	return len(v.Holders) > 0 && slices.ContainsFunc(ids, func(id string) bool { return lockedForBatch(v.Holders, id) })
 }

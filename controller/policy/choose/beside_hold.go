@@ -9,10 +9,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A rollback or a cleanup does not wait for nodes that are down, because it may be their cure. A hold is different: its holder was told
+// A rollback or a cleanup does not wait for nodes that are down, because it may repair them. A hold is different: its holder was told
 // that the cluster can spare the node. So neither pass stops a serving node whose shard would lack copies because of a hold.
 
-// holdRuleApplies reports whether that rule applies to the current stage.
+// holdRuleApplies reports whether the rule at the top of this file applies to the current stage.
 func holdRuleApplies(v *View) bool {
 	return v.Pass.AfterOutcome() && !v.Simulated && !v.Run.Overrides(record.RuleCopies)
 }
@@ -24,8 +24,8 @@ func stopsAfterOutcome(v *View, n *ledger.Node) bool {
 	return holdRuleApplies(v) && serves(n) && (stopsNode(stage.Steps, &n.Fact) || v.Pass.Kind == record.PassRollback && MayStopNode(stage, &n.Fact))
 }
 
-// withHeld returns the locked nodes together with the held nodes, if the rule applies. The argument may already have a hold that the
-// run has not heard of yet.
+// withHeld returns the locked nodes together with the held nodes, if holdRuleApplies is true. The locked nodes may already include a hold
+// that has not been reported to the run yet.
 func withHeld(v *View, locked map[string]reservation.Holder) map[string]reservation.Holder {
 	if !holdRuleApplies(v) || len(v.Holds) == 0 {
 		return locked

@@ -8,9 +8,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// WritesEvidence is the latest word of one node on the writes of its shard.
+// WritesEvidence is a node's latest report on whether its shard accepts writes.
 //
-// Deprecated: the leader weighs the reports, and runs take its result.
+// Deprecated: the leader evaluates the reports, and runs use its result.
 type WritesEvidence struct {
 	Report    *record.WritesReport
 	At        time.Time

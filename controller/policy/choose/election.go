@@ -21,7 +21,7 @@ func CallsElection(v *View, n *ledger.Node) bool {
 }
 
 // electingNodes returns the nodes whose hand-overs have begun, and are not known to be over. A node keeps its turn between two attempts,
-// because an election goes on when its agent dies.
+// because an election continues even if the node's agent dies.
 func electingNodes(v *View) []*ledger.Node {
 	return slices.DeleteFunc(v.Members(), func(n *ledger.Node) bool {
 		step, last := v.Step(n), n.LastActionOf(n.LastEntry())

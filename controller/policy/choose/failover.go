@@ -21,8 +21,8 @@ const FailoverTimeout = 2 * time.Minute
 type failovers struct {
 	unreplaced []*ledger.Node
 	awaited    map[string]*ledger.Node // the primaries whose failover the run waits for, by shard
-	// mayHaveLed lists further shards of a dead primary that shares its own shard with no live node. The name in its last report may
-	// be wrong, for example because the server died between two queries of its probe.
+	// mayHaveLed lists other shards that a dead primary may have led, if no live node has a copy of its reported shard. The shard name in
+	// its last report may be wrong, for example because the server died between two queries of its probe.
 	mayHaveLed map[*ledger.Node][]string
 }
 

@@ -8,7 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// maxLatePasses limits how often a run goes back for nodes that have come to need it, because each pass adds to the run's record.
+// maxLatePasses limits how often a run starts another pass for skipped nodes that now need a restart or a reboot, because each pass adds
+// to the run's record.
 const maxLatePasses = 10
 
 func hasFinalCheck(v *View) bool { return v.Spec.FinalCheck > 0 && !v.Simulated }

@@ -125,7 +125,8 @@ func anyHold(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) 
 // decides how long to wait. Other runs wait as long as a node is held, because an overdue hold already alerts an operator.
 func WaitsWithoutTimeout(r *ledger.Records) bool { return anyHold(r) }
 
-// Unbroken reports whether the run is in maintenance, is about to enter it, or is in stages that run together. No hold is granted then.
+// Unbroken reports whether the run must not be interrupted by a hold. That is the case if the run is in maintenance, is about to enter
+// it, or is in stages that run together.
 func Unbroken(r *ledger.Records) bool {
 	if r.Ended() {
 		return false
@@ -190,8 +191,7 @@ func withBlockingHold(r *ledger.Records, w *record.Wait) *record.Wait {
 	return &shown
 }
 
-// withBlockedRun adds to the wait of a hold that a rollback waits for this hold, so that the two may be waiting for each other. The wait
-// may be nil.
+// withBlockedRun marks the wait of a hold if a rollback is waiting for that hold, because the two may be deadlocked. The wait may be nil.
 func withBlockedRun(v *View, w *record.Wait) *record.Wait {
 	if w == nil || v.BlockedRollback == "" || v.Run.Hold.Is(record.HoldGranted) || v.Ending() || v.Ended() || w.OnlySettles() {
 		return w

@@ -7,11 +7,12 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A playbook with final_check answers for the shards that took writes when its run began. If such a shard takes none now, the run may be
-// the cause. So it stops no further node of that shard, and does not end DONE. A shard whose writes were down from the start is exempt,
-// because the run may be its cure.
+// A playbook with final_check is responsible for the shards that accepted writes when its run began. If such a shard accepts none now,
+// the run may be the cause. So the run stops no further node of that shard, and does not end DONE. A shard whose writes were down from
+// the start is exempt, because the run may repair it.
 
-// WritableNodes returns the nodes of the shards that take writes in a status check of all nodes. It omits the nodes that are marked already.
+// WritableNodes returns the nodes of the shards that take writes in a status check of all nodes. It omits the nodes that already have
+// TookWrites set.
 func WritableNodes(r *ledger.Records, seen *Facts) []*ledger.Node {
 	up := map[string]bool{}
 	for _, n := range r.Nodes {

@@ -203,8 +203,8 @@ func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable 
 	return ready, unreachable
 }
 
-// sort returns the candidates in the order of their turns. A node whose restart is its cure goes first whatever order_by says, because
-// all other nodes would wait for its recovery in vain.
+// sort returns the candidates in the order of their turns. A node that stays unhealthy until it is restarted goes first regardless of
+// order_by. Otherwise all other nodes would wait for a recovery that cannot happen.
 func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []blockedNode, err error) {
 	at := slices.IndexFunc(queue, func(c candidate) bool { return canRepairByRestart(s.view, s.group, c.node) })
 	if at >= 0 {

@@ -10,8 +10,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Silence proves nothing. While an agent does not answer, the dangers in its last report still count, and the rest of that report is
-// unknown.
+// A missing response does not show that a problem has ended. While an agent does not answer, the risks in its last report, such as a
+// running backup, still count. The rest of that report is treated as unknown.
 
 // errNeedUnknown is the error of a condition that depends on what a node with a silent agent needs.
 var errNeedUnknown = fmt.Errorf("%w: only the node's agent can tell whether a restart or a reboot is needed", playbook.ErrAbsent)
@@ -39,8 +39,8 @@ func NeedUnknown(v *View, condition *playbook.Expr, n *ledger.Node, seen *Facts)
 	return nil
 }
 
-// StopsUnheard reports whether a node's step would take it out of service, although its agent has not answered the last check. The
-// agent would start that step on its return, whatever it finds then.
+// StopsUnheard reports whether a node's step would take it out of service, although its agent has not answered the last status check.
+// Once the agent is back, it would start that step regardless of the node's state.
 func StopsUnheard(v *View, n *ledger.Node) bool {
 	return n.Fact.Status == record.StatusUnreachable && !n.Fact.Disabled && v.SafeDefaults() && AtStop(v, n) && !v.Step(n).IsWait() && !NeedsNoAgent(v.Records, n)
 }

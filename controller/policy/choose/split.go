@@ -9,9 +9,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Each side of a split shard has writes that the other side lacks. A restart or a hand-over can make one side follow the other, and
-// so discard those writes. Only a person can choose the side that survives. Until then, a run stops no node of the cluster, because
-// the nodes of other shards may vote on the split shard.
+// A shard is split (split brain) if it accepts writes on several sides. Each side has writes that the other side lacks. A restart or a
+// hand-over can make one side follow the other, and so discard those writes. Only a person can choose the side that survives. Until then,
+// a run stops no node of the cluster, because the nodes of other shards may vote on the split shard.
 
 func findSplits(r *ledger.Records) []record.Split {
 	sides := map[string]*record.Side{}

@@ -6,8 +6,8 @@ import (
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 )
 
-// A stage with `spread` treats each data shard as a batch of one treats the whole cluster: only one copy is out at a time. A larger
-// batch therefore makes the run faster, and leaves every shard as many copies as before.
+// A stage with `spread` takes at most one copy of each data shard out of service at a time. A larger batch therefore makes the run
+// faster, but leaves every shard as many copies as `batch: 1` would.
 
 // dataShards returns the shards of a node that `spread` applies to. A node without shards is a copy of the whole cluster only if it
 // reports a role or a minimum of copies. Otherwise nothing shows that it depends on other nodes.

@@ -31,7 +31,7 @@ func AtStop(v *View, n *ledger.Node) bool {
 	if step.IsHold() {
 		return true
 	}
-	// A hand-over stops no node, but it waits in the same place. See obstacle.
+	// A hand-over stops no node, but it waits for the same checks. See otherWorkWait.
 	if step.HandsOver() {
 		return n.Fact.Postpones()
 	}
@@ -267,7 +267,7 @@ func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
 		(AwaitsRepair(wait) || cause == record.CauseFailover || cause == record.CauseUnsafeToStop || record.KeyUnsettled.Get(wait.Data))
 }
 
-// unsafeReasonData returns the data for a node's objection to a stop or a hand-over.
+// unsafeReasonData returns the data of a wait for a node that reports that a stop or a hand-over is unsafe.
 func unsafeReasonData(fact *record.Node, objection string) record.Document {
 	return record.Document{}.WithReason("why", objection, fact.Upkeep.Parts(objection))
 }
@@ -277,7 +277,8 @@ func workData(w record.OtherWork) record.Document {
 		record.KeyCause.Is(record.CauseOtherWork))
 }
 
-// otherWorkWait returns the wait for other work on a node, or for a hand-over that cannot begin. It returns nil if there is neither.
+// otherWorkWait returns the wait for other work on a node, such as a backup, or for a hand-over that cannot begin. It returns nil if
+// there is neither.
 func otherWorkWait(v *View, n *ledger.Node) *record.Wait {
 	upkeep, step := n.Fact.Upkeep, v.Step(n)
 	switch work := upkeep.AllOtherWork(); {

@@ -38,7 +38,7 @@ type TargetsVerdict struct {
 	Later []Meant
 }
 
-// Meant is a node and its fallback stage.
+// Meant pairs a node with its fallback stage: the stage that takes the node if no other stage does.
 type Meant struct {
 	Node  *ledger.Node
 	Stage string

@@ -7,10 +7,10 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A run believes what its first node shows. If a server comes back with a setting that nobody predicted, the next server will probably
-// do the same. So a person has to accept the change before that server stops, and its agent judges the harms with the value that was seen.
+// If a server restarts with a setting that its agent did not predict, the next server will probably do the same. So a person has to
+// accept the change before that server stops, and its agent checks for harms with the observed value.
 
-// Unpredicted returns the changes that other nodes have shown, and that the next start of a node may repeat.
+// Unpredicted returns the unpredicted changes that were observed on other nodes, and that the next start of a node may repeat.
 func Unpredicted(v *View, next *ledger.Node) []record.UnpredictedChange {
 	if !v.Spec.StartCheck || v.Simulated || v.Pass.AfterOutcome() || !next.Fact.ChecksStarts() {
 		return nil
@@ -30,8 +30,8 @@ func Unpredicted(v *View, next *ledger.Node) []record.UnpredictedChange {
 	return record.FewUnpredicted(changes)
 }
 
-// shownInRun returns the changes that this run's restart of a node has shown, unless the server has started without them since. The
-// node's facts may be too old to list them.
+// shownInRun returns the unpredicted changes that were observed when this run restarted a node, unless the server has started without
+// them since. The node's facts may be too old to list them.
 func shownInRun(n *ledger.Node) []record.UnpredictedChange {
 	report := n.StartReport()
 	if report == nil {

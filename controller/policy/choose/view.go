@@ -79,7 +79,8 @@ type View struct {
 	Blocked    map[*ledger.Node]string       // what each running action is waiting for, according to its agent
 	// BlockedParts has the cause and the advice of each entry of Blocked. Older agents send none.
 	BlockedParts map[*ledger.Node]*record.Reason
-	// Disconnected has the nodes that the run needs an answer from, but whose agents have lost their replica. It is only for display.
+	// Disconnected has the nodes that the run needs an answer from, but whose agents have lost the tunnel to their replica. It is only for
+	// display.
 	Disconnected map[*ledger.Node]string
 	// BlockedRollback is the ID of a run whose rollback waits for this run's hold, or "".
 	BlockedRollback string

@@ -168,8 +168,9 @@ func silentWait(v *View) *record.Wait {
 		Data: record.Document{"error": v.Silent[n].Reason, "nodes": int64(len(v.Silent)), "agent_url": a.AgentURL}}
 }
 
-// withDisconnected names a disconnected agent in place of w, if w is nil or would end with that agent's answer. It keeps the waits that
-// need an operator or stop the run's clock. The new wait has no deadline, because the time limits begin only when the node's key expires.
+// withDisconnected returns a wait for a disconnected agent instead of w, if w is nil or only that agent's answer would end w. It keeps
+// the waits that need an operator or stop the run's clock. The new wait has no deadline, because the time limits begin only when the
+// node's key expires.
 func withDisconnected(v *View, w *record.Wait) *record.Wait {
 	if len(v.Disconnected) == 0 || v.Ended() {
 		return w

@@ -26,11 +26,11 @@ func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 	return shards
 }
 
-// RunWrites returns a shard's writes as the run records them, with their announcement and alarm. Package outage has decided whether they
-// are down.
+// RunWrites returns the state of a shard's writes as the run records it. That includes whether downtime was announced, and whether an
+// alarm is raised. Package outage has already decided whether writes are down.
 func RunWrites(r *ledger.Records, old, now record.ShardWrites, nodes []*ledger.Node) record.ShardWrites {
 	announced := slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return causesAnnouncedDowntime(r, n, old.Announced) })
-	// The announcement of one node's stop does not cover the death of the primary beside it.
+	// The announced downtime of one node does not cover a crash of the shard's primary on another node.
 	witness := r.Node(now.Node)
 	crashed := witness != nil && witness.Fact.Status == record.StatusUnavailable && !witness.NeedsLock() && r.HoldOn(witness) == nil && !tookOut(r, witness)
 	now.Continue(&old, announced && !crashed, r.Now)

@@ -54,7 +54,8 @@ func (r *Records) RunStopwatch() Stopwatch {
 // Stopwatches lists all stopwatches. The ledger starts, stops and resets every stopwatch in this list, and adjusts it after a takeover.
 func (r *Records) Stopwatches() []Stopwatch { return []Stopwatch{r.RunStopwatch()} }
 
-// stopwatchesRun reports whether the stopwatches should run. They run while any group works, even if another group waits for a window or a freeze.
+// stopwatchesRun reports whether the stopwatches should run. They run while any group has a batch in progress, even if another group
+// waits for a window or a freeze.
 func (r *Records) stopwatchesRun() bool {
 	w := r.Run.Waiting
 	return r.Running() && (w == nil || w.For != record.WaitApproval && w.For != record.WaitQueue && !ByCalendar(w) || r.BatchWorks())

@@ -98,7 +98,7 @@ func (r *Records) BatchOpen() bool {
 	return r.StageOpen() && slices.ContainsFunc(r.Stage().Groups, func(g record.StageGroup) bool { return g.State != record.GroupIdle })
 }
 
-// BatchWorks reports whether any group has an open batch that does not wait for a window or a freeze.
+// BatchWorks reports whether any group has a batch in progress, which means an open batch that does not wait for a window or a freeze.
 func (r *Records) BatchWorks() bool {
 	return r.StageOpen() && slices.ContainsFunc(r.Stage().Groups, func(g record.StageGroup) bool { return g.State != record.GroupIdle && !ByCalendar(g.Waiting) })
 }
@@ -256,7 +256,7 @@ func (l *Ledger) EnterBatch(g *Group, n *Node, wasHealthy *bool, start string) {
 	l.TrackHealth(n)
 }
 
-// OpenGate begins the health check of a group's batch, with its full timeout.
+// OpenGate begins the health check of a group's batch, which the records call its gate, with its full timeout.
 func (l *Ledger) OpenGate(g *Group, members []*Node) {
 	st, rec := l.changeStage(), l.GroupRecord(g)
 	rec.State, rec.Waiting = record.GroupChecking, l.NewWait(record.WaitGate, l.StageSpec().Health.Timeout, "", nil)

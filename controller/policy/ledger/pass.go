@@ -96,8 +96,8 @@ func (p Pass) Covers(n *Node) bool {
 	return true
 }
 
-// needsCleanup reports whether the node is still there, was part of the run, and has no unsettled step. A stage waits for any
-// other unsettled action, because the run could otherwise end DONE without the node's cleanup.
+// needsCleanup reports whether the node has not been removed, was part of the run, and has no unsettled step. A stage waits for any other
+// unsettled action, because the run could otherwise end DONE without the node's cleanup.
 func (n *Node) needsCleanup() bool {
 	if n.Removed() || n.Unsettled() && !n.Reopened() && !n.Switched() || n.State == record.NodeAdded || n.State == record.NodeRemoved {
 		return false

@@ -198,7 +198,8 @@ func (l *runWriter) AcceptFailures() {
 	l.changeStage().AcceptedFailures = l.Budget(l.StageSpec()).Failed
 }
 
-// RestartLadder resets the open stage to its first batch size and first settle time. The failures that remain count as accepted.
+// RestartLadder restarts the ramp-up of the open stage: the stage returns to its first batch size and first settle time. The failures
+// that remain count as accepted.
 func (l *runWriter) RestartLadder() {
 	for st := range l.budgetRecords(l.StageSpec().Name) {
 		st.AcceptedFailures = 0

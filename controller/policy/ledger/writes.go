@@ -54,7 +54,7 @@ func findShard(shards []record.ShardWrites, id string) record.ShardWrites {
 	return record.ShardWrites{Shard: id, State: record.WritesUnknown}
 }
 
-// byUrgency sorts first the shards that a truncated list must keep.
+// byUrgency orders shards so that a truncated list keeps the most urgent ones.
 func byUrgency(a, b record.ShardWrites) int {
 	rank := func(s *record.ShardWrites) int {
 		return slices.Index([]bool{s.State == record.WritesDown, s.Announced, s.State == record.WritesUnknown, true}, true)
@@ -101,7 +101,7 @@ func (l *runWriter) reopenWrites() {
 	l.change().Writes = &record.RunWrites{Shards: []record.ShardWrites{}, LongestPause: w.LongestPause}
 }
 
-// ShowOutages sets the writes of a campaign to the outages of its open child runs. It adds no event, because the children do.
+// ShowOutages sets the writes of a campaign to the outages of its unfinished child runs. It adds no event, because the children do.
 func (l *runWriter) ShowOutages(down []record.ShardWrites) {
 	var next *record.RunWrites
 	if len(down) > 0 {
