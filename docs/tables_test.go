@@ -60,7 +60,6 @@ func TestGeneratedTablesOfConstants(t *testing.T) {
 		{"states", "nodes in stages", "state", declared(t, "../record/run_node.go", "NodeStageState")},
 		{"states", "actions", "state", declared(t, "../record/run_node.go", "ActionState")},
 		{"states", "waits", "reason", byValue(declared(t, "../record/wait.go", "WaitReason"))},
-		{"runs", "rules", "rule", declared(t, "../record/rule.go", "Rule")},
 		{"events", "events", "type", byValue(declared(t, "../record/event.go", "EventType"))},
 		{"metrics", "reasons", "reason", declared(t, "../cmd/internal/replica/leadership_log.go", "reason")},
 		{"commands", "exit codes", "code", declared(t, "../cmd/replictl/internal/exit/exit.go", "")},

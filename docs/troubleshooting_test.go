@@ -11,7 +11,7 @@ func TestEveryWaitSaysWhatToDo(t *testing.T) {
 			t.Errorf(`the comment of the wait %s has no "Cure:"`, reason.value)
 		}
 	}
-	if !strings.Contains(read(t, "troubleshooting.md"), "reference/states.md#what-a-run-waits-for") {
-		t.Error("troubleshooting.md does not link to the table of waits")
+	if !strings.Contains(read(t, "tasks/waiting.md"), "reference/states.md#what-a-run-waits-for") {
+		t.Error("tasks/waiting.md does not link to the table of waits")
 	}
 }

@@ -41,6 +41,7 @@ contents:
   - {src: usr/share/doc/replicante/playbooks, dst: /usr/share/doc/replicante/playbooks, type: tree}
   - {src: usr/share/doc/replicante/reference, dst: /usr/share/doc/replicante/reference, type: tree}
   - {src: usr/share/doc/replicante/security, dst: /usr/share/doc/replicante/security, type: tree}
+  - {src: usr/share/doc/replicante/tasks, dst: /usr/share/doc/replicante/tasks, type: tree}
   - {src: usr/share/doc/replicante/troubleshooting, dst: /usr/share/doc/replicante/troubleshooting, type: tree}
   - {src: usr/share/doc/replicante/images, dst: /usr/share/doc/replicante/images, type: tree}
   - {src: usr/share/doc/replicante/grafana, dst: /usr/share/doc/replicante/grafana, type: tree}
