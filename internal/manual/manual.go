@@ -36,6 +36,7 @@ var contents = []struct{ Title, File string }{
 	{"Clusters", "docs/clusters.md"},
 	{"Campaigns", "docs/campaigns.md"},
 	{"Datastores", "docs/datastores.md"},
+	{"Tested versions", "docs/datastores/versions.md"},
 	{"Operations", "docs/operations.md"},
 	{"Security", "docs/security.md"},
 	{"Web page", "docs/page.md"},
