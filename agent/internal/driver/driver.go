@@ -116,7 +116,7 @@ type Notes interface {
 	Set(key, value string) error
 }
 
-// PersistentPrefix begins the key of a note that outlasts Finish, because a later stop depends on it.
+// PersistentPrefix begins the key of a note that is kept after Finish, because a later stop depends on it.
 const PersistentPrefix = "lasting."
 
 // The keys of the notes that Warn writes.
@@ -145,16 +145,16 @@ func Warn(notes Notes, format string, args ...any) error {
 type Facts struct {
 	// Info must have Status and StartID. If PID is 0, the agent finds the process that listens at the server's address.
 	agent.Info
-	// Reported becomes the node's Upkeep. Its fields travel as the driver has set them, except those that the agent knows itself.
+	// Reported becomes the node's Upkeep. The agent sends its fields to the control plane unchanged, except those that it fills in itself.
 	//
 	//   - NeedsRestart names settings that take effect only at the next start. The agent adds its own reasons.
-	//   - Marks must have a value in common on all members, so a driver that is unsure returns none. The agent keeps reporting the
+	//   - Marks identify the cluster. All members must share one, so a driver that is unsure returns none. The agent keeps reporting the
 	//     marks of earlier status checks for a while.
 	//   - Members lists all members that the server knows, including itself. The agent counts them, and reports a few that have an ID.
 	//   - Aliases needs only the names that the driver's messages use besides MemberID, StoreID and the server's addresses.
 	//   - ClusterFault is cleared by Degrade, because any further reason is a problem of this node.
 	//   - Explained keeps the agent from searching the server's log for a cause.
-	//   - Side is completed by the agent, which fills in Settled, and uses StartID if the ID is empty.
+	//   - Side detects a split brain. The agent fills in Settled, and uses StartID if the ID is empty.
 	//   - Writes is set by WritesUp and WritesDown. Lasting is set by NeedsOperator.
 	Reported
 	HandOverMode HandOverMode
@@ -179,8 +179,9 @@ type Facts struct {
 	Switchover record.Switchover
 	// Memory is kept on the node's disk for Config.Memory, unless it is empty. It should change rarely.
 	Memory string
-	// WatchFor is how long the driver has to watch this server before it can rule out other work. It is at most 15 seconds. A new agent
-	// lets no hand-over or stop begin until then. Whatever takes longer to learn belongs into Memory.
+	// WatchFor is how long the driver has to watch this server before it can rule out other work, such as a backup. It is at most 15
+	// seconds. After its own start, the agent allows no hand-over or stop until that time has passed. Anything that takes longer to
+	// observe belongs in Memory.
 	WatchFor time.Duration
 	// Unknown is set by NotKnown. The agent then ignores the other facts, except that it remembers a primary.
 	Unknown string
@@ -189,10 +190,10 @@ type Facts struct {
 // Reported lets Facts embed record.Upkeep without hiding the field Info.Upkeep.
 type Reported = record.Upkeep
 
-// HandOverMode says what has to happen before a server may stop.
+// HandOverMode says whether a server has a primary role to hand over before it stops, and whether it can.
 type HandOverMode int
 
-// The duties of a server.
+// The hand-over modes. The agent stores their numbers on disk, so keep their order.
 const (
 	NoHandOverNeeded HandOverMode = iota // the server is not a primary, or the other members take over automatically without losing writes
 	CanHandOver                          // the server is a primary, and HandOver can succeed once the other members are healthy
@@ -218,7 +219,7 @@ type Kind struct {
 	Section string
 	// Rewrites has patterns for the base names of files that every such server writes itself. The agent refuses to watch them.
 	Rewrites []string
-	// Individual names the attributes and settings that differ between the nodes of a sound cluster: addresses, IDs, counters, and
+	// Individual names the attributes and settings that differ between the nodes of a healthy cluster: addresses, IDs, counters, and
 	// values that follow from a role. A comparison of nodes leaves them out.
 	Individual []string
 	// Restarts is true if the driver implements Restarter. The agent validates its file with this before it opens the driver.
@@ -255,7 +256,7 @@ type Config struct {
 	Memory func() string
 	// CustomHandOver is true if a command from the agent's file replaces the driver's HandOver.
 	CustomHandOver bool
-	// LagGrace belongs into each Measurement. It may be nil in tests.
+	// LagGrace must be passed to each Measurement. It may be nil in tests.
 	LagGrace *LagGrace
 	// DataDir is the agent's own directory.
 	DataDir string

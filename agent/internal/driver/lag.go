@@ -48,13 +48,13 @@ type Measurement[P any] struct {
 	Grace *LagGrace
 }
 
-// LagGrace decides about a replica that has applied none of a tracker's samples. A new tracker cannot tell whether such a replica is one
-// second or one hour behind. Usually that counts as too far. But if only the agent has restarted, it must not turn a healthy replica
-// into an unhealthy one.
+// LagGrace is a grace period for a replica that has not reached any position that its tracker has sampled. A new tracker cannot tell
+// whether such a replica is one second or one hour behind. Usually such a replica counts as lagging. But if only the agent has
+// restarted, it must not turn a healthy replica into an unhealthy one.
 type LagGrace struct {
 	// Allowed is set by the agent. While it is true, Measure reports such a lag as unknown, and not as too high.
 	Allowed atomic.Bool
-	// Used is set by Measure when it has done so. The agent then lets no hand-over or stop begin.
+	// Used is set by Measure when it has reported a lag as unknown for this reason. The agent then lets no hand-over or stop begin.
 	Used atomic.Bool
 }
 

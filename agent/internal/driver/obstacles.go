@@ -11,22 +11,22 @@ import (
 
 // The usual kinds of a driver's obstacles. For the others, see AddWork and Caveats.
 const (
-	// Unsafe is a temporary problem, which may be a problem of a member that has no agent. It must not repeat other work.
+	// Unsafe is a temporary problem, possibly of a member that has no agent. Do not use it for work that AddWork already reports.
 	Unsafe = record.ObstacleUnsafe
-	// Downtime says why a stop would interrupt clients, if waiting cannot avoid that. If there is none, and the duty is Alone or
+	// Downtime says why a stop would interrupt clients, if waiting cannot avoid that. If there is none, and the hand-over mode is Alone or
 	// CannotHandOver, the agent supplies a default text.
 	Downtime = record.ObstacleDowntime
 	// Offline names data that cannot even be read during a stop. It becomes a downtime warning of its own, which comes before others.
 	Offline = record.ObstacleOffline
 )
 
-// These kinds never leave the node. The agent turns them into kinds of package record, according to the duty and its own file.
+// These kinds never leave the node. The agent turns them into kinds of package record, according to the hand-over mode and its config file.
 const (
 	// Loss says why restarting the server now, without a hand-over, would lose acknowledged writes.
 	Loss record.ObstacleKind = "loss_in_place"
 	// Unsupported says why the driver cannot work with this topology. The agent then ignores the other facts.
 	Unsupported record.ObstacleKind = "unsupported_topology"
-	// NoSuccessor says why a primary has the duty CannotHandOver, if a setting of its replicas is the only reason. A step that has
+	// NoSuccessor says why a primary has the mode CannotHandOver, if a setting of its replicas is the only reason. A step that has
 	// already begun then waits instead of failing.
 	NoSuccessor record.ObstacleKind = "no_successor"
 )
@@ -44,16 +44,16 @@ func (f *Facts) Mark(kind record.ObstacleKind, format string, args ...any) {
 	}
 }
 
-// NeedsOperator reports that only a person can end an obstacle, which makes it a warning of replictl doctor. It decides nothing in a run,
-// so mark the obstacle too. Never call it for a deliberate set-up, a passing state, or an effect of a run or a hold.
+// NeedsOperator reports that only an operator can remove an obstacle, so that replictl doctor warns of it. Runs ignore this report, so
+// call Mark too. Never call it for a deliberate set-up, a transient state, or an effect of a run or a hold.
 //
 // The cause has neither advice nor a number that keeps changing. Nodes that report the same cause share one finding.
 func (f *Facts) NeedsOperator(kind record.ObstacleKind, cause, advice string) {
 	f.Lasting = append(slices.Clip(f.Lasting), record.Obstacle{Kind: kind, Cause: cause, Advice: advice})
 }
 
-// AddWork reports other work that a hand-over or a stop of this server would break now. The work may run on another member. Pass the
-// zero time if its start is unknown. See record.OtherWork for the texts.
+// AddWork reports other work, such as a backup, that a hand-over or a stop of this server would break now. The work may run on another
+// member. Pass the zero time if its start is unknown. See record.OtherWork for the texts.
 func (f *Facts) AddWork(kind record.WorkKind, since time.Time, what, advice string) {
 	f.Add(record.Obstacle{Kind: record.ObstacleWork, Work: kind, Since: since, Cause: what, Advice: advice})
 }
@@ -96,7 +96,7 @@ func (f Facts) UnsafeToStop() string { return f.Cause(Unsafe) }
 // OtherWork returns the obstacles that AddWork has added.
 func (f Facts) OtherWork() []record.Obstacle { return f.All(record.ObstacleWork) }
 
-// Caveats returns the obstacles that refuse a run or make it warn, whatever the server's duty is. See record.Caveat.Forbids. A
+// Caveats returns the obstacles that refuse a run or make it warn, whatever the server's hand-over mode is. See record.Caveat.Forbids. A
 // caveat that was added without actions applies to hand-overs and stops.
 func (f Facts) Caveats() []record.Obstacle {
 	caveats := f.All(record.ObstacleUnsupported, record.ObstacleDataLoss, record.ObstacleLostSlot, record.ObstacleRisk)

@@ -9,7 +9,7 @@ import (
 // The agent finds these interfaces by type assertion, so a misspelled method would silently turn a feature off. Each driver therefore
 // asserts those that it implements, as in "var _ driver.Switcher = (*etcd)(nil)".
 
-// Switcher is a Driver that can hand the primary role over. Only a Switcher may report the duty CanHandOver.
+// Switcher is a Driver that can hand the primary role over. Only a Switcher may report the mode CanHandOver.
 type Switcher interface {
 	Driver
 	// HandOver makes another member the primary without losing an acknowledged write. It is called only after Status has reported
@@ -55,6 +55,7 @@ type Snapshotter interface {
 // Cleaner is a Driver whose Prepare changes the whole cluster. Any agent can undo that change if the node never returns.
 type Cleaner interface {
 	Driver
-	// CleanUp follows each periodic status check of a server that answers. It must cost nothing unless there is something to undo.
+	// CleanUp undoes such a change that another node has left behind. The agent calls it after periodic status checks of a server that
+	// answers. It must cost nothing unless there is something to undo.
 	CleanUp(ctx context.Context) error
 }

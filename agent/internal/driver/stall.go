@@ -5,7 +5,7 @@ import "time"
 // StalledAfter is how long writes must have waited without any progress before a driver reports them as down.
 const StalledAfter = 2 * time.Second
 
-// Stall tells writes that are stuck from writes that are merely slow. P is a position or a counter that changes with each commit.
+// Stall distinguishes stuck writes from slow writes. P is a position or a counter that changes with each commit.
 // A Stall is not safe for concurrent use.
 type Stall[P comparable] struct {
 	progress P

@@ -14,8 +14,8 @@ import (
 type Prediction struct {
 	record.StartReport
 	// Covered has the values that the server will certainly start with, spelled as in a Snapshot. A run pauses if the server comes back
-	// with another value. So Covered leaves out what is in doubt, what follows from the role, and what the server computes. A value has a
-	// place only if a line of a file decides it.
+	// with another value. So Covered leaves out what is in doubt, what follows from the role, and what the server computes. A value has
+	// a File and a Line only if a line of a file sets it.
 	Covered Settings
 	// Files has the paths and glob patterns that the next start depends on, including missing files. The agent predicts again when
 	// one of them changes. They stay on the node.
@@ -35,8 +35,8 @@ type Restart struct {
 	Facts Facts // the result of a status check just before
 	// HandsOver is true if the server is a primary that hands its role over first, and so returns as a replica.
 	HandsOver bool
-	// Seen has the values that other servers have come back with, against their predictions. Predict judges the server as if it started
-	// with these values too. Of a private value, only the fact that it has changed is known.
+	// Seen has the values that other servers had after their restarts, although their predictions said otherwise. Predict judges the
+	// server as if it started with these values too. Of a private value, only the fact that it has changed is known.
 	//
 	// The values come from the control plane. So Predict ignores any value for a setting that is private on this server, or that names
 	// another server. Otherwise a caller could test a password, or make the agent send its login to any address.

@@ -4,8 +4,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// WritesUp reports that the server's shard takes writes from clients that follow the roles. The report overrules a WritesDown of
-// another member, so it needs evidence from this very status check. WritesUp does nothing after WritesDown.
+// WritesUp reports that the server's shard takes writes from clients that connect to the current primary. The report overrules a
+// WritesDown of another member, so it needs evidence from this very status check. WritesUp does nothing after WritesDown.
 func (f *Facts) WritesUp() {
 	if f.Writes == nil {
 		f.Writes = &record.WritesReport{State: record.WritesUp}

@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// answers holds everything that one status check learns from the servers.
+// answers holds everything that one status check has read from the servers.
 type answers struct {
 	StartID      string
 	LoginError   string `json:",omitempty"` // if set, the remaining fields are empty

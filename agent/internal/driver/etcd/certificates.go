@@ -29,7 +29,8 @@ func (e *etcd) Certificates(ctx context.Context) []driver.Presented {
 }
 
 // readPeerPort also finds out whether the peers verify the certificate. Only a member with --peer-auto-tls verifies nothing, and such
-// a member cannot connect to a port that demands a trusted client certificate. So that demand is the proof.
+// a member cannot connect to a port that demands a trusted client certificate. So a port that demands a client certificate proves that
+// the peers verify.
 func (e *etcd) readPeerPort(ctx context.Context, address string, hasPeers bool) []driver.Presented {
 	config := cmp.Or(e.config.TLSFor(address), &tls.Config{MinVersion: tls.VersionTLS12})
 	config.ServerName, _, _ = net.SplitHostPort(address)

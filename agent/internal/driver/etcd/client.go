@@ -114,15 +114,15 @@ func (c *client) send(ctx context.Context, method string, request, answer any) (
 	return s, err
 }
 
-// wantsLogin lists the errors that logging in again may fix. A token expires when the member restarts, or after five minutes without
+// reloginErrors lists the errors that logging in again may fix. A token expires when the member restarts, or after five minutes without
 // use.
-var wantsLogin = []error{rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision, rpctypes.ErrPermissionDenied}
+var reloginErrors = []error{rpctypes.ErrUserEmpty, rpctypes.ErrInvalidAuthToken, rpctypes.ErrAuthOldRevision, rpctypes.ErrPermissionDenied}
 
 // call makes a request, and logs in only if the member requires a login. Logins are expensive, because etcd hashes the password
 // and writes to the Raft log.
 func (c *client) call(ctx context.Context, method string, request, answer any) (*session, error) {
 	s, err := c.send(ctx, method, request, answer)
-	if c.config.User == "" || !slices.ContainsFunc(wantsLogin, func(want error) bool { return errors.Is(err, want) }) {
+	if c.config.User == "" || !slices.ContainsFunc(reloginErrors, func(want error) bool { return errors.Is(err, want) }) {
 		return s, err
 	}
 	// Set a timeout, because a lagging member blocks the request until that member has applied the login.

@@ -211,8 +211,8 @@ func (r reply) checkHealth(m *pb.Member) error {
 	return nil
 }
 
-// checkFollows returns an error unless m is healthy, and has the same leader as this member. A member that has founded a cluster of
-// its own can keep its ID, and looks healthy by itself.
+// checkFollows returns an error unless m is healthy, and has the same leader as this member. A member that has bootstrapped a new
+// cluster can keep its ID, and looks healthy by itself.
 func (c *cluster) checkFollows(m *pb.Member, r reply) error {
 	if err := r.checkIdentity(m); err != nil {
 		return err

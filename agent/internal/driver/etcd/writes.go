@@ -19,7 +19,7 @@ const (
 		"Instead of raising the quota, you can compact and defragment before you disarm the alarm, which drops old revisions."
 )
 
-// checkErrors reports unknown errors in a member's status. etcd 3.4 to 3.7 list only alarms and a missing leader there.
+// checkErrors reports unknown errors in a member's status. etcd 3.4 to 3.7 list only alarms and a missing leader as errors.
 func checkErrors(s *pb.StatusResponse, f *driver.Facts) {
 	for _, text := range s.Errors {
 		if _, alarm, found := strings.Cut(text, "alarm:"); found {

@@ -16,13 +16,13 @@ import (
 
 const metadataTopic = "__cluster_metadata"
 
-// These error codes of a Metadata response hide nothing from the driver. The topic is being created or deleted, or a broker is down.
+// These error codes of a Metadata response are harmless. The topic is being created or deleted, or a broker is down.
 var (
 	topicErrors     = []int16{0, kerr.UnknownTopicOrPartition.Code, kerr.LeaderNotAvailable.Code}
 	partitionErrors = []int16{0, kerr.LeaderNotAvailable.Code, kerr.ReplicaNotAvailable.Code, kerr.ListenerNotFound.Code}
 )
 
-// answers holds everything that one status check learns from the servers.
+// answers holds everything that one status check has read from the servers.
 type answers struct {
 	Node            *node
 	Cluster         *kmsg.DescribeClusterResponse
@@ -49,7 +49,7 @@ func (p *partition) String() string { return p.Topic + "-" + strconv.Itoa(int(p.
 
 func (p *partition) topicKey() topicKey { return topicKey{p.Topic, p.topicID} }
 
-// lacks reports whether a broker is no working in-sync replica of the partition.
+// lacks reports whether the partition has no leader, or the broker is not in its ISR.
 func (p *partition) lacks(id int32) bool { return p.Leader < 0 || !slices.Contains(p.InSync, id) }
 
 // ask sends the requests of one status check. It returns an error if this node cannot be asked or is unsupported.
@@ -64,7 +64,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 		if a.Partitions, a.Degraded, err = readPartitions(ctx, k.own(), a.Node.ID); err != nil {
 			return a, err
 		}
-		if err := k.minimums.fill(ctx, k.own(), &a); err != nil {
+		if err := k.minISRCache.fill(ctx, k.own(), &a); err != nil {
 			return a, err
 		}
 	}
@@ -73,7 +73,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 	defer cancel()
 	a.Quorum, err = k.readQuorum(peerCtx, a.Node, a.Cluster)
 	if err == nil && a.Node.Broker {
-		err = k.readMoves(peerCtx, a.Partitions, a.Degraded)
+		err = k.readReassignments(peerCtx, a.Partitions, a.Degraded)
 	}
 	if err != nil {
 		a.Quorum, a.ControllerError = nil, err.Error()
@@ -138,8 +138,8 @@ func comparePartitions(a, b partition) int {
 	return int(a.Number - b.Number)
 }
 
-// readMoves marks the partitions that are being reassigned. The broker forwards the request to the active controller.
-func (k *kafka) readMoves(ctx context.Context, lists ...[]partition) error {
+// readReassignments marks the partitions that are being reassigned. The broker forwards the request to the active controller.
+func (k *kafka) readReassignments(ctx context.Context, lists ...[]partition) error {
 	answer, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, k.own())
 	if err != nil {
 		return err

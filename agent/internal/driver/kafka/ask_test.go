@@ -17,7 +17,7 @@ import (
 
 // fakeBroker has the ID 1, and is out of sync in the partition a-0.
 type fakeBroker struct {
-	roles, minimum                                          string
+	roles, minISR                                           string
 	topicError, partitionError, directoryError, configError int16
 	delay                                                   time.Duration
 	described                                               map[string]bool
@@ -37,7 +37,7 @@ func (b *fakeBroker) Request(_ context.Context, request kmsg.Request) (kmsg.Resp
 	answer := new(kmsg.DescribeConfigsResponse)
 	for _, asked := range request.(*kmsg.DescribeConfigsRequest).Resources {
 		resource := kmsg.DescribeConfigsResponseResource{ResourceName: asked.ResourceName,
-			Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "process.roles", Value: &b.roles}, {Name: minInSyncKey, Value: &b.minimum}}}
+			Configs: []kmsg.DescribeConfigsResponseResourceConfig{{Name: "process.roles", Value: &b.roles}, {Name: minInSyncKey, Value: &b.minISR}}}
 		if asked.ResourceType == kmsg.ConfigResourceTypeTopic {
 			resource.ErrorCode, b.described[asked.ResourceName] = b.configError, true
 		}
@@ -58,7 +58,7 @@ func TestAnUnknownValueIsNamed(t *testing.T) {
 		if _, err := readOffline(t.Context(), b, 1, a.Partitions); err != nil {
 			return err
 		}
-		return new(minimums).fill(t.Context(), b, &a)
+		return new(minISRCache).fill(t.Context(), b, &a)
 	}
 	for _, row := range []struct {
 		change func(*fakeBroker)
@@ -68,14 +68,14 @@ func TestAnUnknownValueIsNamed(t *testing.T) {
 		{func(b *fakeBroker) { b.directoryError = kerr.KafkaStorageError.Code }, ""},
 		{func(b *fakeBroker) { b.configError = kerr.UnknownTopicOrPartition.Code }, ""},
 		{func(b *fakeBroker) { b.roles = "broker,witness" }, `process.roles is "broker,witness"`},
-		{func(b *fakeBroker) { b.minimum = "-1" }, `min.insync.replicas of a is "-1"`},
-		{func(b *fakeBroker) { b.minimum = "all" }, `min.insync.replicas of a is "all"`},
+		{func(b *fakeBroker) { b.minISR = "-1" }, `min.insync.replicas of a is "-1"`},
+		{func(b *fakeBroker) { b.minISR = "all" }, `min.insync.replicas of a is "all"`},
 		{func(b *fakeBroker) { b.topicError = -1 }, `topic a is "UNKNOWN_SERVER_ERROR"`},
 		{func(b *fakeBroker) { b.partitionError = 999 }, `partition a-0 is "code 999"`},
 		{func(b *fakeBroker) { b.directoryError = 999 }, `directory /d is "code 999"`},
 		{func(b *fakeBroker) { b.configError = 999 }, "DescribeConfigs of a: code 999"},
 	} {
-		b := &fakeBroker{roles: "controller, broker", minimum: "2", described: map[string]bool{}}
+		b := &fakeBroker{roles: "controller, broker", minISR: "2", described: map[string]bool{}}
 		row.change(b)
 		recorded.Error(t, ask(b), row.err)
 	}
@@ -88,7 +88,7 @@ func TestTheSettingsOfManyTopicsAreReadInTurns(t *testing.T) {
 		for i := range all {
 			a.addTopics([]int32{1}, fmt.Sprint("t", i))
 		}
-		b, cache := &fakeBroker{minimum: "1", delay: 3 * time.Second}, new(minimums)
+		b, cache := &fakeBroker{minISR: "1", delay: 3 * time.Second}, new(minISRCache)
 		check := func(when string, topics int, err string) map[string]bool {
 			t.Helper()
 			b.described = map[string]bool{}
@@ -108,12 +108,12 @@ func TestTheSettingsOfManyTopicsAreReadInTurns(t *testing.T) {
 		if !check("recreated topic", topicsPerRequest, "")[a.Partitions[all-1].Topic] {
 			t.Error("want a recreated topic described at once; got its cached value")
 		}
-		b.minimum = "3"
+		b.minISR = "3"
 		check("new default", all, "")
 		if got := a.Partitions[0].MinInSync; got != 3 {
 			t.Errorf("want the new minimum 3; got %d", got)
 		}
-		time.Sleep(maxMinimumAge)
+		time.Sleep(maxMinISRAge)
 		check("after a pause", all, "")
 	})
 }

@@ -20,7 +20,7 @@ import (
 // minFreeBytes is the free space below which a disk counts as full.
 const minFreeBytes = 64 << 20
 
-// offlineDirectory is a log directory that the broker has given up after an I/O error. Only a restart brings it back.
+// offlineDirectory is a log directory that the broker has taken offline after an I/O error. Only a restart brings it back.
 type offlineDirectory struct {
 	Path  string
 	Fault string `json:",omitempty"` // why a restart would not help now
@@ -95,7 +95,7 @@ func findFault(pid int, path string) string {
 	return ""
 }
 
-// judgeDirectories offers a restart as the cure only if no directory still has a fault. With a fault, Kafka may not start at all.
+// judgeDirectories recommends a restart only if no directory still has a fault. With a fault, Kafka may not start at all.
 func judgeDirectories(offline []offlineDirectory, f *driver.Facts) {
 	f.RestartCures = len(offline) > 0
 	for _, directory := range offline {

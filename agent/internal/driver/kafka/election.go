@@ -20,7 +20,7 @@ func (k *kafka) Prepare(_ context.Context, notes driver.Notes) error { return no
 
 // Finish waits until the broker is in sync in all its partitions, and then runs a preferred leader election for the broker. Other
 // brokers lead the partitions meanwhile, so a pending election is harmless. After half an hour Finish gives up with a warning,
-// so that a refused election does not keep a sound broker unhealthy.
+// so that a refused election does not keep a working broker unhealthy.
 func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	const timeout = 30 * time.Minute
 	by, err := time.Parse(time.RFC3339, notes.Get(noteBy))
@@ -52,7 +52,7 @@ func (k *kafka) elect(ctx context.Context, id int32) error {
 	}
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
-	if err := k.readMoves(ctx, held); err != nil {
+	if err := k.readReassignments(ctx, held); err != nil {
 		return err
 	}
 	topics, wanted, err := planElections(held, id)

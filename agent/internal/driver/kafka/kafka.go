@@ -40,8 +40,8 @@ type kafka struct {
 	clients driver.Pool[*client]
 	known   atomic.Pointer[node]
 
-	minimums   minimums
-	inspecting sync.Map // the paths for which findFault is running
+	minISRCache minISRCache
+	inspecting  sync.Map // the paths for which findFault is running
 }
 
 var _ driver.Snapshotter = (*kafka)(nil)

@@ -18,33 +18,33 @@ const (
 	minInSyncKey = "min.insync.replicas"
 	// topicsPerRequest limits a DescribeConfigs request. A broker needs about 0.1 ms of CPU time per topic.
 	topicsPerRequest = 1000
-	// maxMinimumAge is the age at which a cached value is read again, even if that takes an extra request.
-	maxMinimumAge = 5 * time.Minute
+	// maxMinISRAge is the age at which a cached value is read again, even if that takes an extra request.
+	maxMinISRAge = 5 * time.Minute
 )
 
-// topicKey tells a topic from a deleted topic of the same name.
+// topicKey distinguishes a topic from a deleted topic of the same name.
 type topicKey struct {
 	name string
 	id   [16]byte
 }
 
-// minimum is Kafka's answer about the min.insync.replicas of a topic.
-type minimum struct {
+// minISR is Kafka's answer about the min.insync.replicas of a topic.
+type minISR struct {
 	value     string
 	errorCode int16
 	readAt    time.Time
 }
 
-// minimums caches min.insync.replicas by topic, because a broker needs seconds to describe tens of thousands of topics.
-type minimums struct {
+// minISRCache caches min.insync.replicas by topic, because a broker needs seconds to describe tens of thousands of topics.
+type minISRCache struct {
 	mu        sync.Mutex
-	topics    map[topicKey]minimum
+	topics    map[topicKey]minISR
 	changedAt time.Time // when a value was last seen to change
 }
 
 // fill sets MinInSync in the broker's own partitions and, where it is known, in the degraded partitions of other brokers. It drops
 // the broker's partitions whose topic has just been deleted.
-func (m *minimums) fill(ctx context.Context, from kmsg.Requestor, a *answers) error {
+func (m *minISRCache) fill(ctx context.Context, from kmsg.Requestor, a *answers) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.refresh(ctx, from, m.retain(a.Partitions, a.Degraded)); err != nil {
@@ -72,8 +72,8 @@ func (m *minimums) fill(ctx context.Context, from kmsg.Requestor, a *answers) er
 }
 
 // retain forgets cached errors, and all topics but those of the partitions. It returns these topics, the least recently read first.
-func (m *minimums) retain(lists ...[]partition) (topics []topicKey) {
-	kept := make(map[topicKey]minimum, len(m.topics))
+func (m *minISRCache) retain(lists ...[]partition) (topics []topicKey) {
+	kept := make(map[topicKey]minISR, len(m.topics))
 	for _, p := range slices.Concat(lists...) {
 		key := p.topicKey()
 		if _, listed := kept[key]; listed {
@@ -81,7 +81,7 @@ func (m *minimums) retain(lists ...[]partition) (topics []topicKey) {
 		}
 		answer := m.topics[key]
 		if answer.errorCode != 0 {
-			answer = minimum{}
+			answer = minISR{}
 		}
 		kept[key], topics = answer, append(topics, key)
 	}
@@ -92,13 +92,13 @@ func (m *minimums) retain(lists ...[]partition) (topics []topicKey) {
 
 // refresh always sends one request, for the first topics. It sends more requests for topics that are new or outdated, until half
 // of the time is used. One changed value outdates all values, because the cause may be a new default.
-func (m *minimums) refresh(ctx context.Context, from kmsg.Requestor, topics []topicKey) error {
+func (m *minISRCache) refresh(ctx context.Context, from kmsg.Requestor, topics []topicKey) error {
 	budget, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	now := time.Now()
 	current := func(key topicKey) bool {
 		readAt := m.topics[key].readAt
-		return !readAt.Before(m.changedAt) && now.Sub(readAt) < maxMinimumAge
+		return !readAt.Before(m.changedAt) && now.Sub(readAt) < maxMinISRAge
 	}
 	for batch := range slices.Chunk(topics, topicsPerRequest) {
 		if batch[0] != topics[0] && (current(batch[0]) || budget.Err() != nil) {
@@ -113,7 +113,7 @@ func (m *minimums) refresh(ctx context.Context, from kmsg.Requestor, topics []to
 			return err
 		}
 		for _, key := range batch {
-			answer := minimum{values[key.name][minInSyncKey], failed[key.name], now}
+			answer := minISR{values[key.name][minInSyncKey], failed[key.name], now}
 			if current(key) && answer.errorCode == 0 && answer.value != m.topics[key].value {
 				m.changedAt = now
 			}

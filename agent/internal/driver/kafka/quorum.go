@@ -56,7 +56,7 @@ func parseVoters(list string) map[int32]endpoint {
 
 // readNodes lists the unfenced brokers if the server is a broker. Otherwise it lists the controllers.
 //
-// The configured voters fill two gaps. Controllers of Kafka 3.7 and 3.8 register the host 0.0.0.0 if they listen there. And while
+// The configured voters fill two gaps. Controllers of Kafka 3.7 and 3.8 register the host 0.0.0.0 if they listen on that address. And while
 // metadata.version is below 3.7, controllers do not register at all. The result then has no cluster ID and no active controller.
 func readNodes(ctx context.Context, from kmsg.Requestor, n *node) (*kmsg.DescribeClusterResponse, error) {
 	const controllers = 2

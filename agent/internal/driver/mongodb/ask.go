@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// answers holds everything that one status check learns from the servers.
+// answers holds everything that one status check has read from the servers.
 type answers struct {
 	Own       *hello
 	Version   string           `json:",omitempty"`
@@ -228,7 +228,7 @@ func (m *mongodb) askMembers(ctx context.Context, a *answers, asked time.Time) {
 // askOther sends hello to another member, and measures its lag unless it is delayed. The primary may be nil.
 func (m *mongodb) askOther(ctx context.Context, own, primary *hello, other member, asked time.Time) reply {
 	r := m.askMember(ctx, other.Host)
-	if r.check(own, other.Host) != nil || primary == nil || !r.Hello.Secondary || !other.prompt() {
+	if r.check(own, other.Host) != nil || primary == nil || !r.Hello.Secondary || !other.undelayed() {
 		return r
 	}
 	r.LagProblem = m.measure(ctx, other, primary, asked, func(ctx context.Context) (*hello, error) {

@@ -85,8 +85,8 @@ func (s *set) confirmers(c concern) []member {
 	if c.W == "" {
 		return nil
 	}
-	if prompt := filter(s.all, member.prompt); c.metBy(prompt) {
-		return prompt
+	if undelayed := filter(s.all, member.undelayed); c.metBy(undelayed) {
+		return undelayed
 	}
 	return filter(s.all, member.hasData)
 }
@@ -96,7 +96,7 @@ func (s *set) judgeConcern(a answers, f *driver.Facts) {
 	c := a.Concern
 	all := s.confirmers(c)
 	others := filter(all, func(m member) bool { return m.Host != s.self.Host })
-	// Keep a batch from taking too many members at once. Only the members that acknowledge majority writes count as copies.
+	// Keep a batch from stopping too many members at once. Only the members that acknowledge majority writes count as copies.
 	copies := count(all, member.acknowledges)
 	f.Shards[0].MinHealthyCopies = max(f.Shards[0].MinHealthyCopies, min(c.Members-(len(all)-copies), copies-1))
 	switch {

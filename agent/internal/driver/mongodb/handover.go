@@ -165,7 +165,7 @@ func (m *mongodb) awaitTakeover(ctx context.Context, s *set) error {
 		return m.askMember(asking, other.Host).Hello != nil
 	})
 	if !slices.Contains(answered, true) {
-		_ = driver.Await(ctx, askTimeout, m.thaw) // Finish tries again, and reports a failure
+		_ = driver.Await(ctx, askTimeout, m.unfreezeSelf) // Finish tries again, and reports a failure
 	}
 	return driver.Await(ctx, longest-usual, takenOver)
 }
@@ -237,7 +237,7 @@ func (m *mongodb) Finish(ctx context.Context, notes driver.Notes) error {
 	}
 	switch planFinish(own, s, steppedDown, stopping) {
 	case unfreeze:
-		return m.thaw(ctx)
+		return m.unfreezeSelf(ctx)
 	case awaitStepDown:
 		return errors.New("its step-down or its election is still under way")
 	case returnRole:
@@ -282,10 +282,10 @@ const awaitsElection = "this member will be re-elected primary because of its pr
 // and the set then has no primary for a whole election timeout.
 func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver.Notes) (err error) {
 	const (
-		asideSeconds = 10 // the longest time for which the other members are unelectable
-		holdSeconds  = 2  // the longest time for which writes are blocked
+		unelectableSeconds = 10 // the longest time for which the other members are unelectable
+		blockSeconds       = 2  // the longest time for which writes are blocked
 	)
-	ctx, cancel := context.WithTimeout(ctx, asideSeconds*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, unelectableSeconds*time.Second)
 	defer cancel()
 	asking, stop := context.WithTimeout(ctx, time.Second)
 	defer stop()
@@ -308,13 +308,13 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 		return err
 	}
 	defer func() { err = errors.Join(err, m.freeze(ctx, rivals, 0, notes)) }()
-	if err := m.freeze(ctx, rivals, asideSeconds, notes); err != nil {
+	if err := m.freeze(ctx, rivals, unelectableSeconds, notes); err != nil {
 		return err
 	}
-	if err := m.loggedIn.Get(own.Primary).stepDown(ctx, asideSeconds, holdSeconds); err != nil {
+	if err := m.loggedIn.Get(own.Primary).stepDown(ctx, unelectableSeconds, blockSeconds); err != nil {
 		return fmt.Errorf("replSetStepDown on %s: %w", own.Primary, err)
 	}
-	return m.stepUp(ctx, m.config.Address, asideSeconds*time.Second)
+	return m.stepUp(ctx, m.config.Address, unelectableSeconds*time.Second)
 }
 
 // stepUp starts a member's election after a step-down, because the old primary may have asked a frozen member to take over.
@@ -351,11 +351,11 @@ func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, not
 }
 
 // stepDown never repeats its request, because each request can block writes.
-func (c *client) stepDown(ctx context.Context, asideSeconds, holdSeconds int) error {
-	return c.runOnce(ctx, nil, "replSetStepDown", asideSeconds, bson.E{Key: "secondaryCatchUpPeriodSecs", Value: holdSeconds})
+func (c *client) stepDown(ctx context.Context, unelectableSeconds, blockSeconds int) error {
+	return c.runOnce(ctx, nil, "replSetStepDown", unelectableSeconds, bson.E{Key: "secondaryCatchUpPeriodSecs", Value: blockSeconds})
 }
 
-func (m *mongodb) thaw(ctx context.Context) error {
+func (m *mongodb) unfreezeSelf(ctx context.Context) error {
 	if err := m.own().run(ctx, nil, "replSetFreeze", 0); err != nil && !hasCode(err, codeNotSecondary) {
 		return fmt.Errorf("unfreeze the member: %w", err)
 	}

@@ -138,7 +138,7 @@ func judgeState(own *hello, current status, f *driver.Facts) {
 	}
 }
 
-// explain adds the cause that an unhealthy member tells itself.
+// explain adds the cause that an unhealthy member reports in replSetGetStatus.
 func explain(current status, f *driver.Facts) {
 	var refusing []string
 	for _, other := range current.Members {

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// activity holds the answers about other people's work.
+// activity holds the answers about other work, such as backups and chunk migrations.
 type activity struct {
 	// Locked says by host whether a member is under fsyncLock. A member that cannot tell is missing. A standalone server's host is "".
 	Locked     map[string]bool `json:",omitempty"`

@@ -45,7 +45,7 @@ func (h *hello) leads() bool { return h.Primary != "" && h.Primary == h.Me }
 
 func (h *hello) serves() bool { return h.Writable || h.Secondary || h.Arbiter }
 
-// position is a place in the oplog.
+// position is an optime: a position in the oplog.
 type position struct {
 	Time bson.Timestamp `bson:"ts" json:",omitzero"`
 	Term int64          `bson:"t" json:",omitzero"`
@@ -81,11 +81,11 @@ func (m member) votes() bool { return m.Votes > 0 }
 
 func (m member) hasData() bool { return !m.Arbiter }
 
-// prompt reports whether the member stores writes without a delay.
-func (m member) prompt() bool { return m.hasData() && m.delay() == 0 }
+// undelayed reports whether the member stores writes without a delay.
+func (m member) undelayed() bool { return m.hasData() && m.delay() == 0 }
 
 // acknowledges reports whether a write with {w: "majority"} can count on the member. A delayed member acknowledges too late.
-func (m member) acknowledges() bool { return m.votes() && m.prompt() }
+func (m member) acknowledges() bool { return m.votes() && m.undelayed() }
 
 func (m member) electable() bool { return m.Priority > 0 && m.hasData() }
 

@@ -89,7 +89,7 @@ func (m *mongodb) Snapshot(ctx context.Context) (none driver.Snapshot, err error
 }
 
 var (
-	// notSettings matches the fields of getParameter's response that are no parameters, or that change without a restart.
+	// notSettings matches the fields of getParameter's response that are not parameters, or that change without a restart.
 	notSettings = regexp.MustCompile(`^(ok|\$.*|operationTime|lastCommittedOpTime|featureCompatibilityVersion|authSchemaVersion|failpoint\..*|` +
 		`\w+Concurrent(Read|Write)\w*Transactions)$`)
 	// enumerations matches the strings that are enumerations or addresses.

@@ -39,13 +39,13 @@ func judgeWrites(a answers, h *writesHistory, handingOver bool, now time.Time, f
 		f.WritesDown(fmt.Sprintf("The new primary %s does not answer.", own.Primary), "Bring that member back, or wait until the others elect a primary.")
 	case a.Primary.Error != "" && own.Primary == h.answered:
 		h.silentAt = new(own.LastWrite.Majority)
-		s.judgeSilence(a, silentAt, f)
+		s.judgeUnresponsivePrimary(a, silentAt, f)
 	case own.Primary == "" && s.self.votes():
 		s.judgeElection(a, h.primary == own.Me || h.answered == own.Me || handingOver, handingOver, f)
 	}
 }
 
-// judgeCommits judges a primary that calls itself writable.
+// judgeCommits judges a primary that reports itself as writable.
 func (s *set) judgeCommits(a answers, primary *hello, h *writesHistory, now time.Time, f *driver.Facts) {
 	written, committed := primary.LastWrite.OpTime, primary.LastWrite.Majority
 	stalled := h.commits.Observe(!committed.Time.IsZero() && !committed.reaches(written), committed, now)
@@ -53,16 +53,16 @@ func (s *set) judgeCommits(a answers, primary *hello, h *writesHistory, now time
 	case locked:
 		f.WritesDown(fmt.Sprintf("The primary %s is locked with fsyncLock.", cmp.Or(primary.Me, "server")), unlockAdvice)
 	case stalled >= driver.StalledAfter:
-		f.WritesDown(fmt.Sprintf("Writes with w: majority are stalled, because fewer than %d members confirm them.%s", s.writeMajority(), s.absences(a)),
+		f.WritesDown(fmt.Sprintf("Writes with w: majority are stalled, because fewer than %d members confirm them.%s", s.writeMajority(), s.describeUnhealthyVoters(a)),
 			"Bring back the secondaries that are down, locked or behind. rs.status() on the primary shows their state.")
 	case known && written.since(committed) <= driver.StalledAfter:
 		f.WritesUp()
 	}
 }
 
-// judgeSilence judges a primary that has stopped answering, before the set has noticed. The silence counts only if a majority of the
-// voters still answers, and no new commits arrive. The argument "before" is writesHistory.silentAt.
-func (s *set) judgeSilence(a answers, before *position, f *driver.Facts) {
+// judgeUnresponsivePrimary judges a primary that has stopped answering, before the set has noticed. That counts as an outage only if a
+// majority of the voters still answers, and no new commits arrive. The argument "before" is writesHistory.silentAt.
+func (s *set) judgeUnresponsivePrimary(a answers, before *position, f *driver.Facts) {
 	_, heard := a.Activity.Locked[a.Own.Primary]
 	switch {
 	case before != nil && a.Own.LastWrite.Majority.since(*before) >= driver.StalledAfter:
@@ -89,18 +89,18 @@ func (s *set) judgeElection(a answers, wasPrimary, handingOver bool, f *driver.F
 	switch {
 	case silent >= s.majority() && !wasPrimary:
 	case answering < s.majority():
-		f.WritesDown(fmt.Sprintf("The set has no primary, and an election needs %d voters.%s", s.majority(), s.absences(a)),
+		f.WritesDown(fmt.Sprintf("The set has no primary, and an election needs %d voters.%s", s.majority(), s.describeUnhealthyVoters(a)),
 			"Bring back the missing members. The set then elects a primary by itself.")
 	case handingOver:
-		f.WritesDown(pausedForHandOver+s.absences(a), "")
+		f.WritesDown(pausedForHandOver+s.describeUnhealthyVoters(a), "")
 	default:
-		f.WritesDown("The set has no primary."+s.absences(a),
+		f.WritesDown("The set has no primary."+s.describeUnhealthyVoters(a),
 			"An election usually takes a few seconds. If it takes longer, check that a member with a priority above 0 is up to date and not frozen.")
 	}
 }
 
-// absences returns a sentence for each voter that cannot confirm writes. Each sentence begins with a space.
-func (s *set) absences(a answers) string {
+// describeUnhealthyVoters returns a sentence for each voter that cannot confirm writes. Each sentence begins with a space.
+func (s *set) describeUnhealthyVoters(a answers) string {
 	var text strings.Builder
 	for _, m := range filter(s.all, member.votes) {
 		var state string

@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// answers holds everything that one status check learns from the servers.
+// answers holds everything that one status check has read from the servers.
 type answers struct {
 	Own      *server
 	Activity activity `json:",omitzero"`

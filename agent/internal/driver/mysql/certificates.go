@@ -22,8 +22,8 @@ func (m *mysql) Certificates(ctx context.Context) []driver.Presented {
 	if settings.TLS == nil {
 		return nil
 	}
-	verify, distrusted := settings.TLS.VerifyConnection, m.distrusted.Load()
-	if distrusted != nil {
+	verify, unverifiedCert := settings.TLS.VerifyConnection, m.unverifiedCert.Load()
+	if unverifiedCert != nil {
 		settings.User, settings.Passwd, settings.TLS.InsecureSkipVerify, verify = noAccount, "", true, nil
 	}
 	var chain []*x509.Certificate
@@ -43,9 +43,9 @@ func (m *mysql) Certificates(ctx context.Context) []driver.Presented {
 		chain, failure = failed.UnverifiedCertificates, failed
 	}
 	if failure != nil {
-		m.distrusted.Store(chain[0])
-	} else if len(chain) > 0 && !chain[0].Equal(distrusted) {
-		m.distrusted.Store(nil)
+		m.unverifiedCert.Store(chain[0])
+	} else if len(chain) > 0 && !chain[0].Equal(unverifiedCert) {
+		m.unverifiedCert.Store(nil)
 	}
 	return []driver.Presented{{Port: driver.ClientPort, Chain: chain}}
 }

@@ -15,7 +15,8 @@ import (
 // noteOwnStop holds the start ID of the process on which the driver itself has stopped a replication thread.
 const noteOwnStop = "stopped"
 
-// withoutChanged returns the state to restore, without the parts that somebody has changed since the server started. It warns of those.
+// withoutChanged returns the state to restore, without the parts that somebody has changed since the server started. It warns of each
+// such part.
 func (was savedState) withoutChanged(ctx context.Context, own *server, notes driver.Notes) (savedState, error) {
 	all, err := own.readVariables(ctx)
 	if err != nil {
@@ -26,15 +27,15 @@ func (was savedState) withoutChanged(ctx context.Context, own *server, notes dri
 		return was, fmt.Errorf("read whether its replication was stopped: %w", err)
 	}
 	stopped := slices.ContainsFunc(counters, func(row fields) bool { return row.number("value") > 0 }) && notes.Get(noteOwnStop) != own.startID()
-	was, left := was.leaveAlone(own, all, stopped)
+	was, left := was.dropClientChanges(own, all, stopped)
 	if len(left) == 0 {
 		return was, nil
 	}
 	return was, driver.Warn(notes, "somebody has changed %s since the server started, so the driver has not restored that", strings.Join(left, " and "))
 }
 
-// leaveAlone drops from the state what a client has given another value, and names those parts.
-func (was savedState) leaveAlone(own *server, all variables, stopped bool) (_ savedState, left []string) {
+// dropClientChanges drops from the state what a client has given another value, and names those parts.
+func (was savedState) dropClientChanges(own *server, all variables, stopped bool) (_ savedState, left []string) {
 	byClient := map[string]bool{}
 	for name, v := range all {
 		if v.origin == fromSQL && all["init_file"].value == "" { // the statements of that file look like a client's

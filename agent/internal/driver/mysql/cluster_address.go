@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
-// The options that decide whether a Galera node joins its cluster or founds a new cluster.
+// The options that decide whether a Galera node joins its cluster or bootstraps a new cluster.
 const (
 	clusterAddress = "wsrep_cluster_address"
 	newCluster     = "wsrep_new_cluster"
@@ -63,8 +63,8 @@ type listener struct {
 	pid     int
 }
 
-// adoptNextAddress is for the founder of a Galera cluster, which runs with an empty gcomm:// until its next start. If its options
-// list nodes by now, that list replaces the running value, because the list decides what the next start does.
+// adoptNextAddress is for the node that has bootstrapped a Galera cluster, which runs with an empty gcomm:// until its next start. If
+// its options list nodes by now, that list replaces the running value, because the list decides what the next start does.
 func (m *mysql) adoptNextAddress(own *server) {
 	if !own.isGalera() || own.listedNodes() > 0 {
 		return
@@ -89,8 +89,8 @@ func (m *mysql) adoptNextAddress(own *server) {
 	}
 }
 
-// mendAddress says how to end the refusal of a node whose address lists no nodes.
-func (s *server) mendAddress() string {
+// adviseClusterAddress says how to fix a wsrep_cluster_address that lists no nodes, so that the agent no longer refuses the restart.
+func (s *server) adviseClusterAddress() string {
 	if s.EmptyAddressAt != "" {
 		return "list all nodes in " + s.EmptyAddressAt
 	}

@@ -34,7 +34,7 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	f.Shards[0].MinHealthyCopies = size/2 + 1
 	f.Attributes["topology"], f.Attributes["cluster_size"], f.Attributes["desync"] = "galera", members, own.is("wsrep_desync")
 	f.Attributes["receive_queue"], f.Attributes["flow_control"] = own.number("wsrep_local_recv_queue"), own.is("wsrep_flow_control_requested")
-	if rival := findRival(own, a.Absent); rival != nil { // the repair needs a stop, so the node is not marked as unsafe to stop
+	if rival := findOtherComponent(own, a.Absent); rival != nil { // the repair needs a stop, so the node is not marked as unsafe to stop
 		f.Degrade(wire.StatusUnhealthy, "it is in a cluster of its own, apart from the primary component of %s; %s", rival.Address,
 			advice.New("check its %s", clusterAddress))
 		return
@@ -109,7 +109,7 @@ func (s *server) galeraSize(configured int) int {
 func (s *server) cannotRejoin(configuredSize int) error {
 	switch {
 	case s.listedNodes() == 0 && s.number("wsrep_cluster_size") > 1:
-		return fmt.Errorf("its wsrep_cluster_address names no node, so it would not join its cluster again; %w", advice.New("%s", s.mendAddress()))
+		return fmt.Errorf("its wsrep_cluster_address names no node, so it would not join its cluster again; %w", advice.New("%s", s.adviseClusterAddress()))
 	case s.galeraSize(configuredSize) == 1 && s.isLastNode():
 		return errors.New(lastNode)
 	}

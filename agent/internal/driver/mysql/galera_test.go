@@ -135,7 +135,7 @@ func TestGaleraNodesThatWouldNotReturnAreRefused(t *testing.T) {
 	first.do("SET GLOBAL wsrep_cluster_address = 'gcomm://'")
 	first.addOptions("wsrep_cluster_address=gcomm://")
 	if handOverMode := w.sees(healthy, spare).HandOverMode; handOverMode != driver.Alone {
-		t.Errorf("want it alone; got the duty %d", handOverMode)
+		t.Errorf("want it alone; got the hand-over mode %d", handOverMode)
 	}
 
 	t.Log("with an asynchronous replica, and as one")

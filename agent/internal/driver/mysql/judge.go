@@ -18,8 +18,8 @@ const (
 	roleSecondary = "SECONDARY"
 	// longestChain is the largest supported number of hops between a replica and the primary.
 	longestChain = 4
-	// remember is how long the driver expects a disconnected replica to return. A source lists only its connected replicas.
-	remember = time.Hour
+	// replicaMemoryTTL is how long the driver expects a disconnected replica to return. A source lists only its connected replicas.
+	replicaMemoryTTL = time.Hour
 )
 
 // options are the parts of the configuration that affect the facts.
@@ -84,7 +84,7 @@ func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 	for _, replica := range replicas {
 		f.Members = append(f.Members, record.Member(replica))
 	}
-	if now.Sub(h.hadReplicas) < remember || own.number("replica_connections") > 0 || own.is("rpl_semi_sync_source_enabled") {
+	if now.Sub(h.hadReplicas) < replicaMemoryTTL || own.number("replica_connections") > 0 || own.is("rpl_semi_sync_source_enabled") {
 		f.HandOverMode = driver.CannotHandOver
 	}
 	if own.is("rpl_semi_sync_source_enabled") {

@@ -25,7 +25,7 @@ func TestAnUnknownValueIsNamed(t *testing.T) {
 			f := judge(load(t, row.folder, row.recording, row.set(name, "NEW")), testOptions, new(history), testTime)
 			want{Unknown: name + `…is "NEW"`}.Check(t, f)
 			if row.recording == "primary" && f.HandOverMode != driver.CannotHandOver {
-				t.Errorf("%s: want the primary to keep its duty; got %d", name, f.HandOverMode)
+				t.Errorf("%s: want the primary to keep its hand-over mode; got %d", name, f.HandOverMode)
 			}
 		}
 	}

@@ -14,7 +14,7 @@ func TestANewDriverKnowsWhatThePreviousOneKnew(t *testing.T) {
 	first.relatives.Store(&relatives{Sources: []string{"s"}})
 	first.history = history{hadReplicas: now, siblings: siblings{"1", map[string]sibling{
 		"2": {member: member{ID: "2"}, received: now}, "3": {member: member{ID: "3"}, received: now.Add(-time.Minute)},
-		"4": {member: member{ID: "4"}, received: now.Add(-2 * remember)}}}}
+		"4": {member: member{ID: "4"}, received: now.Add(-2 * replicaMemoryTTL)}}}}
 	var f driver.Facts
 	f.Remember(first.memory(now))
 	opened, err := open(driver.Config{Memory: func() string { return f.Memory }})

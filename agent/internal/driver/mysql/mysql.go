@@ -60,9 +60,9 @@ type mysql struct {
 	size    int // the configured size of a Galera cluster; 0 if the option is not set
 	clients driver.Pool[*sql.DB]
 
-	relatives  atomic.Pointer[relatives] // only Status replaces the value
-	listener   atomic.Pointer[listener]
-	distrusted atomic.Pointer[x509.Certificate] // see Certificates
+	relatives      atomic.Pointer[relatives] // only Status replaces the value
+	listener       atomic.Pointer[listener]
+	unverifiedCert atomic.Pointer[x509.Certificate] // see Certificates
 
 	// Only Status and Joining use the remaining fields, and they never run concurrently.
 	trackers      [longestChain]driver.LagTracker[position] // one tracker for each server in the replication chain, starting with this server

@@ -27,7 +27,7 @@ type process struct {
 	env        map[string]string
 	etc        string // the folder of the global option files
 	cannotRead func(path string) bool
-	visit      func(pattern string) // is told of each file that the server would read; may be nil
+	visit      func(pattern string) // is called for each file that the server would read; may be nil
 }
 
 func (p process) note(pattern string) {
@@ -129,7 +129,7 @@ func (o option) flagValue() (on, known bool) {
 	return on, on || slices.Contains([]string{"0", "off", "false"}, value)
 }
 
-// optionSetter receives the options of a server in order, so the last value wins. It reports whether it has a use for the option.
+// optionSetter receives the options of a server in order, so the last value wins. It reports whether it uses the option.
 // The name has underscores, and lacks the prefix "loose".
 type optionSetter func(name string, o option) (used bool, err error)
 
@@ -139,7 +139,7 @@ type optionReader struct {
 	groups  []string
 	setter  optionSetter
 	files   int
-	used    int // counts the options for which the setter had a use
+	used    int // counts the options that the setter has used
 }
 
 // readOptions returns an error wherever the server might read its options differently. The error never quotes a file.

@@ -66,7 +66,7 @@ type activityReader struct {
 	last     map[string]int64 // the connections that the last complete read has found
 }
 
-// read leaves out whatever it cannot learn.
+// read leaves out whatever it cannot query.
 func (r *activityReader) read(ctx context.Context, own *server, now time.Time) activity {
 	const retryAfter, longestDumpPause = time.Minute, time.Minute
 	if r.startID != own.startID() {

@@ -8,7 +8,7 @@ import (
 )
 
 // position is a position in a source's binary log. A replica reports a file and an offset even if it uses GTIDs. The exception is a
-// log that MariaDB 12.3 keeps in a storage engine: only GTIDs can be compared there.
+// log that MariaDB 12.3 keeps in a storage engine: such a log has only GTIDs to compare.
 type position struct {
 	File, Offset int64
 	GTIDs        string `json:",omitempty"` // MariaDB's last GTID of each replication domain

@@ -65,7 +65,7 @@ func (n *nextStart) covered() driver.Settings {
 	covered := n.variables.settings()
 	maps.DeleteFunc(covered, func(name string, now driver.Value) bool {
 		next, known := n.valueOf(name)
-		return !known || !next.Equal(now) || slices.Contains(guards, newWords.Replace(name))
+		return !known || !next.Equal(now) || slices.Contains(protectiveSettings, newWords.Replace(name))
 	})
 	return covered
 }
@@ -89,7 +89,7 @@ func (n *nextStart) judge() record.StartReport {
 			report.Changes = append(report.Changes, record.SettingChange{Name: name, Before: now[name].Text, Hidden: now[name].Hash != "", AfterUnknown: true})
 		}
 	}
-	report.NotChecked = agent.JoinReasons(report.NotChecked, n.doubt(unclear))
+	report.NotChecked = agent.JoinReasons(report.NotChecked, n.notChecked(unclear))
 	return report
 }
 
@@ -108,15 +108,15 @@ func (n *nextStart) valueOf(name string) (value driver.Value, known bool) {
 // restores reports whether Finish gives a variable its current value again.
 func (n *nextStart) restores(name string) bool {
 	guard := newWords.Replace(name)
-	if n.own.isGalera() || !slices.Contains(guards, guard) {
+	if n.own.isGalera() || !slices.Contains(protectiveSettings, guard) {
 		return false
 	}
 	writablePrimary := n.own.link() == nil && !n.own.isReadOnly()
-	return n.own.isGuarded(guard) || writablePrimary && strings.HasSuffix(guard, "read_only")
+	return n.own.isProtectionOn(guard) || writablePrimary && strings.HasSuffix(guard, "read_only")
 }
 
-// doubt says what else is not checked, or returns "". The argument lists the variables whose origin is unclear.
-func (n *nextStart) doubt(unclear []string) string {
+// notChecked says what else is not checked, or returns "". The argument lists the variables whose origin is unclear.
+func (n *nextStart) notChecked(unclear []string) string {
 	const maxNames = 8
 	if len(unclear) > maxNames {
 		unclear = append(unclear[:maxNames:maxNames], fmt.Sprintf("%d more", len(unclear)-maxNames))

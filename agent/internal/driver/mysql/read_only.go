@@ -66,7 +66,7 @@ func (n *nextStart) startsWith(name string) bool {
 }
 
 // judgeReadOnly adds a harm if a read-only replica is certain to start writable. It adds a warning in the weaker cases: the options
-// are unknown, the server is no replica yet, or only superReadOnly is lost.
+// are unknown, the server is not a replica yet, or only superReadOnly is lost.
 func (n *nextStart) judgeReadOnly(report *record.StartReport) {
 	own, unknown := n.own, n.readOnly.unknown
 	warn := func(text string) { report.NotChecked = agent.JoinReasons(text, report.NotChecked) }

@@ -10,13 +10,13 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// A replica's I/O thread stops for good after SOURCE_RETRY_COUNT failed attempts to connect. So a source that was down for long has to
+// A replica's I/O thread stops permanently after SOURCE_RETRY_COUNT failed attempts to connect. So a source that was down for long has to
 // start the I/O threads of its replicas again.
 
 // shortestRetries is how long a replica of MySQL 8.4 keeps trying by default: ten attempts, a minute apart.
 const shortestRetries = 9 * time.Minute
 
-// attemptNumber finds the number of the failed attempt in MySQL's Last_IO_Error. The second form is that of older 8.0 releases.
+// attemptNumber finds the number of the failed attempt in MySQL's Last_IO_Error. Older 8.0 releases print "retries".
 var attemptNumber = regexp.MustCompile(`(?:This was attempt|\d retries:) (\d+)`)
 
 // failedToConnect reports whether the I/O thread is stopped, and its last error was a failed connection.

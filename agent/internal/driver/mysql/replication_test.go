@@ -236,7 +236,7 @@ func TestAServerReturnsToItsPlace(t *testing.T) {
 		w.finish("its replica " + second.address() + " has become writable")
 		writable(primary, false)
 		if handOverMode := w.sees().HandOverMode; handOverMode != driver.CannotHandOver {
-			l.Errorf("want a primary that has had replicas; got the duty %d", handOverMode)
+			l.Errorf("want a primary that has had replicas; got the hand-over mode %d", handOverMode)
 		}
 		primary.follow(second, true, "")
 		w.finish("")
@@ -289,7 +289,7 @@ func TestAServerWithoutReplicasIsAlone(t *testing.T) {
 	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
 		l := replicated(in, f, false, "")
 		if handOverMode := l.nodes[0].watch().sees(healthy, "role=PRIMARY lag=0 ").HandOverMode; handOverMode != driver.Alone {
-			l.Errorf("want it alone; got the duty %d", handOverMode)
+			l.Errorf("want it alone; got the hand-over mode %d", handOverMode)
 		}
 	})
 }

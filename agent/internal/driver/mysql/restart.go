@@ -50,7 +50,7 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	defer cancel()
 	if own.isGalera() {
 		m.adoptNextAddress(own)
-		if own.isLastNode() && findRival(own, m.askAbsent(asking, own)) == nil {
+		if own.isLastNode() && findOtherComponent(own, m.askAbsent(asking, own)) == nil {
 			return errors.New(lastNode)
 		}
 		return nil
@@ -112,7 +112,7 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 	replicas := m.askReplicas(asking, was.Replicas)
 	if plan == restoreWrites {
 		err = was.makeWritable(ctx, own, connected, replicas)
-	} else { // the cure may be an edit of an option file and another restart
+	} else { // the fix may be an edit of an option file and another restart
 		err = driver.Harmless(was.startReplication(ctx, own, notes))
 	}
 	if err != nil {

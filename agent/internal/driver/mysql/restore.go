@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/advice"
 )
 
-// guards are the settings that protect data. A restart must not silently turn them off.
-var guards = []string{"read_only", "super_read_only", "rpl_semi_sync_source_enabled", "rpl_semi_sync_replica_enabled"}
+// protectiveSettings are the settings that protect data. A restart must not silently turn them off.
+var protectiveSettings = []string{"read_only", "super_read_only", "rpl_semi_sync_source_enabled", "rpl_semi_sync_replica_enabled"}
 
 // savedState is the runtime state that Prepare saves and Finish restores.
 // A restart loses this state if it was set with SQL statements and differs from the config file.
@@ -43,7 +43,7 @@ type savedState struct {
 func stateOf(own *server, replicas []reply) savedState {
 	was := savedState{StartID: own.startID(), Primary: own.link() == nil, Threads: own.threads(),
 		ReadOnlyMode: own.Variables["read_only"], Time: own.number("now"), KnownAs: map[string]string{},
-		On: slices.DeleteFunc(slices.Clone(guards), func(guard string) bool { return !own.isGuarded(guard) })}
+		On: slices.DeleteFunc(slices.Clone(protectiveSettings), func(guard string) bool { return !own.isProtectionOn(guard) })}
 	if !was.Primary {
 		was.Source = own.sourceAddress()
 	}
@@ -59,7 +59,7 @@ func stateOf(own *server, replicas []reply) savedState {
 	return was
 }
 
-// valueToRestore returns the value that a guard had before the stop, or "" if its current value is at least as strict.
+// valueToRestore returns the value that a protective setting had before the stop, or "" if its current value is at least as strict.
 func (was savedState) valueToRestore(guard string, own *server) string {
 	value := "ON"
 	if guard == "read_only" {

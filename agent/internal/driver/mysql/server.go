@@ -44,8 +44,8 @@ func (s *server) is(name string) bool { return s.Variables.is(name) }
 // isReadOnly is true for every value of read_only but OFF, including unknown values.
 func (s *server) isReadOnly() bool { return s.Variables["read_only"] != "OFF" }
 
-// isGuarded reports whether one of the guards is on.
-func (s *server) isGuarded(guard string) bool {
+// isProtectionOn reports whether the named protective setting is on.
+func (s *server) isProtectionOn(guard string) bool {
 	return s.is(guard) || guard == "read_only" && s.isReadOnly()
 }
 

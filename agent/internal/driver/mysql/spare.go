@@ -26,7 +26,7 @@ type sibling struct {
 func (s siblings) recent(source string, now time.Time) siblings {
 	kept := siblings{source, map[string]sibling{}}
 	for id, known := range s.byID {
-		if s.source == source && now.Sub(known.received) <= remember {
+		if s.source == source && now.Sub(known.received) <= replicaMemoryTTL {
 			kept.byID[id] = known
 		}
 	}

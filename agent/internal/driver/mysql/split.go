@@ -17,9 +17,9 @@ const (
 		"and galera.cache, and start it. It then replaces its data with a copy from the other side."
 )
 
-// relatives are the servers with which this server has shared its data. The agent saves them on disk, because neither a promoted
-// replica nor a bootstrapped Galera node keeps a trace of them. GTIDs are no substitute: unrelated MariaDB servers have equal GTIDs,
-// and so do clones of one MySQL image.
+// relatives are the servers that have been in the same replication topology or Galera cluster as this server. The agent saves them on
+// disk, because neither a promoted replica nor a bootstrapped Galera node keeps a trace of them. GTIDs are no substitute: unrelated
+// MariaDB servers have equal GTIDs, and so do clones of one MySQL image.
 type relatives struct {
 	Sources []string `json:"sources,omitempty"` // the identities of the servers from which this server has replicated
 	Nodes   []string `json:"nodes,omitempty"`   // the client addresses of other Galera nodes
@@ -70,7 +70,7 @@ func judgeSide(a answers, f *driver.Facts) {
 			Origins: append([]string{own.identity()}, a.FormerSources...)}
 	case own.hasJoined() && own.Variables["wsrep_reject_queries"] == "NONE":
 		origins := []string{own.galeraMark()}
-		if rival := findRival(own, a.Absent); rival != nil {
+		if rival := findOtherComponent(own, a.Absent); rival != nil {
 			origins = append(origins, rival.Server.galeraMark())
 		}
 		origins = append(origins, own.groupAddresses()...)
@@ -109,7 +109,7 @@ func (f fields) keepBaseAddress() {
 }
 
 // groupAddresses returns the addresses for group communication of this node, and of the nodes that it lists. They link a node that
-// has founded a cluster with a new UUID to the nodes that still list it.
+// has bootstrapped a cluster with a new UUID to the nodes that still list it.
 func (s *server) groupAddresses() (addresses []string) {
 	hostname, ownPort := s.Variables["hostname"], s.Variables["base_port"]
 	add := func(host, port string) {
@@ -138,8 +138,8 @@ func splitHost(address string) (host, port string) {
 	return host, port
 }
 
-// absentNodes returns the client addresses of the nodes outside a node's primary component, unless they are too few to be a rival.
-// If the driver has never seen another node, it assumes that the listed hosts use this node's port.
+// absentNodes returns the client addresses of the nodes outside a node's primary component, unless they are too few to form a component
+// as large as this node's. If the driver has never seen another node, it assumes that the listed hosts use this node's port.
 func (known relatives) absentNodes(own *server) []string {
 	peers, _ := own.galeraPeers()
 	absent := slices.DeleteFunc(slices.Clone(known.Nodes), func(address string) bool { return slices.Contains(peers, address) })
@@ -156,9 +156,9 @@ func (known relatives) absentNodes(own *server) []string {
 	return absent
 }
 
-// findRival returns a node in another primary component of the same cluster that is at least as large as this node's, or nil.
-// A node that lists this node as a member is no rival: one of the two answers is just older than the other.
-func findRival(own *server, absent []reply) *reply {
+// findOtherComponent returns a node in another primary component of the same cluster that is at least as large as this node's, or nil.
+// A node that lists this node as a member does not count: one of the two answers is just older than the other.
+func findOtherComponent(own *server, absent []reply) *reply {
 	for _, r := range absent {
 		if s := r.Server; r.err() == nil && s.hasJoined() && s.Variables["wsrep_cluster_name"] == own.Variables["wsrep_cluster_name"] &&
 			s.identity() != own.identity() && s.componentID() != own.componentID() && s.componentSize() >= own.componentSize() &&

@@ -34,7 +34,7 @@ const (
 type layer struct {
 	Enable *string `json:"cluster.routing.allocation.enable,omitempty"`
 	Lease  string  `json:"cluster.metadata.replicante-allocation,omitempty"`
-	// Archived names the settings that OpenSearch has put aside because it no longer knows them.
+	// Archived names the settings that OpenSearch has archived because it no longer knows them.
 	Archived []string `json:"-"`
 }
 
@@ -68,7 +68,7 @@ type lease struct {
 	Until   time.Time `json:"until"`
 }
 
-// lease returns nil if there is no valid lease. A limit then counts as a person's.
+// lease returns nil if there is no valid lease. The driver then assumes that an operator has limited allocation.
 func (s settings) lease() (l *lease) {
 	if json.Unmarshal([]byte(s["persistent"].Lease), &l) != nil || l == nil || l.Layer != "persistent" && l.Layer != "transient" {
 		return nil
@@ -93,8 +93,8 @@ func (l *lease) isOver(s *state, now time.Time) bool {
 // update is the body of a request that changes settings, by layer. A nil value removes a setting.
 type update map[string]map[string]*string
 
-// taking returns the update that limits allocation under a new lease.
-func (s settings) taking(l lease) update {
+// acquireLease returns the update that limits allocation under a new lease.
+func (s settings) acquireLease(l lease) update {
 	_, l.Layer = s.inEffect()
 	l.Former = s[l.Layer].Enable
 	encoded, _ := json.Marshal(l) // these field types always encode
@@ -103,8 +103,8 @@ func (s settings) taking(l lease) update {
 	return u
 }
 
-// ending returns the update that ends a lease. It keeps a value that a person has set meanwhile.
-func (s settings) ending(l *lease) update {
+// releaseLease returns the update that ends a lease. It keeps a value that a person has set meanwhile.
+func (s settings) releaseLease(l *lease) update {
 	u := update{"persistent": {leaseKey: nil}, "transient": {}}
 	if now := s[l.Layer].Enable; now != nil && *now == limited {
 		u[l.Layer][enableKey] = l.Former
@@ -112,7 +112,7 @@ func (s settings) ending(l *lease) update {
 	return u
 }
 
-// judgeAllocation reports a limit that is not this node's own. A restarted node would not get its replicas back.
+// judgeAllocation reports an allocation limit that this node's driver has not set. A restarted node would not get its replicas back.
 func judgeAllocation(s *state, self string, f *driver.Facts) {
 	value, layerName := s.Settings.inEffect()
 	f.Attributes["allocation"] = value
@@ -169,7 +169,8 @@ func (o *opensearch) change(ctx context.Context, now settings, u update) error {
 	return err
 }
 
-// Prepare limits allocation. It leaves a person's limit alone, because the run stops the node despite that limit only with an override.
+// Prepare limits allocation. It keeps a limit that an operator has set, because the run stops the node despite that limit only with an
+// override.
 func (o *opensearch) Prepare(ctx context.Context, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -194,7 +195,7 @@ func (o *opensearch) Prepare(ctx context.Context, notes driver.Notes) error {
 	failpoint.Point(failpoint.HandingOver)
 	defer failpoint.Point(failpoint.HandingOver)
 	until := time.Now().Add(o.allocationTimeout).UTC().Truncate(time.Second)
-	if err := o.change(ctx, now, now.taking(lease{Owner: id, Name: s.name(id), Process: s.Nodes[id].Process, Until: until})); err != nil {
+	if err := o.change(ctx, now, now.acquireLease(lease{Owner: id, Name: s.name(id), Process: s.Nodes[id].Process, Until: until})); err != nil {
 		return fmt.Errorf("limit allocation before the stop: %w", err)
 	}
 	return nil
@@ -228,7 +229,7 @@ func (o *opensearch) CleanUp(ctx context.Context) error {
 func (o *opensearch) endLease(ctx context.Context, meant func(*lease) bool) error {
 	now, err := o.readSettings(ctx, false)
 	if l := now.lease(); err == nil && l != nil && meant(l) {
-		err = o.change(ctx, now, now.ending(l))
+		err = o.change(ctx, now, now.releaseLease(l))
 	}
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", enableKey, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// answers holds what one status check has learned.
+// answers holds what one status check has read from the server.
 type answers struct {
 	ID    string
 	Own   node
@@ -199,8 +199,8 @@ func (o *opensearch) explainMissing(ctx context.Context, a *answers) {
 	}
 }
 
-// lastingDeciders refuse a node because of the cluster's layout or its versions. Others, such as disk_threshold, show a fault.
-var lastingDeciders = []string{"same_shard", "node_version", "filter", "awareness", "shards_limit", "target_pool", "search_replica_allocation"}
+// permanentDeciders refuse a node because of the cluster's layout or its versions. Others, such as disk_threshold, show a fault.
+var permanentDeciders = []string{"same_shard", "node_version", "filter", "awareness", "shards_limit", "target_pool", "search_replica_allocation"}
 
 // allocation is the answer of /_cluster/allocation/explain.
 type allocation struct {
@@ -227,7 +227,7 @@ func (o *opensearch) explain(ctx context.Context, s shard) explanation {
 		if len(refusals) == 0 {
 			return explanation{Obstacle: answer.CanAllocate}
 		}
-		if !slices.ContainsFunc(refusals, func(v verdict) bool { return slices.Contains(lastingDeciders, v.Decider) }) {
+		if !slices.ContainsFunc(refusals, func(v verdict) bool { return slices.Contains(permanentDeciders, v.Decider) }) {
 			return explanation{Obstacle: refusals[0].Decider}
 		}
 	}

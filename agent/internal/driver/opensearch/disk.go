@@ -13,7 +13,7 @@ import (
 // A node above the low disk watermark keeps its copies, so the cluster is green. After a restart, it gets no replica back, not even those
 // on its disk. The driver asks the manager for its verdict, because only the manager's settings and measurements count.
 
-// diskInterval is the time between two such questions. By default, the manager measures the disks just as often.
+// diskInterval is the time between two such requests. By default, the manager measures the disks just as often.
 const diskInterval = 30 * time.Second
 
 const (

@@ -61,7 +61,7 @@ func judge(a answers) (f driver.Facts) {
 	return f
 }
 
-// sideOf counts the cluster's name as an origin, because a node that founds a cluster of its own gets a new UUID.
+// sideOf counts the cluster's name as an origin, because a node that bootstraps a new cluster gets a new UUID.
 func sideOf(s *state) *record.Side {
 	side := &record.Side{Shard: allNodes, Size: len(s.Nodes), Origins: []string{s.ClusterUUID},
 		Repair: "Stop OpenSearch on the node, and move its data directory away. In its configuration, remove cluster.initial_cluster_manager_nodes, " +

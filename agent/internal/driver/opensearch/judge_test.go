@@ -94,12 +94,12 @@ func TestALeaseRestoresWhatNoPersonHasChanged(t *testing.T) {
 		for _, person := range []update{nil, set("persistent", "new_primaries"), set("transient", "none"), {"transient": {enableKey: nil}}} {
 			got, want := settings{"persistent": {}, "transient": {}}, settings{"persistent": {}, "transient": {}}
 			got.apply(before)
-			got.apply(got.taking(lease{Owner: "a", Until: time.Now()}))
+			got.apply(got.acquireLease(lease{Owner: "a", Until: time.Now()}))
 			if value, _ := got.inEffect(); value != limited {
 				t.Errorf("want allocation limited; got %s", value)
 			}
 			got.apply(person)
-			got.apply(got.ending(got.lease()))
+			got.apply(got.releaseLease(got.lease()))
 			want.apply(before)
 			want.apply(person)
 			if !reflect.DeepEqual(got, want) {

@@ -74,7 +74,7 @@ func (s shard) hasReplicas() bool {
 }
 
 // recovers reports whether a copy is being rebuilt, or waits for its node to return. If a shard has more copies than fit, a
-// returning node may get another of them, and its former copy stays delayed for nothing.
+// returning node may get another of them, and its former copy stays delayed although no node will return for it.
 func (a *answers) recovers(s shard) bool {
 	return s.has(func(c shardCopy) bool { return c.recovers() || c.Unassigned.Delayed && a.State.lacksNodeOf(c) })
 }

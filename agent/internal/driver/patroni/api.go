@@ -92,9 +92,9 @@ func (a *api) do(request *http.Request) ([]byte, error) {
 	return nil, &refusal{answer.StatusCode, text}
 }
 
-// mayCommand returns an error if Patroni does not accept the driver's login for commands. It sends a switchover request without
+// checkCommandLogin returns an error if Patroni does not accept the driver's login for commands. It sends a switchover request without
 // arguments, which has no effect: Patroni authenticates the caller first, and then rejects the request as invalid.
-func (a *api) mayCommand(ctx context.Context) error {
+func (a *api) checkCommandLogin(ctx context.Context) error {
 	err := a.post(ctx, "/switchover", map[string]string{})
 	switch refused, answered := errors.AsType[*refusal](err); {
 	case !answered:

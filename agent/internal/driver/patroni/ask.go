@@ -44,7 +44,7 @@ func (p *patroni) ask(ctx context.Context) (*answers, error) {
 	case p.writes.led || own.isPrimary() || p.handsOver():
 		p.askAsStoppedLeader(ctx, a)
 	}
-	p.askSigns(ctx, a)
+	p.askWriteEvidence(ctx, a)
 	return a, nil
 }
 
@@ -88,8 +88,8 @@ func (p *patroni) askCluster(ctx context.Context, a *answers) {
 	a.Work = p.askWork(ctx, c, p.workMaxAge())
 	switch {
 	case a.Own.isPrimary() && c.leader == c.self:
-		a.OthersBehind = p.findBehind(ctx, c, c.successors(c.others()), c.ineligible)
-	case !a.Own.isPrimary() && c.leaderless() == nil:
+		a.OthersBehind = p.findBehind(ctx, c, c.successors(c.others()), c.checkEligible)
+	case !a.Own.isPrimary() && c.checkLeader() == nil:
 		p.measureReplicas(ctx, a)
 		if a.Own.Log.Paused {
 			peers := p.askPeers(ctx, c, c.self, c.leader)
@@ -102,16 +102,16 @@ func (p *patroni) askCluster(ctx context.Context, a *answers) {
 // stop.
 func (p *patroni) measureReplicas(ctx context.Context, a *answers) {
 	c := a.Cluster
-	err := c.detached(c.self)
+	err := c.checkFollows(c.self)
 	if err == nil {
 		if a.Lag, err = p.measure(ctx, c, c.self); err != nil {
 			a.Behind = err.Error()
 		}
 	}
-	standIns, _ := c.standIns()
-	a.StandInsBehind = p.findBehind(ctx, c, standIns, c.detached)
-	if err == nil && whyNoneReady(standIns, c.detached, a.StandInsBehind) == "" {
-		a.OthersBehind = p.findBehind(ctx, c, c.fallbacks(), c.detached)
+	syncCandidates, _ := c.syncCandidates()
+	a.StandInsBehind = p.findBehind(ctx, c, syncCandidates, c.checkFollows)
+	if err == nil && whyNoneReady(syncCandidates, c.checkFollows, a.StandInsBehind) == "" {
+		a.OthersBehind = p.findBehind(ctx, c, c.fallbacks(), c.checkFollows)
 	}
 }
 
@@ -197,7 +197,7 @@ func (p *patroni) checkLogin(ctx context.Context) error {
 	if time.Since(p.accepted) < time.Minute {
 		return nil
 	}
-	if err := p.api.mayCommand(ctx); err != nil {
+	if err := p.api.checkCommandLogin(ctx); err != nil {
 		return err
 	}
 	p.accepted = time.Now()

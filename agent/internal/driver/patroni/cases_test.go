@@ -77,10 +77,10 @@ func TestTheBestCandidateTakesOverAndOnlyIfItIsFit(t *testing.T) {
 
 		lift, liftOther := l.Lag(plain.Server), l.Lag(preferred.Server)
 		leader.sql("INSERT INTO written VALUES (1)")
-		top.AwaitObjection("no member can take over", "pg-2", "pg-3")
+		top.AwaitUnsafe("no member can take over", "pg-2", "pg-3")
 		failsWith(t, "forbid its promotion", handOver(top))
 		lift()
-		plain.driver().AwaitObjection("cover for this replica", "pg-3")
+		plain.driver().AwaitUnsafe("cover for this replica", "pg-3")
 		liftOther()
 
 		preferred.driver().Await("is healthy", statustest.Free)
@@ -100,7 +100,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		before := below.Await("is healthy", statustest.Free)
 
 		leader.command(http.MethodPost, "/switchover", `{"leader": "pg-1", "scheduled_at": "2999-01-01T00:00:00+00:00"}`)
-		top.AwaitObjection("scheduled a switchover")
+		top.AwaitUnsafe("scheduled a switchover")
 		failsWith(t, "scheduled a switchover", handOver(top))
 		leader.command(http.MethodDelete, "/switchover", "")
 
@@ -114,7 +114,7 @@ func TestWhatOthersHaveBegunIsLeftAlone(t *testing.T) {
 		})
 
 		leader.configure(`{"pause": true}`)
-		top.AwaitObjection("paused Patroni")
+		top.AwaitUnsafe("paused Patroni")
 		below.Await("is paused", func(f driver.Facts) bool {
 			return f.Attributes["paused"] == true && strings.Contains(f.UnsafeToStop(), "paused Patroni")
 		})
@@ -153,7 +153,7 @@ func TestStrictModeNeedsASynchronousStandby(t *testing.T) {
 		third.awaitAPI("/replica")
 		below.Await("may stop", statustest.Free)
 		l.Must(third.Stop())
-		below.AwaitObjection("commits would block", "pg-3")
+		below.AwaitUnsafe("commits would block", "pg-3")
 		l.Must(l.members[1].Stop())
 		top.AwaitStatus(wire.StatusUnhealthy, "commits are blocked")
 	})
@@ -257,7 +257,7 @@ func TestADelayedMemberDoesNotBlockTheOnlyOrdinaryReplica(t *testing.T) {
 	l.Must(syscall.Kill(receiver, syscall.SIGSTOP))
 	defer func() { _ = syscall.Kill(receiver, syscall.SIGCONT) }()
 	leader.sql("INSERT INTO written VALUES (2)")
-	ordinary.AwaitObjection("cover for this replica", "pg-3 is behind")
+	ordinary.AwaitUnsafe("cover for this replica", "pg-3 is behind")
 }
 
 func TestAMemberWithNostreamIsMeasuredAgainstTheArchive(t *testing.T) {

@@ -199,8 +199,8 @@ func (c *cluster) replicas() []*member {
 	return slices.DeleteFunc(slices.Clone(c.Members), func(m *member) bool { return m == c.self || m == c.leader })
 }
 
-// leaderless returns an error unless the leader is reachable and runs as a primary.
-func (c *cluster) leaderless() error {
+// checkLeader returns an error unless the leader is reachable and runs as a primary.
+func (c *cluster) checkLeader() error {
 	if c.leader == nil {
 		return errors.New("the cluster has no leader")
 	}
@@ -216,7 +216,7 @@ func (c *cluster) leaderless() error {
 // fromArchive reports whether m gets its WAL from the archive, because m or a member above it has the tag nostream. Old versions of
 // Patroni ignore that tag, so a member that streams from the leader does not count.
 func (c *cluster) fromArchive(m *member) bool {
-	for range c.Members { // the tags may form a circle
+	for range c.Members { // the tags may form a cycle
 		if m == c.leader || c.leader != nil && c.leader.status != nil && c.leader.status.streamTo(m.Name).Name != "" {
 			return false
 		}
@@ -245,9 +245,9 @@ func (c *cluster) progress(m *member) func(*status, int64) bool {
 	return (*status).applied
 }
 
-// detached returns an error unless m streams from the leader, or gets its WAL as its tags replicatefrom and nostream say. Call it only
-// after leaderless() has returned nil.
-func (c *cluster) detached(m *member) error {
+// checkFollows returns an error unless m streams from the leader, or gets its WAL as its tags replicatefrom and nostream say. Call it only
+// after checkLeader() has returned nil.
+func (c *cluster) checkFollows(m *member) error {
 	switch err := m.unreadable(); {
 	case err != nil:
 		return err
@@ -269,13 +269,13 @@ func (c *cluster) detached(m *member) error {
 	return nil
 }
 
-// ineligible returns why m cannot become the leader now, or nil. It does not check the lag. Call it only after leaderless() has
+// checkEligible returns why m cannot become the leader now, or nil. It does not check the lag. Call it only after checkLeader() has
 // returned nil.
-func (c *cluster) ineligible(m *member) error {
+func (c *cluster) checkEligible(m *member) error {
 	if m.priority() == 0 {
 		return fmt.Errorf("the tags of %s forbid its promotion", m.Name)
 	}
-	if err := c.detached(m); err != nil {
+	if err := c.checkFollows(m); err != nil {
 		return err
 	}
 	switch to := c.leader.status.streamTo(m.Name); {

@@ -54,7 +54,7 @@ func (p *patroni) SwitchOver(ctx context.Context, notes driver.Notes, wanted str
 }
 
 func (p *patroni) CheckHandOver(ctx context.Context) error {
-	if err := p.api.mayCommand(ctx); err != nil {
+	if err := p.api.checkCommandLogin(ctx); err != nil {
 		return err
 	}
 	_, _, err := p.choose(ctx, "")
@@ -68,7 +68,7 @@ func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.O
 	if c.self.status, err = p.api.ownStatus(ctx); err != nil {
 		return fmt.Errorf("its Patroni cannot be queried: %w", err)
 	}
-	p.watch.demandProgress()
+	p.watch.requireProgress()
 	return p.askWork(ctx, c, 0).refuseNew(c, accepted)
 }
 
@@ -158,7 +158,7 @@ func (c *cluster) candidate(successors []*member) string {
 // ready returns an error unless m can take over as the leader immediately.
 func (p *patroni) ready(ctx context.Context, c *cluster, m *member) error {
 	const timeout = 2 * time.Second // short, because a switchover blocks writes until the successor has caught up
-	if err := c.ineligible(m); err != nil {
+	if err := c.checkEligible(m); err != nil {
 		return err
 	}
 	return driver.Await(ctx, timeout, func(ctx context.Context) error {
@@ -198,10 +198,10 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 	}
 	c, err := p.api.survey(ctx, own, settings{})
 	if err == nil {
-		err = c.leaderless()
+		err = c.checkLeader()
 	}
 	if err == nil {
-		err = driver.Harmless(c.detached(c.self)) // the switchover has ended, and a replica may need a restart to follow
+		err = driver.Harmless(c.checkFollows(c.self)) // the switchover has ended, and a replica may need a restart to follow
 	}
 	if err != nil {
 		return fmt.Errorf("after a switchover, %w", err)

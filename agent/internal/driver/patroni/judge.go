@@ -21,8 +21,8 @@ type answers struct {
 	Own     *status // nil if Down is set
 	Listens string  // the address of PostgreSQL; empty if unknown
 	// Down is set if Patroni does not know the state of PostgreSQL and nothing listens at its address. It describes Patroni's problem.
-	Down  string `json:",omitempty"`
-	Signs signs  `json:",omitzero"`
+	Down  string        `json:",omitempty"`
+	Signs writeEvidence `json:",omitzero"`
 
 	// These fields are set only while PostgreSQL is running. A leader that has stopped also sets Cluster.
 	Cluster      *cluster   `json:",omitempty"`
@@ -192,7 +192,7 @@ func judgePrimary(a *answers, f *driver.Facts) {
 		}
 		// A paused Patroni leaves a second primary alone, so a person has to stop it. It has no lock to hand over.
 		f.HandOverMode = driver.Alone
-		if err := c.leaderless(); err != nil {
+		if err := c.checkLeader(); err != nil {
 			f.Mark(driver.Unsafe, "%s", err)
 		}
 		return
@@ -209,7 +209,7 @@ func judgePrimary(a *answers, f *driver.Facts) {
 	case len(successors) == 0:
 		f.HandOverMode = driver.CannotHandOver
 	default:
-		if why := whyNoneReady(successors, c.ineligible, a.OthersBehind); why != "" {
+		if why := whyNoneReady(successors, c.checkEligible, a.OthersBehind); why != "" {
 			f.Mark(driver.Unsafe, "no member can take over now: %s", why)
 		}
 	}
@@ -236,10 +236,10 @@ func (c *cluster) barSuccessors(limits *record.Switchover) {
 	}
 }
 
-// standIns returns the other members that could replace this replica as the synchronous standby. The result "needed" is true if
-// commits depend on such a replacement, which happens only with synchronous_mode_strict. Call it only after leaderless() has
+// syncCandidates returns the other members that could replace this replica as the synchronous standby. The result "needed" is true if
+// commits depend on such a replacement, which happens only with synchronous_mode_strict. Call it only after checkLeader() has
 // returned nil.
-func (c *cluster) standIns() (members []*member, needed bool) {
+func (c *cluster) syncCandidates() (members []*member, needed bool) {
 	if !c.settings.strict() || c.leader.status.streamTo(c.self.Name).Name == "" || !c.self.maySync() {
 		return nil, false
 	}
@@ -269,7 +269,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	if c.self.status.Log.Paused {
 		f.Mark(driver.Unsafe, "WAL replay is paused on this replica, and a restart would resume it")
 	}
-	if err := c.leaderless(); err != nil {
+	if err := c.checkLeader(); err != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
 		f.Mark(driver.Unsafe, "the cluster has no working leader, so this member may have writes that no other member has")
 		return
@@ -277,22 +277,22 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	toSelf := c.leader.status.streamTo(c.self.Name)
 	f.Attributes["leader"], f.Attributes["sync"] = c.leader.Name, toSelf.confirmsCommits()
 	f.Shards[0].Lag = a.Lag
-	if err := c.detached(c.self); err != nil {
+	if err := c.checkFollows(c.self); err != nil {
 		f.Degrade(wire.StatusUnhealthy, "%s", err)
 	} else if a.Behind != "" {
 		f.Degrade(wire.StatusUnhealthy, "%s", a.Behind)
 	}
 
-	if standIns, needed := c.standIns(); needed && len(standIns) == 0 {
+	if syncCandidates, needed := c.syncCandidates(); needed && len(syncCandidates) == 0 {
 		f.Mark(driver.Downtime, "commits block while this standby is down, because synchronous_mode_strict is on and no other member can be synchronous")
-	} else if why := whyNoneReady(standIns, c.detached, a.StandInsBehind); why != "" {
+	} else if why := whyNoneReady(syncCandidates, c.checkFollows, a.StandInsBehind); why != "" {
 		f.Mark(driver.Unsafe, "commits would block without this standby: %s", why)
 		return
 	}
 	if f.Status != wire.StatusHealthy {
 		return
 	}
-	if why := whyNoneReady(c.fallbacks(), c.detached, a.OthersBehind); why != "" {
+	if why := whyNoneReady(c.fallbacks(), c.checkFollows, a.OthersBehind); why != "" {
 		f.Mark(driver.Unsafe, "no other replica is ready to cover for this replica: %s", why)
 		if slices.ContainsFunc(c.successors(c.replicas()), func(m *member) bool {
 			return slices.Contains(a.OthersBehind, m.Name) && m.status.Log.Received > m.status.Log.Replayed
@@ -305,7 +305,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 // needsSwitchover reports whether this member should request a switchover now. It returns false without an error if another member
 // has already taken over.
 func (c *cluster) needsSwitchover() (bool, error) {
-	if err := cmp.Or(driver.UnknownIn(c.checkValues), c.leaderless()); err != nil {
+	if err := cmp.Or(driver.UnknownIn(c.checkValues), c.checkLeader()); err != nil {
 		return false, err
 	}
 	if own := c.self.status; own.runs() && !own.isPrimary() {

@@ -211,7 +211,7 @@ func TestOnlyAnEligibleReplicaMayTakeOver(t *testing.T) {
 		}, "does not stream directly from the leader"},
 	} {
 		c := load(t, "leader", row.change).Cluster
-		recorded.Error(t, c.ineligible(c.replicas()[0]), row.want)
+		recorded.Error(t, c.checkEligible(c.replicas()[0]), row.want)
 	}
 }
 

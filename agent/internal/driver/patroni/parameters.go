@@ -19,8 +19,8 @@ import (
 // The API does not tell the type of a parameter, or whether a change needs a restart. These lists have the parameters that need a
 // restart in all supported versions of PostgreSQL that know them, and that /config can set.
 var (
-	// plainAtStart lists the numbers, booleans and enumerations.
-	plainAtStart = append(strings.Fields(`archive_mode autovacuum_freeze_max_age autovacuum_multixact_freeze_max_age autovacuum_worker_slots bonjour
+	// publicAtStart lists the numbers, booleans and enumerations.
+	publicAtStart = append(strings.Fields(`archive_mode autovacuum_freeze_max_age autovacuum_multixact_freeze_max_age autovacuum_worker_slots bonjour
 		commit_timestamp_buffers data_sync_retry dynamic_shared_memory_type huge_page_size huge_pages ignore_invalid_pages io_max_combine_limit
 		io_max_concurrency io_method logging_collector max_active_replication_origins max_files_per_process max_logical_replication_workers
 		max_notify_queue_pages max_pred_locks_per_transaction max_replication_slots min_dynamic_shared_memory multixact_member_buffers
@@ -30,8 +30,8 @@ var (
 	textAtStart = strings.Fields(`bonjour_name external_pid_file hba_file ident_file jit_provider shared_preload_libraries unix_socket_directories unix_socket_group`)
 )
 
-func isPlainAtStart(name string, version int) bool {
-	return slices.Contains(plainAtStart, name) || name == "autovacuum_max_workers" && version < 180000
+func isPublicAtStart(name string, version int) bool {
+	return slices.Contains(publicAtStart, name) || name == "autovacuum_max_workers" && version < 180000
 }
 
 // postgresqlSettings is the section "postgresql" of /config.
@@ -101,7 +101,7 @@ func (e *edits) note(s settings, version int, now time.Time) []string {
 	const usualLoop, reload = 10, 3 // seconds
 	values := map[string]string{}
 	for name, value := range s.PostgreSQL.Parameters {
-		if value != nil && (isPlainAtStart(name, version) || slices.Contains(textAtStart, name)) {
+		if value != nil && (isPublicAtStart(name, version) || slices.Contains(textAtStart, name)) {
 			values[name] = fmt.Sprintf("%.8x", sha256.Sum256(fmt.Append(nil, value)))
 		}
 	}
@@ -176,7 +176,7 @@ func predictFromAPI(own *status, running, wanted map[string]int64) *pg.Predictio
 	for name := range own.PendingFor {
 		switch before, after := own.pendingValues(name); {
 		case slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Name == name }):
-		case isPlainAtStart(name, own.Version):
+		case isPublicAtStart(name, own.Version):
 			next.Changes = append(next.Changes, record.SettingChange{Name: name, Before: before, After: after, AfterUnknown: after == ""})
 		default:
 			next.Changes = append(next.Changes, record.SettingChange{Name: name, Hidden: true})

@@ -102,8 +102,8 @@ func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
 	}
 	f := judge(a)
 	judgeWrites(a, &f)
-	if a.ClusterError == "" { // an unreadable DCS is no part of a healthy switchover, and the alarm has to name it
-		p.writes.soften(f.Writes, p.handsOver(), time.Now())
+	if a.ClusterError == "" { // an unreadable DCS is not part of a healthy switchover, and the alarm has to name it
+		p.writes.dropAdviceIfBrief(f.Writes, p.handsOver(), time.Now())
 	}
 	p.reported.Store(f.OtherWork())
 	if p.listens != "" {
@@ -119,7 +119,7 @@ func (p *patroni) Peers(ctx context.Context) (map[string]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := p.api.mayCommand(ctx); err != nil {
+	if err := p.api.checkCommandLogin(ctx); err != nil {
 		return nil, err
 	}
 	c, err := p.api.survey(ctx, own, settings{})

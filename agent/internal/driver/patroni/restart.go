@@ -102,7 +102,7 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.P
 	case !slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After }):
 	case c.self.status.isPrimary():
 		next.JudgeAsPrimary(p.askPeers(ctx, c, c.replicas()...), restart.HandsOver)
-	case c.leaderless() == nil:
+	case c.checkLeader() == nil:
 		next.JudgeAsStandby(p.askPeers(ctx, c, c.leader)[0])
 	default:
 		next.JudgeAsStandby(pg.Peer{})
@@ -113,7 +113,7 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.P
 	}
 	next.JudgeSlots(slots, c.settings.slotSettings(c.self.status.Version))
 	if p.justEdited.Load() {
-		next.Doubt(unprocessed)
+		next.AddNotChecked(unprocessed)
 		next.Covered = nil
 	}
 	return next.Prediction, nil
@@ -140,7 +140,7 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 		running = p.reportedLimits(c, c.self)
 	}
 	next = predictFromAPI(own, running, wanted)
-	next.Doubt(err.Error())
+	next.AddNotChecked(err.Error())
 	if _, unable := errors.AsType[driver.UnableError](err); !unable {
 		next.Undecided = pg.FileHarms()
 	}
@@ -184,7 +184,7 @@ func (p *patroni) Prepare(ctx context.Context, _ driver.Notes) error {
 	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	c, _ := p.surveyRunning(asking)
-	if c == nil || !c.self.status.Pending || c.leaderless() != nil || c.detached(c.self) != nil || c.fromArchive(c.self) ||
+	if c == nil || !c.self.status.Pending || c.checkLeader() != nil || c.checkFollows(c.self) != nil || c.fromArchive(c.self) ||
 		!p.predictOwn(asking, c, nil).LowersLimit() {
 		return nil
 	}

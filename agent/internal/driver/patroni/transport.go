@@ -27,7 +27,7 @@ type transport struct {
 	members        driver.Pool[*handshakes]
 }
 
-// handshakes is what earlier TLS handshakes with a member have left.
+// handshakes holds the state from earlier TLS handshakes with a member.
 type handshakes struct {
 	session tls.ClientSessionCache
 	classic atomic.Bool // true if the member has declined a post-quantum key, which is expensive to generate

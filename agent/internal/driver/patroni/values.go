@@ -49,7 +49,7 @@ func (m *member) checkValues(f *driver.Facts) {
 	f.Knows("the member's role", m.Role, memberRoles...)
 }
 
-// checkValues checks the settings and this node's member. Another member with an unknown value merely counts as not fit.
+// checkValues checks the settings and this node's member. Another member with an unknown value merely counts as unhealthy.
 func (c *cluster) checkValues(f *driver.Facts) {
 	c.self.checkValues(f)
 	mode := func(name string, value any) {

@@ -17,7 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// work holds the answers about other people's work and logical slots that Patroni's API does not have.
+// work holds the answers about other work, such as backups, and about logical slots that Patroni's API does not have.
 type work struct {
 	pg.Activity
 	// BySQL is false if the login is missing or has failed. Activity then has only the slots or the delay from the server's files.
@@ -116,11 +116,11 @@ func (p *patroni) activity(ctx context.Context, address string) (a pg.Activity, 
 	return a, nil
 }
 
-// demandProgress makes the logical consumers prove that they still confirm changes.
-func (w *workWatch) demandProgress() {
+// requireProgress makes the logical consumers prove that they still confirm changes.
+func (w *workWatch) requireProgress() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.consumers.Demand(time.Now())
+	w.consumers.RequireProgress(time.Now())
 }
 
 func (w *workWatch) close() {
@@ -176,17 +176,17 @@ func (w work) addCaveats(c *cluster, f *driver.Facts) {
 	if w.Refused != "" {
 		risks = append(risks, "the agent cannot see dumps and consumers, because PostgreSQL refuses the login in datastore.sql: "+w.Refused)
 	}
-	if strangers := c.strangers(); !w.BySQL && len(strangers) > 0 {
+	if externalClients := c.externalClients(); !w.BySQL && len(externalClients) > 0 {
 		risks = append(risks, fmt.Sprintf("these streams belong to no member: %s; a stuck logical consumer would make the shutdown hang, "+
-			"and the agent can check for that only with a working login in datastore.sql", machine.Some(strangers)))
+			"and the agent can check for that only with a working login in datastore.sql", machine.Some(externalClients)))
 	}
 	if len(risks) > 0 {
 		f.Mark(record.ObstacleRisk, "%s", strings.Join(risks, "; "))
 	}
 }
 
-// strangers names the clients that stream from this member, and are neither members nor base backups.
-func (c *cluster) strangers() (names []string) {
+// externalClients names the clients that stream from this member, and are neither members nor base backups.
+func (c *cluster) externalClients() (names []string) {
 	members, streams := slices.Concat(c.Members, c.vanished), c.self.status.Streams
 	for _, to := range streams {
 		known := slices.ContainsFunc(members, func(m *member) bool { return m.Name == to.Name })

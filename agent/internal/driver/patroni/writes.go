@@ -16,15 +16,16 @@ import (
 // PostgreSQL keeps serving while its Patroni hangs or is down. So a silent Patroni proves no outage, and the driver then asks
 // whether that member's PostgreSQL accepts connections.
 
-// signs holds the answers that only the judgement of writes needs. A healthy cluster causes no additional request.
-type signs struct {
+// writeEvidence holds the answers that only judgeWrites needs. A healthy cluster causes no additional request.
+type writeEvidence struct {
 	// Led is true if this member held the leader lock when the driver last saw a leader.
 	Led bool
-	// Outages describes, by name, the silent members whose PostgreSQL serves nobody.
+	// Outages describes, by name, the members whose Patroni does not answer, and whose PostgreSQL accepts no connections.
 	Outages map[string]string
 	// Receives is true if this replica has received WAL since a status check a moment ago.
 	Receives bool
-	// CommitsHang is set on a leader with a doubtful synchronous standby, if the agent can see the server's processes.
+	// CommitsHang is set on a leader with a synchronous standby that may not be confirming commits, if the agent can see the server's
+	// processes.
 	CommitsHang *bool
 	Shutdown    pg.Shutdown
 }
@@ -42,15 +43,15 @@ func (m *member) silent() bool { return m.status == nil || m.status.State == sta
 // servesAsPrimary is also true during the checkpoint that precedes a restart.
 func (s *status) servesAsPrimary() bool { return s != nil && s.Started != "" && s.isPrimary() }
 
-// silentPrimaries returns the members that may run as the primary, and whose Patroni does not tell.
+// silentPrimaries returns the members that may run as the primary, but whose Patroni does not report their state.
 func (c *cluster) silentPrimaries() []*member {
 	return slices.DeleteFunc(slices.Concat(c.Members, c.vanished), func(m *member) bool {
 		return !m.silent() || c.leader != nil && m != c.leader
 	})
 }
 
-// doubtfulStandbys names the synchronous standbys that may not be confirming commits. The leader must be serving.
-func (a *answers) doubtfulStandbys() (names []string) {
+// suspectStandbys names the synchronous standbys that may not be confirming commits. The leader must be serving.
+func (a *answers) suspectStandbys() (names []string) {
 	c := a.Cluster
 	for _, m := range slices.Concat(c.Members, c.vanished) {
 		to := c.leader.status.streamTo(m.Name)
@@ -75,8 +76,8 @@ func (a *answers) doubtfulStandbys() (names []string) {
 	return names
 }
 
-// askSigns completes the answers of a status check.
-func (p *patroni) askSigns(ctx context.Context, a *answers) {
+// askWriteEvidence completes the answers of a status check.
+func (p *patroni) askWriteEvidence(ctx context.Context, a *answers) {
 	const moment = 10 * time.Second
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
@@ -94,7 +95,7 @@ func (p *patroni) askSigns(ctx context.Context, a *answers) {
 		return
 	}
 	silent := c.silentPrimaries()
-	if c.leader == c.self && own.runs() && len(a.doubtfulStandbys()) > 0 {
+	if c.leader == c.self && own.runs() && len(a.suspectStandbys()) > 0 {
 		a.Signs.CommitsHang = pg.CommitsHang(ctx, p.postmaster())
 		if hang := a.Signs.CommitsHang; hang != nil && !*hang {
 			silent = slices.DeleteFunc(slices.Concat(c.Members, c.vanished), func(m *member) bool { return !m.silent() })
@@ -117,28 +118,28 @@ const readLog = "Run patronictl list, and read Patroni's log. patronictl failove
 
 // judgeWrites reports whether the cluster takes writes.
 func judgeWrites(a *answers, f *driver.Facts) {
-	c, signs := a.Cluster, a.Signs
-	mayServe := func(m *member) bool { return signs.Outages[m.Name] == "" }
+	c, evidence := a.Cluster, a.Signs
+	mayServe := func(m *member) bool { return evidence.Outages[m.Name] == "" }
 	switch {
 	case a.Own == nil:
 	case c != nil && c.leader != nil && c.leader.status.servesAsPrimary():
 		judgeCommits(a, f)
-	case signs.Shutdown.WaitsFor != "":
-		f.WritesDown(signs.Shutdown.Cause(), signs.Shutdown.Advice)
+	case evidence.Shutdown.WaitsFor != "":
+		f.WritesDown(evidence.Shutdown.Cause(), evidence.Shutdown.Advice)
 	case c == nil:
-		if signs.Led && !a.Own.servesAsPrimary() {
+		if evidence.Led && !a.Own.servesAsPrimary() {
 			f.WritesDown("The leader no longer runs as a primary, and its Patroni cannot read the DCS.", "Repair the DCS, such as etcd. Patroni then elects a leader.")
 		}
 	case slices.ContainsFunc(c.Members, func(m *member) bool { return m.status.servesAsPrimary() }): // a primary without the lock
 	case slices.ContainsFunc(c.silentPrimaries(), mayServe):
-		if signs.Receives && c.leader != nil && !c.settings.strict() {
+		if evidence.Receives && c.leader != nil && !c.settings.strict() {
 			f.WritesUp()
 		}
 	case c.leader == nil && c.Pause: // the primary may run without its Patroni, and so be unlisted
 	case c.leader == nil:
 		f.WritesDown("The cluster has no leader.", readLog)
 	case c.leader.silent():
-		f.WritesDown(fmt.Sprintf("PostgreSQL on the leader %s %s.", c.leader.Name, signs.Outages[c.leader.Name]), readLog)
+		f.WritesDown(fmt.Sprintf("PostgreSQL on the leader %s %s.", c.leader.Name, evidence.Outages[c.leader.Name]), readLog)
 	case c.leader.status.runs():
 		f.WritesDown(fmt.Sprintf("The leader %s has not been promoted yet.", c.leader.Name), "Read the logs of Patroni and PostgreSQL on that member.")
 	default:
@@ -148,7 +149,7 @@ func judgeWrites(a *answers, f *driver.Facts) {
 
 // judgeCommits reports whether a serving leader can finish its commits.
 func judgeCommits(a *answers, f *driver.Facts) {
-	c, doubtful, hang := a.Cluster, a.doubtfulStandbys(), a.Signs.CommitsHang
+	c, doubtful, hang := a.Cluster, a.suspectStandbys(), a.Signs.CommitsHang
 	switch {
 	case c.lacksStandby() && pg.WaitsForStandbys(fmt.Sprint(c.settings.PostgreSQL.Parameters["synchronous_commit"])):
 		pg.CommitsWait(f, "synchronous_mode_strict", doubtful)
@@ -166,9 +167,9 @@ func (c *cluster) lacksStandby() bool {
 	return c.settings.strict() && !slices.ContainsFunc(c.leader.status.Streams, stream.confirmsCommits)
 }
 
-// soften removes the advice from a pause that is as short as that of a healthy switchover. Only the old leader knows that the pause
-// belongs to a hand-over.
-func (m *writesMemory) soften(report *record.WritesReport, handsOver bool, now time.Time) {
+// dropAdviceIfBrief removes the advice from a write outage that is as short as that of a healthy switchover. Only the old leader knows
+// that the outage belongs to a hand-over.
+func (m *writesMemory) dropAdviceIfBrief(report *record.WritesReport, handsOver bool, now time.Time) {
 	const usualPause = 8 * time.Second
 	if report.Is(record.WritesUp) {
 		m.downSince = time.Time{}

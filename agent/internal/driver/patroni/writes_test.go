@@ -29,8 +29,8 @@ func TestWritesAreDownOnlyWithEvidence(t *testing.T) {
 	}{
 		{"a leader", "strict-leader", nil, up},
 		{"a replica", "replica", nil, up},
-		{"only Patroni is silent", "replica-leader-dead", func(r *recording) { r.Signs = signs{} }, unknown},
-		{"WAL still arrives", "replica-leader-dead", func(r *recording) { r.Signs = signs{Receives: true} }, up},
+		{"only Patroni is silent", "replica-leader-dead", func(r *recording) { r.Signs = writeEvidence{} }, unknown},
+		{"WAL still arrives", "replica-leader-dead", func(r *recording) { r.Signs = writeEvidence{Receives: true} }, up},
 		{"PostgreSQL is down too", "replica-leader-dead", func(r *recording) { r.Signs.Outages = map[string]string{"pg-1": "is down"} }, "{down…pg-1 is down…loses"},
 		{"the leader stops", "replica", stopLeader, "{down…as stopping"},
 		{"the checkpoint before a restart", "leader", func(r *recording) { r.Own.State = "restarting" }, up},
@@ -58,7 +58,7 @@ func TestOnlyALongPauseGetsAdvice(t *testing.T) {
 	for i, want := range []string{"hand-over.|.", "hand-over.|.", "cause|advice."} {
 		var f driver.Facts
 		f.WritesDown("cause", "advice")
-		seen.soften(f.Writes, true, time.Unix(int64(5*i), 0))
+		seen.dropAdviceIfBrief(f.Writes, true, time.Unix(int64(5*i), 0))
 		recorded.Text(t, "the report", f.Writes.Cause+"|"+f.Writes.Advice+".", want)
 	}
 }

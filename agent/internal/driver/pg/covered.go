@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
-// This file connects a prediction with what servers show when they come back.
+// This file decides which predicted values are checked after a restart, and applies the values that other servers had after theirs.
 
 // cover sets Covered. Call it before tune.
 func (p *Prediction) cover() {
@@ -47,8 +47,8 @@ func (p *Prediction) computed(name string) bool {
 		name == "wal_buffers" && p.next.number(name) < 4
 }
 
-// believe takes over the public values that other servers have come back with.
-func (p *Prediction) believe(seen driver.Settings) {
+// applySeen assumes the public values that other servers had after their restarts.
+func (p *Prediction) applySeen(seen driver.Settings) {
 	for name, shown := range seen {
 		name = strings.ToLower(name)
 		if s := p.server.settings[name]; s != nil && s.Type != "string" && shown.Hash == "" {

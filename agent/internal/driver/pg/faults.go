@@ -48,7 +48,7 @@ func (p *Prediction) readLines() (complete bool) {
 			p.lines[name] = l
 		}
 		switch {
-		case l.Error == "" && s == nil, l.File == "" && strings.Contains(l.Error, "without restarting"): // the latter stands for a removed line
+		case l.Error == "" && s == nil, l.File == "" && strings.Contains(l.Error, "without restarting"): // a removed line has no file
 		case l.Error != "" && l.Error != notApplied:
 			complete = false
 			what := "a syntax error, or names a file that the server cannot read"
@@ -67,11 +67,11 @@ func (p *Prediction) readLines() (complete bool) {
 	return complete
 }
 
-// fault reports a faulty line: as a harm if it is certain to prevent the start, and otherwise as a doubt.
+// fault reports a faulty line: as a harm if it is certain to prevent the start, and otherwise in NotChecked.
 func (p *Prediction) fault(l line, setting, what string, certain bool) {
 	clause := p.place(l) + " has " + what
 	if !certain {
-		p.Doubt(clause + ", which may prevent the start")
+		p.AddNotChecked(clause + ", which may prevent the start")
 		return
 	}
 	p.Harm(record.HarmFileError, setting, strings.ToUpper(clause[:1])+clause[1:]+".", "Correct the file. After a reload, the server's log has the details.")
@@ -100,7 +100,7 @@ func (p *Prediction) judgeConflicts() {
 	}
 	for _, name := range untested {
 		if value, changes := p.Next(name); changes && value != "" {
-			p.Doubt("only a start shows whether the files for the new " + name + " can be loaded")
+			p.AddNotChecked("only a start shows whether the files for the new " + name + " can be loaded")
 		}
 	}
 }
@@ -111,9 +111,9 @@ func (p *Prediction) judgeRules() {
 	_, moves := p.Next("hba_file")
 	switch certain := !p.manager.MayReplaceRules; {
 	case s.noRules != "":
-		p.Doubt(s.noRules)
+		p.AddNotChecked(s.noRules)
 	case moves:
-		p.Doubt("the server does not read the new hba_file before its start")
+		p.AddNotChecked("the server does not read the new hba_file before its start")
 	case s.rulesUnreadable:
 		p.fault(line{File: file}, "", "gone, or the server cannot read it", certain)
 	case len(s.rules) == 0:
@@ -125,7 +125,7 @@ func (p *Prediction) judgeRules() {
 	}
 }
 
-// JudgeSenders adds a harm if the restarted server would turn away some of its standbys.
+// JudgeSenders adds a harm if the restarted server would reject some of its standbys, because of max_wal_senders or pg_hba.conf.
 func (p *Prediction) JudgeSenders(standbys int) {
 	if value, changes := p.Next("max_wal_senders"); changes && p.next.number("max_wal_senders") < int64(standbys) {
 		p.Harm(record.HarmCannotFollow, "max_wal_senders", fmt.Sprintf("It would start with max_wal_senders %s, which is too low for its standbys.", value),
@@ -156,13 +156,13 @@ func (p *Prediction) nameOverrides() {
 		}
 		named++
 		if named > maxNamed {
-			p.Doubt("further lines are overridden too")
+			p.AddNotChecked("further lines are overridden too")
 			return
 		}
 		by := "the server's command line"
 		if winner.File != "" {
 			by = p.place(winner)
 		}
-		p.Doubt(fmt.Sprintf("an edit of %s in %s has no effect, because %s overrides it", s.Name, p.place(l), by))
+		p.AddNotChecked(fmt.Sprintf("an edit of %s in %s has no effect, because %s overrides it", s.Name, p.place(l), by))
 	}
 }

@@ -35,7 +35,7 @@ func (p *Prediction) JudgeAsStandby(primary Peer) {
 		assumed := p.server != nil && p.next[l.Name] == ""
 		switch has, known := primary.Limits[l.Name]; {
 		case !known && l.After < l.Before:
-			p.Doubt("the agent cannot see the primary's " + l.Name)
+			p.AddNotChecked("the agent cannot see the primary's " + l.Name)
 			p.Undecided = append(p.Undecided, record.HarmReplicaLimit)
 		case l.After < has && !assumed:
 			advice := primaryFirst
@@ -61,7 +61,7 @@ func (p *Prediction) JudgeAsPrimary(standbys []Peer, handsOver bool) {
 		raises := !handsOver || slices.ContainsFunc(standbys, func(s Peer) bool { return s.Limits[l.Name] >= l.After })
 		for _, standby := range standbys {
 			if has, known := standby.Limits[l.Name]; !known {
-				p.Doubt("the agent cannot see " + l.Name + " on " + standby.Name)
+				p.AddNotChecked("the agent cannot see " + l.Name + " on " + standby.Name)
 			} else if raises && has < l.After {
 				p.Harm(record.HarmReplicaLimit, l.Name, fmt.Sprintf("The primary would have %s %d, while the standby %s has %d. That standby would stop replaying.",
 					l.Name, l.After, standby.Name, has), fmt.Sprintf("Set %s to %d on every standby too, and restart them first.", l.Name, l.After))
@@ -71,7 +71,7 @@ func (p *Prediction) JudgeAsPrimary(standbys []Peer, handsOver bool) {
 	}
 }
 
-// AwaitReplay waits until replayed() is true. A standby that lowers a limit calls it before its stop. The standby learns its
+// AwaitReplay waits until replayed() is true. A standby that lowers a limit calls it before its stop. The standby reads its
 // primary's limits from the WAL, and cannot start below the last values that it has replayed.
 func AwaitReplay(ctx context.Context, replayed func(context.Context) bool) error {
 	return driver.Await(ctx, time.Minute, func(ctx context.Context) error {

@@ -37,7 +37,7 @@ func Ping(ctx context.Context, c driver.Config, address string) error {
 	return err
 }
 
-// Outage returns a predicate such as "is down" if the error of a connection proves that the server serves nobody. Otherwise it
+// Outage returns a predicate such as "is down" if the error of a connection proves that the server accepts no connections. Otherwise it
 // returns "".
 func Outage(err error) string {
 	switch rejected := WithCode(err, CannotConnectNow); {

@@ -40,8 +40,8 @@ func FileHarms() []record.HarmKind {
 	return []record.HarmKind{record.HarmFileError, record.HarmCannotFollow, record.HarmForeignSource, record.HarmReplicaLimit}
 }
 
-// Doubt adds a reason why the prediction is incomplete, unless the report has that reason already.
-func (p *Prediction) Doubt(reason string) {
+// AddNotChecked adds a reason why the prediction is incomplete, unless the report has that reason already.
+func (p *Prediction) AddNotChecked(reason string) {
 	if !strings.Contains(p.NotChecked, reason) {
 		p.NotChecked = agent.JoinReasons(p.NotChecked, reason)
 	}
@@ -71,14 +71,14 @@ func (p *Prediction) place(l line) string {
 // Predict compares the server with its files. It sends no requests, and knows no other server.
 func (s *Server) Predict(m Manager) *Prediction { return s.PredictAfter(m, nil) }
 
-// PredictAfter is Predict for a server that starts with the values that other servers have shown. See driver.Restart.Seen.
+// PredictAfter is Predict for a server that starts with the values that other servers had after their restarts. See driver.Restart.Seen.
 func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 	p := &Prediction{server: s, manager: m, next: values{}, lines: map[string]line{}}
 	p.Files = s.paths
 	if s.failed {
 		p.Undecided = FileHarms()
 	}
-	p.Doubt(s.noLines)
+	p.AddNotChecked(s.noLines)
 	if s.noLines == "" && p.readLines() {
 		for _, name := range slices.Sorted(maps.Keys(s.settings)) {
 			if value, known := p.nextValue(name); known {
@@ -92,7 +92,7 @@ func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 		}
 	}
 	p.cover()
-	p.believe(seen)
+	p.applySeen(seen)
 	p.tune()
 	p.listChanges()
 	p.listLimits()
@@ -111,7 +111,7 @@ func (p *Prediction) nextValue(name string) (value string, known bool) {
 		return "", false
 	case s.masked():
 		if inFile {
-			p.Doubt("the driver's user has its own " + s.Name + ", which hides the server's value")
+			p.AddNotChecked("the driver's user has its own " + s.Name + ", which hides the server's value")
 		}
 		return "", false
 	case s.Context == "internal", name == "config_file", s.Source == "command line" && !p.rewritten(l):
@@ -128,7 +128,7 @@ func (p *Prediction) nextValue(name string) (value string, known bool) {
 	relative := s.Source == "override" && s.Type == "string" && !filepath.IsAbs(value)
 	offset := name == "timezone" && (number.MatchString(value) || strings.HasPrefix(value, "interval"))
 	if !known || relative || offset {
-		p.Doubt("the agent cannot interpret " + s.Name + " in " + p.place(l))
+		p.AddNotChecked("the agent cannot interpret " + s.Name + " in " + p.place(l))
 		return "", false
 	}
 	return value, true
@@ -140,7 +140,7 @@ func (p *Prediction) withoutLine(s *setting) (value string, known bool) {
 	switch {
 	case s.Name == "hba_file" || s.Name == "ident_file": // pg_settings does not tell where these values came from
 		if s.Running != filepath.Join(filepath.Dir(p.server.Running("config_file")), "pg_"+strings.TrimSuffix(s.Name, "_file")+".conf") {
-			p.Doubt("no file sets the " + s.Name + " that is in use; add it to " + p.Place(s.Name))
+			p.AddNotChecked("no file sets the " + s.Name + " that is in use; add it to " + p.Place(s.Name))
 			return "", false
 		}
 		return s.Running, true

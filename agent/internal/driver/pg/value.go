@@ -46,7 +46,7 @@ func (s *setting) parse(text string) (string, bool) {
 	case "enum":
 		return s.parseChoice(strings.ToLower(text))
 	case "string":
-		return s.tidy(text), true
+		return s.canonical(text), true
 	}
 	n, ok := parseNumber(text, s.Unit, s.Type == "integer")
 	value := strconv.FormatFloat(n, 'g', 6, 64)
@@ -133,11 +133,11 @@ func parseNumber(text, ownUnit string, integer bool) (float64, bool) {
 	return n, err == nil
 }
 
-// tidy gives one spelling to the strings that the server rewrites when it reads them.
-func (s *setting) tidy(text string) string {
+// canonical gives one spelling to the strings that the server rewrites when it reads them.
+func (s *setting) canonical(text string) string {
 	switch s.Name {
 	case "DateStyle":
-		return tidyDateStyle(text)
+		return canonicalDateStyle(text)
 	case "TimeZone", "log_timezone":
 		return strings.ToLower(text)
 	case "default_text_search_config":
@@ -148,7 +148,7 @@ func (s *setting) tidy(text string) string {
 	return text
 }
 
-func tidyDateStyle(text string) string {
+func canonicalDateStyle(text string) string {
 	style, order := "iso", ""
 	for word := range strings.SplitSeq(strings.ToLower(text), ",") {
 		word = strings.Trim(word, "\" \t")
@@ -171,7 +171,7 @@ func tidyDateStyle(text string) string {
 // show formats a parsed value as SHOW does. Strings stay on the node.
 func (s *setting) show(value string) driver.Value {
 	if s.Type == "string" && s.Name != "listen_addresses" {
-		return driver.Private(s.tidy(value))
+		return driver.Private(s.canonical(value))
 	}
 	n, _ := strconv.ParseFloat(value, 64)
 	if s.Name == "log_file_mode" || s.Name == "unix_socket_permissions" {

@@ -11,8 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// activityQuery lists other people's work and the logical slots. The server matches the statements of other sessions, so their text
-// never reaches the agent. Without pg_read_all_stats, the query still sees application names and slots.
+// activityQuery lists other work, such as backups, and the logical slots. The server matches the statements of other sessions, so their
+// text never reaches the agent. Without pg_read_all_stats, the query still sees application names and slots.
 //
 // No view shows which session has called pg_backup_start(). The query knows pgBackRest by its name, and other tools by their last
 // statement. pg_rewind sets no name. A consumer's position is the position that a shutdown compares: flushed, or else written.
@@ -140,9 +140,9 @@ func (c *Consumers) Mark(a *Activity, now time.Time) {
 	c.due = next
 }
 
-// Demand makes every consumer confirm the position of the next Mark. This finds a consumer that got stuck a moment ago. A repeated
-// demand is ignored for a while, because a consumer of a busy server is always a little behind.
-func (c *Consumers) Demand(now time.Time) {
+// RequireProgress makes every consumer confirm the position of the next Mark. This finds a consumer that got stuck a moment ago. A
+// repeated call is ignored for a while, because a consumer of a busy server is always a little behind.
+func (c *Consumers) RequireProgress(now time.Time) {
 	if now.Sub(c.demanded) > 2*confirmWithin {
 		c.due, c.demanded = nil, now
 	}

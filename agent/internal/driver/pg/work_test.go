@@ -28,7 +28,7 @@ func TestOnlyAConsumerThatDoesNotConfirmIsWaitedFor(t *testing.T) {
 		var got strings.Builder
 		for s := range int64(240) {
 			if s >= row.demandFrom {
-				consumers.Demand(time.Unix(s, 0))
+				consumers.RequireProgress(time.Unix(s, 0))
 			}
 			a := Activity{Position: row.position(s), Slots: []Slot{{Name: "cdc", Sender: 1, Confirmed: row.confirmed(s)}, {Name: "unused", Confirmed: -1}}}
 			consumers.Mark(&a, time.Unix(s, 0))

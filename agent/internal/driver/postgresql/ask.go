@@ -42,7 +42,7 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 	peerCtx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	a.CaughtUp = p.measureSenders(peerCtx, own, asked, own.relevantSenders())
-	a.Rival = p.findRival(peerCtx, own)
+	a.Rival = p.findSecondPrimary(peerCtx, own)
 	return a, nil
 }
 
@@ -63,7 +63,7 @@ func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	primary := a.Chain[len(a.Chain)-1]
 	p.primary = primary.Address
 	if a.Own.Receiver == nil {
-		if a.Own.starves() {
+		if a.Own.isWaitingForWAL() {
 			answer, _ := p.servers.Get(a.Chain[0].Address).Run(peerCtx, oldestWALQuery) // after an error, the cause stays unknown
 			a.OldestWAL, _ = strconv.ParseInt(string(answer), 10, 64)
 		}
@@ -114,7 +114,7 @@ func (p *postgresql) measure(ctx context.Context, own, primary *server, asked ti
 }
 
 // measureSenders returns the PIDs of the WAL senders whose client is within max_lag, judged by the client's flush position. It does
-// not use the lag in pg_stat_replication, because a hung standby keeps its last reported lag there until wal_sender_timeout.
+// not use the lag in pg_stat_replication, because a hung standby keeps its last reported lag in that view until wal_sender_timeout.
 func (p *postgresql) measureSenders(ctx context.Context, primary *server, asked time.Time, senders []sender) (caughtUp []int) {
 	trackers := map[int]*driver.LagTracker[int64]{}
 	for _, to := range senders {

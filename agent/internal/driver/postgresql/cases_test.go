@@ -62,15 +62,15 @@ func TestASynchronousStandbyIsKeptWhileAnotherIsAwaited(t *testing.T) {
 			primary.set("synchronous_standby_names", names)
 			first.Await("may stop", func(f driver.Facts) bool { return statustest.Free(f) && f.Attributes["synchronous"] == true })
 			two.stop()
-			first.AwaitObjection("commits would block", "3")
+			first.AwaitUnsafe("commits would block", "3")
 			two.startAgain()
 		}
 
 		first.Await("may stop", statustest.Free)
 		thaw := two.Freeze()
 		primary.write()
-		first.AwaitObjection("commits would block", "pg-3")
-		top.AwaitObjection("pg-3", "a shutdown would wait")
+		first.AwaitUnsafe("commits would block", "pg-3")
+		top.AwaitUnsafe("pg-3", "a shutdown would wait")
 		thaw()
 		top.Await("may stop", statustest.Free)
 
@@ -87,7 +87,7 @@ func TestASlotShowsAMemberThatIsAway(t *testing.T) {
 		primary.driver().Await("is alone", func(f driver.Facts) bool { return statustest.Free(f) && f.HandOverMode == driver.Alone })
 		one, two := l.standby(primary.address, false, ""), l.standby(primary.address, true, "")
 		two.stop()
-		one.driver().AwaitObjection("last standby", "pg_3")
+		one.driver().AwaitUnsafe("last standby", "pg_3")
 		one.stop()
 		primary.driver().Await("has replicas", func(f driver.Facts) bool {
 			return f.HandOverMode == driver.CannotHandOver && f.Attributes["replicas"] == 0
@@ -212,7 +212,7 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 		primary.write()
 		primary.write()
 		seen.AwaitStatus(wire.StatusUnhealthy, "primary")
-		seen.AwaitObjection("replay is paused")
+		seen.AwaitUnsafe("replay is paused")
 		standby.sql(seen.AwaitAdvice(`run (.*) on it`)[0])
 		seen.Await("has resumed, and has no delay", func(f driver.Facts) bool {
 			return statustest.Free(f) && !strings.Contains(f.Cause(record.ObstacleRisk), "delay")
@@ -231,7 +231,7 @@ func TestAStandbyObjectsWhileItsPrimaryIsDown(t *testing.T) {
 			t.Errorf("want a stale connection to cause no objection; got %+v, %v", f, err)
 		}
 		primary.Kill()
-		seen.AwaitObjection("primary cannot be queried")
+		seen.AwaitUnsafe("primary cannot be queried")
 		if f := l.members[1].driver().AwaitStatus(wire.StatusUnhealthy, primary.address); strings.Contains(fmt.Sprint(f), adminPassword) {
 			t.Errorf("want no password; got %+v", f)
 		}

@@ -24,16 +24,16 @@ type answers struct {
 	CaughtUp  []int        `json:",omitempty"` // the PIDs of the primary's senders whose client is within max_lag
 	Activity  pg.Activity  `json:",omitzero"`
 	Shutdown  *pg.Shutdown `json:",omitempty"` // set while the primary shuts down
-	Rival     string       `json:",omitempty"` // see findRival
+	Rival     string       `json:",omitempty"` // see findSecondPrimary
 
 	// These fields are set only for a standby.
 	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
 	ChainError string     `json:",omitempty"` // why Chain is empty
 	Advice     []string   `json:",omitempty"` // the clauses of ChainError that are advice
-	Outage     string     `json:",omitempty"` // a sentence; set if ChainError proves that the primary serves nobody
+	Outage     string     `json:",omitempty"` // a sentence; set if ChainError proves that the primary accepts no connections
 	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
 	Behind     string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
-	OldestWAL  int64      `json:",omitempty"` // the first position that the upstream server keeps; asked only if the standby starves
+	OldestWAL  int64      `json:",omitempty"` // the first position that the upstream server keeps; asked only if isWaitingForWAL() is true
 }
 
 // rejection is the error of a server that is running but accepts no connections.
@@ -74,7 +74,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 		}
 	} else {
 		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
-		f.MemberID, f.Members = driver.PrimaryID, own.family()
+		f.MemberID, f.Members = driver.PrimaryID, own.selfAndStandbys()
 		f.Side = own.side(f.Shards[0].ID, c.Options["shard"] != "")
 		judgePrimary(a, sinceStandby, &f)
 	}
@@ -158,7 +158,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
 	f.Attributes["primary"], f.Attributes["upstream"] = primary.Address, upstream.Address
-	f.MemberID, f.Members = own.idAt(upstream), append(upstream.family(), own.family()[1:]...)
+	f.MemberID, f.Members = own.idAt(upstream), append(upstream.selfAndStandbys(), own.selfAndStandbys()[1:]...)
 	if own.Receiver != nil && own.Receiver.Slot == "" && !own.Restores && upstream.KeepsNoWAL {
 		f.Mark(record.ObstacleRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; %s", upstream.Address,
 			advice.New("set wal_keep_size on that server, or create a slot there and name it in primary_slot_name"))
@@ -278,7 +278,7 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 	for _, a := range members {
 		if a.err != nil {
 			unknown = fmt.Errorf("%s cannot be queried: %w", a.address, a.err)
-		} else if a.rivals(own) {
+		} else if a.isSecondPrimary(own) {
 			return nil, fmt.Errorf("%s is a primary too; %w", a.address, advice.New("stop one of the two, and make it a standby of the other"))
 		}
 	}

@@ -109,7 +109,7 @@ func judgeSource(next *pg.Prediction, own *server, primary pg.Peer, s source) {
 		next.Harm(record.HarmCannotFollow, "primary_slot_name", "Its primary_slot_name would name a slot that "+s.servers[0].Name+" does not have.",
 			"Create the slot, or correct "+s.slotPlace+".")
 	case s.edited || !all(answers):
-		next.Doubt("the agent cannot test the primary_conninfo in " + s.place)
+		next.AddNotChecked("the agent cannot test the primary_conninfo in " + s.place)
 		if !all(answers) {
 			next.Undecided = append(next.Undecided, record.HarmCannotFollow, record.HarmForeignSource)
 		}

@@ -169,9 +169,9 @@ func (s *server) standbys() []sender {
 	return slices.DeleteFunc(slices.Clone(s.Senders), func(to sender) bool { return !to.Replays })
 }
 
-// family returns the server and its direct standbys as members. A standby's ID consists of its name and host in pg_stat_replication.
+// selfAndStandbys returns the server and its direct standbys as members. A standby's ID consists of its name and host in pg_stat_replication.
 // Only the upstream server can report these values, so s itself gets no ID if it is a standby.
-func (s *server) family() []record.Member {
+func (s *server) selfAndStandbys() []record.Member {
 	members := []record.Member{{ID: driver.PrimaryID, Address: s.Address}}
 	if s.Standby {
 		members[0].ID = ""
@@ -202,8 +202,8 @@ func (s *server) synchronous() standbyNames {
 // waitsForDelay is the wait event that a standby shows while recovery_min_apply_delay holds back its replay.
 const waitsForDelay = "RecoveryApplyDelay"
 
-// starves reports whether a standby has replayed all the WAL that it has, and can get more only by streaming.
-func (s *server) starves() bool {
+// isWaitingForWAL reports whether a standby has replayed all the WAL that it has, and can get more only by streaming.
+func (s *server) isWaitingForWAL() bool {
 	return !s.Restores && (s.Waits == "RecoveryRetrieveRetryInterval" || s.Waits == "RecoveryWalStream")
 }
 

@@ -24,18 +24,19 @@ func (s *server) side(shard string, named bool) *record.Side {
 	return side
 }
 
-// rivals reports whether the member is another primary of the same database.
-func (a peerAnswer) rivals(own *server) bool {
+// isSecondPrimary reports whether the member is another primary of the same database.
+func (a peerAnswer) isSecondPrimary(own *server) bool {
 	return a.err == nil && !a.server.Standby && a.server.System == own.System && !a.server.is(own)
 }
 
-// findRival returns the address of a second primary, or "". It asks only if the server has lost all the standbys that its commits need.
-func (p *postgresql) findRival(ctx context.Context, own *server) string {
+// findSecondPrimary returns the address of a second primary, or "". It asks only if the server has lost all the standbys that its
+// commits need.
+func (p *postgresql) findSecondPrimary(ctx context.Context, own *server) string {
 	if own.synchronous().needed == 0 || len(own.relevantSenders()) > 0 {
 		return ""
 	}
 	for _, a := range p.askAll(ctx, slices.Concat(p.peers, own.upstreams())) {
-		if a.rivals(own) && !a.server.ReadOnly {
+		if a.isSecondPrimary(own) && !a.server.ReadOnly {
 			return a.address
 		}
 	}

@@ -23,7 +23,7 @@ func (e *upstreamError) Error() string {
 
 func (e *upstreamError) Unwrap() error { return e.err }
 
-// primaryOutage returns a sentence if the error of chainAbove() proves that the last known primary serves nobody, or else "".
+// primaryOutage returns a sentence if the error of chainAbove() proves that the last known primary accepts no connections, or else "".
 func (p *postgresql) primaryOutage(err error) string {
 	if failed, ok := errors.AsType[*upstreamError](err); ok && failed.address == p.primary && pg.Outage(err) != "" {
 		return "The primary at " + p.primary + " " + pg.Outage(err) + "."

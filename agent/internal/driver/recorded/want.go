@@ -138,7 +138,7 @@ func matches(text, pattern string) bool {
 	return true
 }
 
-// Lasting checks the obstacles that need a person against a pattern. Each has the form "kind: cause. Advice".
+// Lasting checks the obstacles that need an operator against a pattern. Each has the form "kind: cause. Advice".
 func Lasting(t testing.TB, f driver.Facts, pattern string) {
 	t.Helper()
 	var all []string

@@ -48,7 +48,7 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 		a.Sentinel = r.askSentinel(ctx, a, status)
 	}
 	a.Own = r.recheckPause(ctx, own)
-	r.askRivals(ctx, a)
+	r.detectStray(ctx, a)
 	return a, err
 }
 
@@ -164,7 +164,7 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 	return s, nil
 }
 
-// briefContext limits one round of questions, so that a hung member leaves time for the next round.
+// briefContext limits one round of queries, so that a hung member leaves time for the next round.
 func briefContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	timeout := time.Second
 	if deadline, bounded := ctx.Deadline(); bounded {

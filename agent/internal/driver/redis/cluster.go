@@ -137,11 +137,11 @@ func (c *cluster) identify(f *driver.Facts) {
 
 // judgeCluster adds the cluster's view of the server to the facts. It returns the replicas of the server's shard that are down.
 // The argument c is nil if the server is JOINING.
-func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
+func judgeCluster(c *cluster, f *driver.Facts) (missing downReplicaSet) {
 	f.Attributes["topology"], f.VotingShard = "cluster", "votes"
 	if f.Status == wire.StatusJoining {
 		f.Shards = nil // the shard is known from earlier status checks
-		return absentees{}
+		return downReplicaSet{}
 	}
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
 	c.identify(f)
@@ -161,13 +161,13 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing absentees) {
 	if len(owners) == 0 {
 		f.Shards, f.HandOverMode = []agent.Shard{}, driver.NoHandOverNeeded
 		f.Remove(driver.Loss)
-		return absentees{}
+		return downReplicaSet{}
 	}
 	f.Shards[0].ID = "slot-" + strconv.Itoa(owners[0].firstSlot)
 	if c.self.firstSlot >= 0 {
 		c.judgeOwner(f)
 	}
-	return c.absentees(owners[0].id)
+	return c.downReplicaSet(owners[0].id)
 }
 
 // downReplicas returns the replicas of an owner's shard that are down.
@@ -178,12 +178,12 @@ func (c *cluster) downReplicas(owner string) []member {
 	})
 }
 
-func (c *cluster) absentees(owner string) absentees {
+func (c *cluster) downReplicaSet(owner string) downReplicaSet {
 	down := c.downReplicas(owner)
 	if len(down) == 0 {
-		return absentees{}
+		return downReplicaSet{}
 	}
-	return absentees{len(down), advice.New("if replica %s is gone for good, %s", down[0].address, down[0].forget())}
+	return downReplicaSet{len(down), advice.New("if replica %s is gone for good, %s", down[0].address, down[0].forget())}
 }
 
 // judgeOwner judges a primary that owns hash slots.

@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 )
 
-// This file connects a prediction with what servers show when they come back.
+// This file decides which predicted values are checked after a restart, and applies the values that other servers had after theirs.
 
 // covered returns driver.Prediction.Covered.
 func (p *prediction) covered() driver.Settings {
@@ -26,8 +26,8 @@ func (p *prediction) covered() driver.Settings {
 // locations are the private settings that tell a server where its data is. Any other value is the wrong place.
 var locations = []string{"dir", "dbfilename", "appenddirname", "appendfilename"}
 
-// believe takes over the values that other servers have come back with.
-func (p *prediction) believe(seen driver.Settings) {
+// applySeen assumes the values that other servers had after their restarts.
+func (p *prediction) applySeen(seen driver.Settings) {
 	if len(seen) > 0 && len(p.next) == 0 { // the files prove nothing, but most harms depend on several settings
 		p.next = maps.Clone(p.now)
 	}

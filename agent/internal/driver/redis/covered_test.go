@@ -13,7 +13,7 @@ func TestASeenValueNamesNoPasswordAndNoServer(t *testing.T) {
 	now := conf.Values{"appendonly": {Text: "yes", Public: true}, "replicaof": {Text: "db-1:6379", Public: true}, "masterauth": {Text: "secret"},
 		"requirepass": {Text: "secret"}, "dir": {Text: "/data"}}
 	p := &prediction{now: now, next: maps.Clone(now)}
-	p.believe(driver.Settings{"appendonly": driver.Public("no"), "replicaof": driver.Public("elsewhere:6379"), "masterauth": driver.Public("a guess"),
+	p.applySeen(driver.Settings{"appendonly": driver.Public("no"), "replicaof": driver.Public("elsewhere:6379"), "masterauth": driver.Public("a guess"),
 		"requirepass": driver.Private("another"), "dir": driver.Private("another"), "unknown": driver.Public("1")})
 	if got := changedNames(p.changes()); len(got) != 2 || got[0] != "appendonly" || got[1] != "dir" || len(p.next) != len(now) {
 		t.Errorf("want only appendonly and dir changed; got %v", p.next)

@@ -103,7 +103,7 @@ func (r *redis) prepareReturn(ctx context.Context, own *server, notes driver.Not
 }
 
 // demoteReturned makes a server that has started as a primary follow its successor, many seconds sooner than Sentinel would. Call it
-// only for a server that this agent has handed over. In any doubt, it leaves the server to Sentinel.
+// only for a server that this agent has handed over. If anything is unclear, it leaves the server to Sentinel.
 func (r *redis) demoteReturned(ctx context.Context, own *server) error {
 	if r.sentinel == nil || !own.isPrimary() || len(own.replicas()) > 0 {
 		return nil

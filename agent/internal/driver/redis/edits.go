@@ -175,7 +175,7 @@ func (p *prediction) expectRewrite() {
 		}
 	}
 	if names := changedNames(p.changes()); len(names) > 0 && !mayReplace(path) {
-		p.doubt("the failover rewrites %s, and would undo the change of %s; let the agent replace that file", path, machine.Some(names))
+		p.addNotChecked("the failover rewrites %s, and would undo the change of %s; let the agent replace that file", path, machine.Some(names))
 		p.next = conf.Values{}
 	}
 }
@@ -203,7 +203,7 @@ func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 // file, and the driver restores only the file of the old primary.
 func (p *prediction) expectRepeats() {
 	if names, first := p.files.Repeated(); len(names) > 0 {
-		p.doubt("a failover by Sentinel copies %s from %s into %s, and a replica cannot start with both; move the lines with %[1]s into %[3]s",
+		p.addNotChecked("a failover by Sentinel copies %s from %s into %s, and a replica cannot start with both; move the lines with %[1]s into %[3]s",
 			strings.Join(names, " and "), cmp.Or(first.File, first.String()), p.launch.File)
 	}
 }

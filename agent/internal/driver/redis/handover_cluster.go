@@ -32,7 +32,7 @@ type election struct {
 	Successor string
 	Epoch     int64 // the cluster's current epoch before the request; asking for votes raises it
 	Since     time.Time
-	Until     time.Time // when the successor has given up
+	Until     time.Time // when the successor gives up
 	Extended  bool      // true if the driver may have sent CLIENT PAUSE
 }
 
@@ -64,7 +64,7 @@ func (r *redis) checkClusterHandOver(ctx context.Context, own *server, to string
 	}
 	wanted := slices.DeleteFunc(c.promotable(), func(m member) bool { return to != "" && short(m.id) != to })
 	successor, err = bestCandidate(driver.Each(wanted, func(m member) candidate { return r.awaitCandidate(ctx, own, m.address) }))
-	return c, successor, c.absentees(c.self.id).explain(err)
+	return c, successor, c.downReplicaSet(c.self.id).explain(err)
 }
 
 func (r *redis) handOverInCluster(ctx context.Context, own *server, notes driver.Notes, to string) error {

@@ -69,7 +69,7 @@ func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *grou
 		return nil, nil, err
 	}
 	r.findings.replace(nil)
-	return g, candidates, r.lackUnderSentinel(ctx, own, g)
+	return g, candidates, r.unmetUnderSentinel(ctx, own, g)
 }
 
 // checkReady returns an error if the Sentinel would refuse or delay a failover now.
@@ -78,7 +78,7 @@ func (s *sentinel) checkReady(ctx context.Context, g *group) error {
 		return err
 	}
 	if _, err := g.candidates(); err != nil {
-		return g.absentees().explain(err)
+		return g.downReplicaSet().explain(err)
 	}
 	if about, err := readInfo(ctx, s.client); err == nil && about.Info.nonzero("sentinel_tilt") { // the right to INFO is optional
 		return fmt.Errorf("the Sentinel at %s is in TILT mode, and promotes no replica for up to 30 seconds", s.address)
@@ -159,7 +159,7 @@ func (r *redis) awaitSuccessor(ctx context.Context, p *pause) error {
 	const timeout = 30 * time.Second
 	var last outcome
 	var cause string
-	_ = driver.Await(ctx, timeout, func(context.Context) error { // the timeout must not cut a question short, and so change the cause
+	_ = driver.Await(ctx, timeout, func(context.Context) error { // the timeout must not interrupt a query, and so change the cause
 		last = r.askOutcome(ctx, p)
 		if last.stall == nil {
 			return nil

@@ -263,14 +263,14 @@ func (p *prediction) judgeOwnPassword(as role) {
 	case password == "":
 	case !rejects:
 		if p.differs("requirepass") {
-			p.doubt("requirepass would change, and the agent cannot tell whether all clients and members have the new password; " +
+			p.addNotChecked("requirepass would change, and the agent cannot tell whether all clients and members have the new password; " +
 				"a password changes in three steps, which docs/datastores/rotation.md describes")
 		}
 	case followed && password == p.next["masterauth"].Text && p.next["masteruser"].Text == "":
 		p.harm(record.HarmCannotFollow, "requirepass", "It would reject the password in masterauth, because "+rule.String()+
 			" defines the user default, and so overrides requirepass.", "Remove that line, or add the password to it. See docs/datastores/rotation.md.")
 	case p.differs("requirepass"):
-		p.doubt("%s defines the user default, so the new requirepass has no effect", rule)
+		p.addNotChecked("%s defines the user default, so the new requirepass has no effect", rule)
 	}
 }
 
@@ -281,7 +281,7 @@ func (p *prediction) judgeSource(source, members []string) {
 		p.harm(record.HarmForeignSource, "replicaof", "It would start as a replica of "+address+", which it does not know as a member of its cluster.",
 			"Correct or remove replicaof in "+p.place("replicaof")+".")
 	} else if source == nil || members == nil {
-		p.doubt("the agent cannot tell whether replicaof %s names a member of the cluster", address)
+		p.addNotChecked("the agent cannot tell whether replicaof %s names a member of the cluster", address)
 		p.undecided = append(p.undecided, record.HarmForeignSource)
 	}
 }
@@ -299,7 +299,7 @@ func (p *prediction) judgeLogin(results []login) {
 	all := func(result login) bool { return slices.Equal(slices.Compact(slices.Clone(results)), []login{result}) }
 	switch {
 	case all(loginRejected) && p.own.isPrimary() && p.differs("requirepass") && p.next["requirepass"].Text == p.next["masterauth"].Text:
-		p.doubt("the replicas do not accept the new masterauth yet, so they must restart with the new requirepass first")
+		p.addNotChecked("the replicas do not accept the new masterauth yet, so they must restart with the new requirepass first")
 	case all(loginRejected) && p.next["masterauth"].Text == "":
 		p.harm(record.HarmCannotFollow, "masterauth", "It would start without masterauth, but "+primary+" requires a password.",
 			"Write masterauth into "+p.place("masterauth")+", and also set it with CONFIG SET.")
@@ -311,9 +311,9 @@ func (p *prediction) judgeLogin(results []login) {
 		p.harm(record.HarmCannotFollow, "tls-replication", "It would start with tls-replication "+p.next["tls-replication"].Text+", which does not match the port of "+primary+".",
 			"Correct tls-replication in "+p.place("tls-replication")+".")
 	case slices.Contains(results, loginRejected) || slices.Contains(results, loginWrongTLS):
-		p.doubt("it could not follow some of its replicas; check masterauth and tls-replication")
+		p.addNotChecked("it could not follow some of its replicas; check masterauth and tls-replication")
 	case all(loginUnknown):
-		p.doubt("the agent could not try the server's login at %s", primary)
+		p.addNotChecked("the agent could not try the server's login at %s", primary)
 		if !p.next["tls-auth-clients-user"].Set {
 			p.undecided = append(p.undecided, record.HarmCannotFollow)
 		}

@@ -31,7 +31,7 @@ type answers struct {
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
 
-	Stray bool `json:",omitempty"` // see askRivals
+	Stray bool `json:",omitempty"` // see detectStray
 	past  past
 }
 
@@ -61,7 +61,7 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	f = judgeReplication(c, a)
 	identify(c, a, &f)
 	f.PlainReplication = !own.Info.is("cluster_enabled") && a.Sentinel == nil
-	var missing absentees
+	var missing downReplicaSet
 	switch {
 	case own.Info.is("cluster_enabled"):
 		missing = judgeCluster(a.Cluster, &f)
@@ -154,14 +154,15 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	}
 }
 
-// absentees are the replicas that Sentinel or Cluster reports as down. Both keep a retired replica until they are told to forget it.
-type absentees struct {
+// downReplicaSet describes the replicas that Sentinel or Cluster reports as down. Both keep a retired replica until they are told to
+// forget it.
+type downReplicaSet struct {
 	count  int
 	advice error // names the first replica, and the command that removes its entry
 }
 
 // explain adds the advice to an error. It returns nil for nil.
-func (a absentees) explain(err error) error {
+func (a downReplicaSet) explain(err error) error {
 	if err == nil || a.advice == nil {
 		return err
 	}
@@ -169,7 +170,7 @@ func (a absentees) explain(err error) error {
 }
 
 // judgeSpare judges whether the primary s can do without one of its healthy, direct replicas. It reports whether the stop has to wait.
-func (s *server) judgeSpare(f *driver.Facts, down absentees, maxLag time.Duration) (waits bool) {
+func (s *server) judgeSpare(f *driver.Facts, down downReplicaSet, maxLag time.Duration) (waits bool) {
 	others, unhealthy := -1, 0
 	for _, replica := range s.replicas() {
 		if replica["state"] == "online" && replica.number("lag") <= max(1, int64(maxLag.Seconds())) {

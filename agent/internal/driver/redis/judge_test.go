@@ -296,7 +296,7 @@ func TestAnUnknownValueIsNamedAndNeverReadAsSafe(t *testing.T) {
 	check("cluster-primary", "a flag of member", withNodes(" slave ", " slave,new "))
 	check("cluster-primary", "a slot of member", withNodes(" 0-5460", " new"))
 	if f := judgeRecording(t, "sentinel-primary", withInfo(fields{"loading": "2"})); f.HandOverMode != driver.CanHandOver {
-		t.Errorf("want the primary to keep its duty; got %v", f.HandOverMode)
+		t.Errorf("want the primary to keep its hand-over mode; got %v", f.HandOverMode)
 	}
 }
 

@@ -28,7 +28,7 @@ var syncCommands = map[string][]string{"user": {"config|rewrite"}, "loadmodule":
 // clockStep is added to the start of a process, which the kernel rounds down.
 const clockStep = 20 * time.Millisecond
 
-// with returns what is known after a look at the files. Read the server's statistics of commands before the files, so that the files
+// with returns what is known after the files have been read. Read the server's statistics of commands before the files, so that the files
 // are never older than the last rewrite that was counted.
 func (l loaded) with(own *server, started *time.Time, parts []conf.Opaque) loaded {
 	if len(parts) == 0 {
@@ -61,13 +61,13 @@ func (l loaded) lacks(part conf.Opaque) bool {
 
 var opaqueNames = map[string]string{"user": "ACL rules", "aclfile": "ACL rules", "rename-command": "renamed commands", "loadmodule": "modules"}
 
-// doubtOpaque reports the opaque lines that the running server may not have loaded.
-func (p *prediction) doubtOpaque(l loaded, started *time.Time) {
+// reportOpaque reports the opaque lines that the running server may not have loaded.
+func (p *prediction) reportOpaque(l loaded, started *time.Time) {
 	parts := p.files.Opaque()
 	l = l.with(p.own, started, parts)
 	for _, part := range parts {
 		if l.lacks(part) {
-			p.doubt("the %s in %s may have changed since the server started, and the agent cannot validate them", opaqueNames[part.Directive], cmp.Or(part.File, p.launch.File))
+			p.addNotChecked("the %s in %s may have changed since the server started, and the agent cannot validate them", opaqueNames[part.Directive], cmp.Or(part.File, p.launch.File))
 		}
 	}
 }

@@ -160,7 +160,7 @@ func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 		l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "").watch()
 		l.servers[2].Kill()
 		d := l.driver(1)
-		d.AwaitObjection(l.clients[2].Options().Addr, "SENTINEL RESET orders")
+		d.AwaitUnsafe(l.clients[2].Options().Addr, "SENTINEL RESET orders")
 		wantGoneLater(t, d, l.clients[2].Options().Addr+"…SENTINEL RESET orders")
 		l.Must(l.sentinels[1].Do(t.Context(), arguments(advisedCommand(t, d, "on each Sentinel"))...).Err())
 		d.Await("may stop", statustest.Free)
@@ -170,7 +170,7 @@ func TestTheAdviceRemovesARetiredReplica(t *testing.T) {
 		l := clustered(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "")
 		d, forget := l.driver(3), "CLUSTER FORGET "+l.nodeID(6)
 		l.servers[6].Kill()
-		d.AwaitObjection(l.clients[6].Options().Addr, forget)
+		d.AwaitUnsafe(l.clients[6].Options().Addr, forget)
 		advised := advisedCommand(t, d, "on all members")
 		wantGoneLater(t, d, l.clients[6].Options().Addr+"…"+advised)
 		for i := range 6 {

@@ -18,7 +18,7 @@ import (
 // This file checks that the servers have the version and the commands that a hand-over needs. No check changes a server.
 
 // need is a command that a hand-over sends.
-type need struct {
+type requiredCommand struct {
 	command string
 	args    string // arguments with which ACL DRYRUN accepts the command
 	// invalid are arguments that the server rejects after it has checked the user's rights. If the command takes no arguments, the
@@ -29,23 +29,23 @@ type need struct {
 }
 
 var (
-	needInfo = need{command: "INFO", invalid: "no-section"}
+	needInfo = requiredCommand{command: "INFO", invalid: "no-section"}
 
-	primaryNeeds = []need{
+	primaryNeeds = []requiredCommand{
 		{command: "CLIENT PAUSE", args: "1 WRITE", invalid: "no-timeout WRITE"},
 		{command: "CLIENT UNPAUSE", invalid: "no-argument"},
 		{command: "REPLICAOF", args: "localhost 1", invalid: "localhost no-port"},
 		{command: "CONFIG REWRITE", invalid: "no-argument"},
 	}
 	// Sentinel promotes a replica in a transaction, which fails as a whole if one command is unknown.
-	successorNeeds = []need{
+	successorNeeds = []requiredCommand{
 		needInfo,
 		{command: "SLAVEOF", args: "localhost 1", bySentinel: true},
 		{command: "CONFIG REWRITE", invalid: "no-argument", bySentinel: true},
 		{command: "CLIENT KILL", args: "TYPE normal", bySentinel: true},
 	}
-	clusterSuccessorNeeds = []need{needInfo, {command: "CLUSTER FAILOVER", invalid: "no-option"}}
-	sentinelNeeds         = []need{
+	clusterSuccessorNeeds = []requiredCommand{needInfo, {command: "CLUSTER FAILOVER", invalid: "no-option"}}
+	sentinelNeeds         = []requiredCommand{
 		{command: "SENTINEL FAILOVER", args: "name", invalid: noSuchName},
 		{command: "SENTINEL GET-MASTER-ADDR-BY-NAME", args: "name", invalid: noSuchName},
 	}
@@ -53,8 +53,8 @@ var (
 
 const noSuchName = "replicante-only-checks-its-rights"
 
-// judge returns what a server's answer says against the command, or nil. The answer is from ACL DRYRUN, or from the command itself.
-func (n need) judge(answer string) error {
+// judge returns why the server would refuse the command, or nil. The answer is from ACL DRYRUN, or from the command itself.
+func (n requiredCommand) judge(answer string) error {
 	switch name, _, _ := strings.Cut(n.command, " "); {
 	case strings.HasPrefix(answer, "ERR unknown command"), strings.HasPrefix(answer, "ERR Command '"):
 		return fmt.Errorf("has no command %s, which a hand-over needs; %w", name,
@@ -66,22 +66,22 @@ func (n need) judge(answer string) error {
 	return nil
 }
 
-// demand is what a hand-over needs from one process.
-type demand struct {
+// requirement lists the commands that a hand-over needs from one process.
+type requirement struct {
 	who    string
 	client *goredis.Client
 	names  renames
-	needs  []need
+	needs  []requiredCommand
 }
 
-// finding is the result of checking a demand.
+// finding is the result of checking a requirement.
 type finding struct {
-	lack  error // nil if nothing is known to be lacking
+	unmet error // nil if nothing is known to be missing
 	until time.Time
 }
 
 // check prefers ACL DRYRUN. Without the right to that command, it sends invalid commands, which the server counts as errors.
-func (d demand) check(ctx context.Context) finding {
+func (d requirement) check(ctx context.Context) finding {
 	const whileLacking, usually, withoutDryRun = 2 * time.Second, 10 * time.Second, time.Minute
 	validFor := usually
 	for _, n := range d.needs {
@@ -103,8 +103,8 @@ func (d demand) check(ctx context.Context) finding {
 		} else if err != nil {
 			break
 		}
-		if lack := n.judge(answer); lack != nil {
-			return finding{fmt.Errorf("%s %w", d.who, lack), time.Now().Add(whileLacking)}
+		if unmet := n.judge(answer); unmet != nil {
+			return finding{fmt.Errorf("%s %w", d.who, unmet), time.Now().Add(whileLacking)}
 		}
 	}
 	return finding{until: time.Now().Add(validFor)}
@@ -123,22 +123,22 @@ type findings struct {
 	latest map[string]finding
 }
 
-// lack returns the first unmet demand, or nil.
-func (f *findings) lack(ctx context.Context, demands []demand) error {
+// unmet returns the first unmet requirement, or nil.
+func (f *findings) unmet(ctx context.Context, requirements []requirement) error {
 	f.mu.Lock()
 	cached := f.latest
 	f.mu.Unlock()
-	latest, lack := map[string]finding{}, error(nil)
-	for i, found := range driver.Each(demands, func(d demand) finding {
+	latest, unmet := map[string]finding{}, error(nil)
+	for i, found := range driver.Each(requirements, func(d requirement) finding {
 		if known := cached[d.who]; time.Now().Before(known.until) {
 			return known
 		}
 		return d.check(ctx)
 	}) {
-		latest[demands[i].who], lack = found, cmp.Or(lack, found.lack)
+		latest[requirements[i].who], unmet = found, cmp.Or(unmet, found.unmet)
 	}
 	f.replace(latest)
-	return lack
+	return unmet
 }
 
 func (f *findings) replace(latest map[string]finding) {
@@ -147,39 +147,39 @@ func (f *findings) replace(latest map[string]finding) {
 	f.latest = latest
 }
 
-// lackUnderSentinel returns what this primary, its Sentinel or a possible successor lacks for a hand-over, or nil.
-func (r *redis) lackUnderSentinel(ctx context.Context, own *server, g *group) error {
+// unmetUnderSentinel returns what this primary, its Sentinel or a possible successor lacks for a hand-over, or nil.
+func (r *redis) unmetUnderSentinel(ctx context.Context, own *server, g *group) error {
 	if v := own.version(); v.Major > 0 && v.Major < 7 {
 		return fmt.Errorf("a hand-over under Sentinel needs Redis 7.0 or newer, and this server has %d.%d; %w", v.Major, v.Minor,
 			advice.New("name an action in replace.hand_over"))
 	}
-	demands := []demand{{"this server", r.own(), r.names, primaryNeeds}, {"the Sentinel at " + r.sentinel.address, r.sentinel.client, nil, sentinelNeeds}}
+	requirements := []requirement{{"this server", r.own(), r.names, primaryNeeds}, {"the Sentinel at " + r.sentinel.address, r.sentinel.client, nil, sentinelNeeds}}
 	for _, replica := range slices.DeleteFunc(g.promotable(), isDown) {
-		demands = append(demands, demand{"replica " + replica.address(), r.servers.Get(replica.address()), r.names, successorNeeds})
+		requirements = append(requirements, requirement{"replica " + replica.address(), r.servers.Get(replica.address()), r.names, successorNeeds})
 	}
-	return r.findings.lack(ctx, demands)
+	return r.findings.unmet(ctx, requirements)
 }
 
-// lackInCluster returns what a possible successor of this primary lacks for a hand-over, or nil.
-func (r *redis) lackInCluster(ctx context.Context, c *cluster) error {
-	var demands []demand
+// unmetInCluster returns what a possible successor of this primary lacks for a hand-over, or nil.
+func (r *redis) unmetInCluster(ctx context.Context, c *cluster) error {
+	var requirements []requirement
 	for _, m := range c.promotable() {
 		if !m.down() && c.Priorities[m.address] != "0" {
-			demands = append(demands, demand{"replica " + m.address, r.servers.Get(m.address), r.names, clusterSuccessorNeeds})
+			requirements = append(requirements, requirement{"replica " + m.address, r.servers.Get(m.address), r.names, clusterSuccessorNeeds})
 		}
 	}
-	return r.findings.lack(ctx, demands)
+	return r.findings.unmet(ctx, requirements)
 }
 
-// lack returns what is lacking for the hand-over of the primary that gave these answers, or nil.
-func (r *redis) lack(ctx context.Context, a *answers) error {
+// unmet returns what is missing for the hand-over of the primary that gave these answers, or nil.
+func (r *redis) unmet(ctx context.Context, a *answers) error {
 	ctx, cancel := briefContext(ctx)
 	defer cancel()
 	switch {
 	case a.Cluster != nil:
-		return r.lackInCluster(ctx, a.Cluster)
+		return r.unmetInCluster(ctx, a.Cluster)
 	case a.Sentinel != nil && a.Sentinel.Group != nil:
-		return r.lackUnderSentinel(ctx, a.Own, a.Sentinel.Group)
+		return r.unmetUnderSentinel(ctx, a.Own, a.Sentinel.Group)
 	}
 	return nil
 }

@@ -25,10 +25,10 @@ func TestOnlyAMissingOrDeniedCommandCountsAgainstAHandOver(t *testing.T) {
 		"ERR unknown command 'client'":     "no command CLIENT",
 		"NOPERM User u has no permissions": "+client|pause",
 	} {
-		recorded.Error(t, need{command: "CLIENT PAUSE"}.judge(answer), want)
+		recorded.Error(t, requiredCommand{command: "CLIENT PAUSE"}.judge(answer), want)
 	}
-	recorded.Error(t, need{bySentinel: true}.judge("no permissions"), "")
-	recorded.Error(t, new(redis).lackUnderSentinel(t.Context(), &server{Info: fields{"redis_version": "6.2.6"}}, nil), "7.0 or newer…6.2")
+	recorded.Error(t, requiredCommand{bySentinel: true}.judge("no permissions"), "")
+	recorded.Error(t, new(redis).unmetUnderSentinel(t.Context(), &server{Info: fields{"redis_version": "6.2.6"}}, nil), "7.0 or newer…6.2")
 }
 
 func TestANewNameIsSentButNeverReported(t *testing.T) {

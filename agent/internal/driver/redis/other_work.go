@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// workWatch remembers what earlier checks have seen of other people's work.
+// workWatch remembers what earlier checks have seen of other work, such as backups and reshardings.
 type workWatch struct {
 	mu         sync.Mutex // no other lock is taken while mu is held
 	since      time.Time  // the first of the checks in a row that have found work
@@ -126,7 +126,7 @@ func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time)
 const reshardingQuiet = 15 * time.Second
 
 // resharding recognizes a resharding even between two slots, when no slot is open. Each move shifts the borders of the slot ranges
-// for good, so it cannot fall between two checks. A failover changes only the owner of the ranges.
+// permanently, so no status check can miss it. A failover changes only the owner of the ranges.
 type resharding struct {
 	borders []int     // the first slot of each range, sorted
 	near    int       // the first border that this resharding has shifted

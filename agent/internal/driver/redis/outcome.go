@@ -32,7 +32,7 @@ type roleView struct {
 	err            error
 }
 
-// survey holds the answers of one round of questions.
+// survey holds the answers of one round of queries.
 type survey struct {
 	at        time.Time
 	sentinels []sentinelView // the node's own Sentinel comes first
@@ -109,7 +109,7 @@ func (p *pause) judge(s survey) outcome {
 	// A machine may never come back. Sentinel abandons a failover after its timeout, and demotes a replica that is promoted later.
 	const margin = 30 * time.Second
 	limit := p.Since.Add(p.DownAfter + p.FailoverTimeout + margin)
-	switch doubt := p.doubt(s); {
+	switch doubt := p.mayStillAct(s); {
 	case o.stall != nil || doubt == "":
 	case s.at.Before(limit):
 		o.stall = &stall{doubt, fmt.Sprintf("Check that process. Unless a failover begins, the agent resumes writes at %s UTC at the latest. %s",
@@ -140,8 +140,8 @@ func (p *pause) judgeSentinels(s survey) *stall {
 	return nil
 }
 
-// doubt names a process that may still act on a failover that no Sentinel reports. It returns "" if there is none.
-func (p *pause) doubt(s survey) string {
+// mayStillAct names a process that may still act on a failover that no Sentinel reports. It returns "" if there is none.
+func (p *pause) mayStillAct(s survey) string {
 	for _, v := range s.servers {
 		if v.primary {
 			return fmt.Sprintf("replica %s has become a primary that no Sentinel names", v.address)

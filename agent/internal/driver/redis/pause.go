@@ -148,7 +148,7 @@ func (r *redis) resumeAsPrimary(ctx context.Context, p *pause, o outcome, notes 
 	return nil
 }
 
-// askOutcome asks the Sentinels and the candidates what has come of the hand-over.
+// askOutcome asks the Sentinels and the candidates for the outcome of the hand-over.
 func (r *redis) askOutcome(ctx context.Context, p *pause) outcome {
 	s := survey{at: time.Now(), renamed: r.names, sentinels: r.askSentinels(ctx, p, []string{r.sentinel.address})}
 	if p.named(s.sentinels) == "" && p.mayPromote(s.at) && !p.justAsked(s.at, s.sentinels[0]) {
@@ -160,7 +160,7 @@ func (r *redis) askOutcome(ctx context.Context, p *pause) outcome {
 		s.servers = driver.Each(p.Candidates, func(address string) roleView { return r.askRole(ctx, address) })
 	}
 	o := p.judge(s)
-	// A process that has hung may answer before it handles an older request. So one quiet survey is not enough.
+	// A process that has hung may answer before it handles an older request. So one survey that shows no failover is not enough.
 	const quietFor = time.Second
 	switch {
 	case o.stall != nil || o.successor != "" || !p.asked:

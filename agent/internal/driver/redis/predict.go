@@ -34,7 +34,7 @@ type prediction struct {
 	undecided []record.HarmKind // see driver.Prediction
 }
 
-func (p *prediction) doubt(format string, args ...any) {
+func (p *prediction) addNotChecked(format string, args ...any) {
 	p.report.NotChecked = agent.JoinReasons(p.report.NotChecked, fmt.Sprintf(format, args...))
 }
 
@@ -65,7 +65,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 		p.expectRewrite()
 	}
 	covered := p.covered()
-	p.believe(restart.Seen)
+	p.applySeen(restart.Seen)
 	p.report.Changes = p.changes()
 	inPlace := p.own.isPrimary() && !restart.HandsOver
 	p.judgeData(dataOf(p.own), r.returningRole(p.own, inPlace))
@@ -89,7 +89,7 @@ func (s *server) revision() string {
 	return strings.Join([]string{s.persistence(), s.upstream(), s.Info["connected_slaves"], s.Info["maxmemory"], s.Info["maxmemory_policy"]}, " ")
 }
 
-// compareFiles reads the server's settings, files and command line. The report has the errors in the files, and the doubts.
+// compareFiles reads the server's settings, files and command line. The report has the errors in the files, and what was not checked.
 func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 	own, err := readSettings(ctx, r.own())
 	if err != nil {
@@ -101,7 +101,7 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 	}
 	p.files = conf.Read(p.launch.Start)
 	if !filepath.IsAbs(p.files.Dir) {
-		p.doubt("the directory in which the server starts is unknown; set dir to an absolute path")
+		p.addNotChecked("the directory in which the server starts is unknown; set dir to an absolute path")
 	}
 	if p.files.Dir == "." { // the server has most likely stayed in that directory
 		p.launch.Dir = own.Settings["dir"]
@@ -115,7 +115,7 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 	unedited := started != nil && p.files.Changed.Before(*started)
 	_, replaced := machine.Program(own.pid())
 	if replaced {
-		p.doubt("the server's program has been replaced, and may have other settings and defaults")
+		p.addNotChecked("the server's program has been replaced, and may have other settings and defaults")
 	}
 	outcome := p.files.Evaluate(conf.Server{Settings: known, Modules: own.modules,
 		Lenient: replaced || unedited && len(p.launch.Options) == 0 && p.launch.File == own.Info.text("config_file")})
@@ -125,7 +125,7 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 		}
 	}
 	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(own.pid()))
-	p.doubtOpaque(recall(r.config).Loaded, machine.StartedExactly(own.pid()))
+	p.reportOpaque(recall(r.config).Loaded, machine.StartedExactly(own.pid()))
 	if r.sentinel != nil {
 		p.expectRepeats()
 	}
@@ -168,13 +168,13 @@ func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles ui
 	}
 	switch {
 	case p.launch.hidden != "" && len(names) > 0:
-		p.doubt("%s (its files differ in %s)", p.launch.hidden, machine.Some(names))
+		p.addNotChecked("%s (its files differ in %s)", p.launch.hidden, machine.Some(names))
 	case p.launch.hidden != "":
-		p.doubt("%s", p.launch.hidden)
+		p.addNotChecked("%s", p.launch.hidden)
 	case !outcome.Exact && slices.ContainsFunc(names, func(name string) bool { return !p.next[name].Set }):
-		p.doubt("the agent does not know this release, and assumes the defaults of an earlier release")
+		p.addNotChecked("the agent does not know this release, and assumes the defaults of an earlier release")
 	case len(outcome.NoDefault) > 0 && !untouched:
-		p.doubt("the agent knows no default for %s", machine.Some(outcome.NoDefault))
+		p.addNotChecked("the agent knows no default for %s", machine.Some(outcome.NoDefault))
 	}
 	if p.launch.hidden != "" {
 		p.agreed = maps.Clone(p.next)
@@ -202,7 +202,7 @@ func (p *prediction) dropAdjusted(untouched bool, maxOpenFiles uint64) {
 	}
 }
 
-// addProblems reports the first fatal problem as a harm, and the first other problem as a doubt.
+// addProblems reports the first fatal problem as a harm, and the first other problem in NotChecked.
 func (p *prediction) addProblems(problems []conf.Problem) {
 	if at := slices.IndexFunc(problems, func(problem conf.Problem) bool { return problem.Fatal }); at >= 0 {
 		first := problems[at]
@@ -213,7 +213,7 @@ func (p *prediction) addProblems(problems []conf.Problem) {
 		p.harm(record.HarmFileError, first.Setting, fmt.Sprintf("The start would fail, because %s %s.", first.Place, first.What), advice)
 	}
 	if at := slices.IndexFunc(problems, func(problem conf.Problem) bool { return !problem.Fatal }); at >= 0 {
-		p.doubt("%s %s", problems[at].Place, problems[at].What)
+		p.addNotChecked("%s %s", problems[at].Place, problems[at].What)
 	}
 }
 

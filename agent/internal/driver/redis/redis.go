@@ -64,13 +64,13 @@ type redis struct {
 	findings   findings
 	work       workWatch
 	heartbeat  heartbeat             // only Status uses it
-	rivalSince time.Time             // only Status uses it; see askRivals
+	rivalSince time.Time             // only Status uses it; see detectStray
 	promoted   map[string]time.Time  // when a former replica last answered as a primary; only Finish uses it
 	stall      atomic.Pointer[stall] // the latest reason to keep writes paused
 
 	// The remaining fields are used only under Sentinel.
 	otherSentinels driver.Pool[*goredis.Client]
-	// quietSince is since when a requested failover has seemed to be over. Only HandOver and Finish use it, and they never overlap.
+	// quietSince is when a requested failover first seemed to be over. Only HandOver and Finish use it, and they never overlap.
 	quietSince time.Time
 }
 
@@ -171,7 +171,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 	judgeSide(a, &f)
 	f.Revision = a.Own.revision()
 	if r.handsOver(&f) && paused == nil {
-		if err := r.lack(ctx, a); err != nil {
+		if err := r.unmet(ctx, a); err != nil {
 			f.Mark(record.ObstacleUnsupported, "%s", err)
 		}
 	}
@@ -261,9 +261,9 @@ func (r *redis) followAgain(ctx context.Context, primary string) error {
 	return driver.Harmless(follow(ctx, r.own(), primary)) // a restart with replicaof in the file has the same result
 }
 
-// promotedLasts is how long a promoted replica that falls silent still counts as a primary. One query can time out for many reasons,
+// promotedTTL is how long a promoted replica that falls silent still counts as a primary. One query can time out for many reasons,
 // such as the deadline of the step.
-const promotedLasts = time.Minute
+const promotedTTL = time.Minute
 
 // checkOnlyPrimary returns an error if a replica that Prepare recorded has become a primary. It warns if a replica's role is unknown.
 func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.Notes) error {
@@ -284,7 +284,7 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 			delete(r.promoted, addresses[i]) // the replica is down or a replica
 			continue
 		}
-		if time.Since(r.promoted[addresses[i]]) < promotedLasts {
+		if time.Since(r.promoted[addresses[i]]) < promotedTTL {
 			return fmt.Errorf("its replica %s has become a primary too; %w", addresses[i], twoPrimaries)
 		}
 		if err := driver.Warn(notes, "its replica %s cannot be queried (%s); %s", addresses[i], err,

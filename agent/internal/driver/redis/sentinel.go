@@ -51,10 +51,10 @@ func (g *group) entries() []fields { return append([]fields{g.Primary}, g.Replic
 // unlisted returns how many replicas Sentinel knows besides those in g.Replicas. They have replica-announced no.
 func (g *group) unlisted() int { return max(int(g.Primary.number("num-slaves"))-len(g.Replicas), 0) }
 
-// absentees returns the replicas that Sentinel reports as down, or that the driver cannot find.
-func (g *group) absentees() absentees {
+// downReplicaSet returns the replicas that Sentinel reports as down, or that the driver cannot find.
+func (g *group) downReplicaSet() downReplicaSet {
 	down := slices.DeleteFunc(slices.Clone(g.Replicas), func(replica fields) bool { return !isDown(replica) })
-	missing := absentees{count: len(down) + g.unlisted()}
+	missing := downReplicaSet{count: len(down) + g.unlisted()}
 	if len(down) > 0 {
 		missing.advice = g.resetAdvice("replica " + down[0].address())
 	} else if missing.count > 0 {
@@ -130,7 +130,7 @@ func (g *group) mayFailOver(riskUntil, now time.Time) bool {
 }
 
 // judgeSentinel adds Sentinel's view of this server to the facts. It returns the replicas that are down.
-func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
+func judgeSentinel(a *answers, f *driver.Facts) (missing downReplicaSet) {
 	own, s := a.Own, a.Sentinel
 	f.Attributes["topology"], f.Companions = "sentinel", []string{s.Address}
 	if file := own.Info.text("config_file"); file != "" {
@@ -144,7 +144,7 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 		f.Shards[0].ID = cmp.Or(s.LastName, f.Shards[0].ID)
 		f.Degrade(wire.StatusUnhealthy, "%s", s.Error)
 		f.Mark(driver.Unsafe, "the agent cannot tell whether Sentinel could fail over")
-		return absentees{}
+		return downReplicaSet{}
 	}
 	f.Shards[0].ID, f.Attributes["sentinel_primary"] = g.Primary.text("name"), g.Primary.address()
 	if err := g.obstacle(); err != nil {
@@ -180,5 +180,5 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing absentees) {
 		f.HandOverMode = driver.CannotHandOver
 		f.Mark(driver.NoSuccessor, allPriorityZero)
 	}
-	return g.absentees()
+	return g.downReplicaSet()
 }

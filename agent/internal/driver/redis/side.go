@@ -9,13 +9,13 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// past is what the driver remembers of the server's files and relatives. Redis itself forgets its relatives: a primary
+// past is what the driver remembers of the server's files and its former peers. Redis itself forgets those peers: a primary
 // without replicas drops its replication IDs after repl-backlog-ttl, and CLUSTER RESET drops all members.
 type past struct {
 	Marks      []string  // the newest mark is last
 	Peers      []string  // the last known primary or replicas
 	Loaded     loaded    `json:",omitzero"`
-	RivalSince time.Time `json:",omitzero"` // see askRivals
+	RivalSince time.Time `json:",omitzero"` // see detectStray
 }
 
 func recall(c driver.Config) past { return driver.Recall[past](c) }
@@ -49,9 +49,9 @@ func union(older, newer []string) (all []string) {
 	return all
 }
 
-// askRivals finds out whether the server is a stray: a primary without replicas that has run for some time beside its former peer,
+// detectStray finds out whether the server is a stray: a primary without replicas that has run for some time beside its former peer,
 // or beside the primary that Sentinel names. A stray has no role to hand over, so a person can hold it for the repair.
-func (r *redis) askRivals(ctx context.Context, a *answers) {
+func (r *redis) detectStray(ctx context.Context, a *answers) {
 	const strayAfter = 10 * time.Second // during a failover, the new primary looks the same
 	var rivals []string
 	switch s := a.Sentinel; {

@@ -130,7 +130,7 @@ func (r *redis) Review(before, after driver.Snapshot) (harms []record.Harm) {
 	correct := func(setting string) string {
 		return "Correct " + setting + " in the server's files, and on the running server."
 	}
-	if is.Role == asPrimary { // a replica can take itself for a primary just after its start
+	if is.Role == asPrimary { // a replica can report the role of primary just after its start
 		is.Role = was.Role
 	}
 	const rescue = "Copy its old data files to a safe place before the server overwrites them."

@@ -92,7 +92,7 @@ const (
 )
 
 // predictLogin tries the server's next login at its primary, or at its possible successors. It never contacts an address that only a
-// file names, because a foreign server must not learn a password.
+// file names, because a foreign server must not receive a password.
 func (r *redis) predictLogin(ctx context.Context, p *prediction) {
 	for _, name := range []string{"masterauth", "masteruser"} {
 		if _, known := p.next[name]; !known {

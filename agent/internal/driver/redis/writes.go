@@ -85,8 +85,8 @@ func readBlocked(ctx context.Context, client *goredis.Client, s *server) blocked
 	return judgeBlocked(list)
 }
 
-// promptWrites are common commands that only a pause can block.
-var promptWrites = strings.Fields("set setex psetex setnx mset del unlink expire pexpire incr incrby decr hset hmset hdel hincrby " +
+// nonBlockingWrites are common commands that only a pause can block.
+var nonBlockingWrites = strings.Fields("set setex psetex setnx mset del unlink expire pexpire incr incrby decr hset hmset hdel hincrby " +
 	"lpush rpush lpop rpop sadd srem zadd zincrby zrem xadd exec eval evalsha fcall publish")
 
 // waitingReads are the commands with which clients wait for data.
@@ -101,7 +101,7 @@ func judgeBlocked(list string) blocked {
 			continue
 		}
 		_, rest, _ = strings.Cut(rest, " cmd=")
-		if command, _, _ := strings.Cut(rest, " "); slices.Contains(promptWrites, command) {
+		if command, _, _ := strings.Cut(rest, " "); slices.Contains(nonBlockingWrites, command) {
 			return blockedByPause
 		} else if !slices.Contains(waitingReads, command) {
 			found = blockedUnknown

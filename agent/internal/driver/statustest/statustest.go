@@ -54,8 +54,8 @@ func (w Watcher) AwaitStatus(status string, texts ...string) driver.Facts {
 	return w.Await(fmt.Sprintf("is %s with %q", status, texts), func(f driver.Facts) bool { return f.Status == status && hasAll(f.Reason, texts) })
 }
 
-// AwaitObjection waits until UnsafeToStop contains all of these texts.
-func (w Watcher) AwaitObjection(texts ...string) driver.Facts {
+// AwaitUnsafe waits until UnsafeToStop contains all of these texts.
+func (w Watcher) AwaitUnsafe(texts ...string) driver.Facts {
 	w.t.Helper()
 	return w.Await(fmt.Sprintf("objects with %q", texts), func(f driver.Facts) bool { return hasAll(f.UnsafeToStop(), texts) })
 }
@@ -94,7 +94,7 @@ func Fails(t *testing.T, err error, texts ...string) {
 	}
 }
 
-// Free reports whether a server is HEALTHY, needs no person, and can stop safely and without downtime.
+// Free reports whether a server is HEALTHY, needs no operator, and can stop safely and without downtime.
 func Free(f driver.Facts) bool {
 	return f.Status == wire.StatusHealthy && f.UnsafeToStop() == "" && f.Cause(driver.Downtime) == "" && len(f.Lasting) == 0
 }
