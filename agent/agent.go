@@ -49,7 +49,8 @@ type Config struct {
 	Builtins map[string]Builtin
 	// Predict reports what a restart would do to the datastore. It may be nil. See record.FeatureStartCheck.
 	Predict func(context.Context) *record.StartReport
-	// PredictAfter is Predict for a server that may repeat what other nodes have shown. It may be nil. See record.FeatureUnpredicted.
+	// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts. It may be
+	// nil. See record.FeatureUnpredicted.
 	PredictAfter func(context.Context, []record.UnpredictedChange) *record.StartReport
 	// Settings reads the datastore's settings. It may be nil. See record.FeatureSettings.
 	Settings func(context.Context) record.Settings
@@ -152,8 +153,8 @@ type Agent struct {
 	outputReaders atomic.Int32
 	execs         atomic.Int32 // the number of read-only commands that still have a process
 
-	wasHealthy  atomic.Bool
-	servedSaved bool // true once servedFile is written; the field needs no lock because probes never overlap
+	wasHealthy      atomic.Bool
+	wasHealthySaved bool // true once wasHealthyFile is written; the field needs no lock because probes never overlap
 
 	// change is the lock that serializes updates to actions and terms, so that each update is in the journal before it becomes
 	// visible. Lock a.change before a.mu.
@@ -246,7 +247,7 @@ func (a *Agent) Open(ctx context.Context) error {
 	if err := a.recover(ctx); err != nil {
 		return errors.Join(err, a.journal.Close())
 	}
-	a.readServed()
+	a.loadWasHealthy()
 	a.outputs = output.OpenStore(a.cfg.DataDir, a.cfg.Output, actionID.MatchString, a.log)
 	a.mu.Lock()
 	a.state = stateOpen

@@ -77,7 +77,7 @@ func (a *Agent) execute(ctx context.Context, t *task, action wire.Action, f *out
 	interrupted := a.waitForProcesses(ctx, t, e)
 	ended := process.Wait(a.cfg.Reaper, e.command)
 	e.processes.Cgroup.Remove()
-	state := conclusion(e.command.ProcessState, ended)
+	state := stateOfExit(e.command.ProcessState, ended)
 	if interrupted {
 		state = stopped(ctx)
 		if e.left != "" {
@@ -116,7 +116,7 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *output.Files, confi
 	if err != nil {
 		return nil, err
 	}
-	credential, account, err := process.Become(configured.User)
+	credential, account, err := process.CredentialOf(configured.User)
 	if err == nil && configured.Check != nil {
 		err = configured.Check()
 	}
@@ -215,7 +215,7 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *process.Action)
 	})
 }
 
-func conclusion(state *os.ProcessState, err error) wire.State {
+func stateOfExit(state *os.ProcessState, err error) wire.State {
 	var exit *exec.ExitError
 	switch {
 	case err == nil:

@@ -83,7 +83,7 @@ func (f *facts) continueCheck(ctx context.Context) (Info, error) {
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.Setup().Probe == nil {
 		now := time.Now()
-		return Info{Status: wire.StatusHealthy}.normal(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine).withReasons(), now, nil
+		return Info{Status: wire.StatusHealthy}.normalized(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine).withReasons(), now, nil
 	}
 	return f.probed(ctx)
 }
@@ -152,7 +152,7 @@ func (f *facts) startProbe() bool {
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
-		info = info.normal(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine).withReasons()
+		info = info.normalized(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine).withReasons()
 		if ctx.Err() == nil { // the result of a cancelled probe is meaningless
 			f.publish(info)
 		}
@@ -165,7 +165,7 @@ func (f *facts) startProbe() bool {
 // publish calls OnInfo if the facts have changed. The next probe cannot start until publish returns, so calls never overlap.
 func (f *facts) publish(info Info) {
 	if info.Status == wire.StatusHealthy {
-		f.agent.noteServed()
+		f.agent.saveWasHealthy()
 	}
 	if f.published != nil && reflect.DeepEqual(*f.published, info) {
 		return

@@ -110,7 +110,7 @@ func (a *Agent) getAction(w http.ResponseWriter, r *http.Request) error {
 // await returns an action as soon as it has ended, or as it is after the wait.
 func (a *Agent) await(ctx context.Context, id string, wait time.Duration) (wire.Action, error) {
 	action, ended, err := a.lookup(id)
-	if err == nil && a.hold(ctx, ended, wait) {
+	if err == nil && a.longPoll(ctx, ended, wait) {
 		action, _, err = a.lookup(id)
 	}
 	return action, err
@@ -143,7 +143,7 @@ func (a *Agent) postCancel(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if request.Kill {
-		a.hold(r.Context(), ended, killWait)
+		a.longPoll(r.Context(), ended, killWait)
 	}
 	action, _, err := a.lookup(id)
 	if errors.Is(err, wire.ErrNotFound) {
@@ -157,8 +157,8 @@ func (a *Agent) postCancel(w http.ResponseWriter, r *http.Request) error {
 	return answer(w, http.StatusOK, wire.CancelAnswer{ID: id, State: action.State})
 }
 
-// hold blocks a request until its action ends or the wait times out. It returns false if there is nothing to wait for.
-func (a *Agent) hold(ctx context.Context, ended <-chan struct{}, wait time.Duration) bool {
+// longPoll blocks a request until its action ends or the wait times out. It returns false if there is nothing to wait for.
+func (a *Agent) longPoll(ctx context.Context, ended <-chan struct{}, wait time.Duration) bool {
 	if ended == nil || wait <= 0 {
 		return false
 	}

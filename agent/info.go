@@ -66,9 +66,9 @@ func JoinReasons(reasons ...string) string {
 	return strings.Join(slices.DeleteFunc(reasons, func(reason string) bool { return reason == "" }), "; ")
 }
 
-// normal returns a normalized copy of the info. It validates the status, derives a missing role from the shards, shortens
+// normalized returns a normalized copy of the info. It validates the status, derives a missing role from the shards, shortens
 // a probe's UnsafeToStop, and merges in the node's static attributes.
-func (i Info) normal(own map[string]any) Info {
+func (i Info) normalized(own map[string]any) Info {
 	switch i.Status {
 	case wire.StatusHealthy, wire.StatusUnhealthy, wire.StatusUnavailable, wire.StatusJoining, wire.StatusLeaving,
 		wire.StatusNotInCluster, wire.StatusUnknown:

@@ -84,7 +84,7 @@ func (a *Agent) sendOutput(ctx context.Context, w http.ResponseWriter, id string
 		place := wire.OutputLine{Offset: request.Offset, Ended: ended == nil, Last: ended == nil || !request.Follow}
 		var changed <-chan struct{}
 		if a.outputs != nil {
-			var kept *output.Kept
+			var kept *output.Output
 			kept, changed = a.outputs.Find(id)
 			if kept != nil && reader == nil {
 				reader = a.outputs.NewReader(kept, request)

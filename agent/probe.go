@@ -104,7 +104,7 @@ func (p ProbeCommand) Run(ctx context.Context) (Printed, error) {
 func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
-	var stdout limited
+	var stdout limitedBuffer
 	var stderr output.Tail
 	command := exec.CommandContext(ctx, p.Command[0], p.Command[1:]...)
 	command.Stdout, command.Stderr = &stdout, &stderr
@@ -136,13 +136,13 @@ var errSeeTimeout = advice.New("see probe.timeout")
 
 func (probeTimeoutError) Unwrap() []error { return []error{context.DeadlineExceeded, errSeeTimeout} }
 
-// limited is a writer that buffers up to MaxProbeOutput bytes and discards the rest.
-type limited struct {
+// limitedBuffer is a writer that buffers up to MaxProbeOutput bytes and discards the rest.
+type limitedBuffer struct {
 	buffer bytes.Buffer
 	over   bool
 }
 
-func (l *limited) Write(p []byte) (int, error) {
+func (l *limitedBuffer) Write(p []byte) (int, error) {
 	if l.buffer.Len()+len(p) > MaxProbeOutput {
 		l.over = true
 		return len(p), nil

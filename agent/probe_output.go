@@ -159,7 +159,7 @@ func (p *infoParser) info(raw json.RawMessage) (info Info) {
 			}
 		},
 		"min_healthy_copies": p.copies(&info.MinHealthyCopies),
-		"unsafe_to_stop":     p.objection(&info.UnsafeToStop),
+		"unsafe_to_stop":     p.unsafeToStop(&info.UnsafeToStop),
 	})
 	if info.Shards == nil {
 		return info
@@ -230,9 +230,9 @@ func (p *infoParser) copies(into *int) func(string, json.RawMessage) {
 	}
 }
 
-// objection parses unsafe_to_stop. It accepts a boolean as well as a reason, because a parse error would discard the probe's warning
+// unsafeToStop parses unsafe_to_stop. It accepts a boolean as well as a reason, because a parse error would discard the probe's warning
 // that the node must not be stopped.
-func (p *infoParser) objection(into *string) func(string, json.RawMessage) {
+func (p *infoParser) unsafeToStop(into *string) func(string, json.RawMessage) {
 	return func(path string, raw json.RawMessage) {
 		switch string(raw) {
 		case "true":

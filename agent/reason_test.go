@@ -12,7 +12,7 @@ func TestTheAdviceOfADriverSurvivesEveryLimit(t *testing.T) {
 	for _, size := range []int{10, 90, 500, 5000} {
 		message := strings.Repeat("é", size) + "; " + forget + "; it is slow"
 		info := Info{Status: "UNHEALTHY", Reason: message, UnsafeToStop: message, Advice: []string{forget},
-			Upkeep: &record.Upkeep{Driver: "redis", HandOverBlocked: message, Caveats: []record.Caveat{{Message: message}}}}.normal(nil).withReasons()
+			Upkeep: &record.Upkeep{Driver: "redis", HandOverBlocked: message, Caveats: []record.Caveat{{Message: message}}}}.normalized(nil).withReasons()
 		n := record.Node{StatusReason: record.CleanText(info.StatusReason(), record.MaxReason),
 			UnsafeToStop: record.CleanText(info.UnsafeToStop, record.MaxName), Upkeep: info.Upkeep.Storable()}
 		for _, whole := range []string{n.StatusReason, n.UnsafeToStop, n.Upkeep.HandOverBlocked, n.Upkeep.Caveats[0].Message} {

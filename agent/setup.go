@@ -65,7 +65,7 @@ func (a *Agent) warnOfCommands() {
 		command := actions[name]
 		_, err := exec.LookPath(command.Command[0])
 		if err == nil {
-			_, _, err = process.Become(command.User)
+			_, _, err = process.CredentialOf(command.User)
 		}
 		if why := WhyNoStart(command.Command[0]); err == nil && why != "" {
 			err = fmt.Errorf("%s %s", command.Command[0], why)

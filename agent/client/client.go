@@ -185,8 +185,8 @@ func (c *Client) RestartInfo(ctx context.Context, agent wire.Agent) (record.Star
 	return c.RestartInfoAfter(ctx, agent, nil)
 }
 
-// RestartInfoAfter is RestartInfo for a server that may repeat what other nodes have shown. Agents without record.FeatureUnpredicted
-// ignore those changes.
+// RestartInfoAfter is RestartInfo for a server that may get the same unpredicted changes as other nodes had after their restarts.
+// Agents without record.FeatureUnpredicted ignore those changes.
 func (c *Client) RestartInfoAfter(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error) {
 	query := url.Values{}
 	if len(shown) > 0 {

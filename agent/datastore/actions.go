@@ -91,7 +91,7 @@ type attempt struct {
 		IgnoreOtherWork   bool              `json:"ignore_other_work"`
 		RunRetries        *int              `json:"run_retries"` // nil if the control plane does not know record.FeaturePostpone
 
-		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // what other nodes have shown
+		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // the unpredicted changes that other nodes had after their restarts
 		Announced   []record.SettingChange     `json:"announced"`   // what the run has announced for this node
 	}
 	inPlace  bool // true if a primary skips its hand-over; see decideInPlace

@@ -205,7 +205,7 @@ func (a *attempt) awaitSnapshot(ctx context.Context, needed bool) (last serverSt
 	return last, taken, missing, err
 }
 
-// rejectsDriver reports whether the server cannot be queried for a reason that waiting is unlikely to cure, such as a refused login. A
+// rejectsDriver reports whether the server cannot be queried for a reason that waiting is unlikely to fix, such as a refused login. A
 // starting server may hang instead, and a proxy in front of it drops connections.
 func (s *serverStatus) rejectsDriver() bool {
 	dropped := []error{io.EOF, io.ErrUnexpectedEOF, syscall.ECONNRESET, syscall.ECONNREFUSED, syscall.EPIPE}

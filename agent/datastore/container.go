@@ -68,7 +68,7 @@ func (a *attempt) withoutRuntime(ctx context.Context, plan installer.Plan) (inst
 	return a.installer().PlanPatch(ctx, slices.Concat(a.file.Packages, update.Packages), a.file.Unit)
 }
 
-// restartWithRuntime installs what a patch has left out, and sees to it that the server restarts once.
+// restartWithRuntime installs what a patch has left out, and makes sure that the server restarts once.
 func (a *attempt) restartWithRuntime(ctx context.Context, update *runtimeUpdate) error {
 	a.args.SkipFailedSources = update.SkipFailedSources
 	before, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN

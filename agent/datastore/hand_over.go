@@ -21,8 +21,8 @@ type handOverRecord struct {
 	Advice     []string `json:"advice,omitempty"`  // the clauses of Failure that are advice
 }
 
-// maxInterrupted is how many hand-overs may be cut off by the agent's own end. One crash says nothing about the datastore, but an
-// agent that crashes every time must not stop writes every time.
+// maxInterrupted is how many hand-overs may be interrupted by a stop or a crash of the agent. One crash says nothing about the
+// datastore, but an agent that crashes every time must not stop writes every time.
 const maxInterrupted = 2
 
 // earlierHandOvers returns the record for this run since its last retry. It fails if the hand-over must not be repeated.

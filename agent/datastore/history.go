@@ -12,10 +12,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Some facts take several status checks to learn. The agent saves those that it can, and delays stops until it has learned the others
-// again. docs/reference/agent-memory.md lists them all.
+// Some facts take several status checks to establish. The agent saves them on disk if it can. After its own restart, it delays stops
+// until it has established the others again. docs/reference/agent-memory.md lists them all.
 
-// learning is the obstacle of a new agent that cannot tell yet whether a stop is safe. It is reported as record.ObstacleUnsafe.
+// warmingUp is the obstacle of an agent that has just started, and cannot tell yet whether a stop is safe. It is reported as
+// record.ObstacleUnsafe.
 const warmingUp record.ObstacleKind = "learning"
 
 // history is what status checks pass on to the next agent. It changes rarely. Treat it as immutable.
@@ -41,7 +42,7 @@ func (l *history) describes(f *driver.Facts) bool {
 // stallDetectionTime is how long a driver may need to tell stalled writes from slow ones.
 const stallDetectionTime = 5 * time.Second
 
-// restoreHistory takes over what the previous agent has learned.
+// restoreHistory loads the history that the previous agent has saved.
 func (s *server) restoreHistory(l history) {
 	s.history, s.primaryMode, s.writes.tookWrites, s.side = l, l.PrimaryMode, l.TookWrites, l.Side
 	maps.Copy(s.workAges, l.WorkAges)
@@ -54,8 +55,8 @@ func (s *server) beginWatch() {
 	s.config.LagGrace.Allowed.Store(s.history.Healthy)
 }
 
-// askWithLagGrace asks the driver. An unknown lag is excused only for the very process that was healthy before the driver was opened,
-// and only until the driver has measured it.
+// askWithLagGrace asks the driver. An unknown lag is tolerated only for the same server process that was healthy before the driver was
+// opened, and only until the driver has measured it.
 func (s *server) askWithLagGrace(ctx context.Context) (f driver.Facts, graceUsed bool, err error) {
 	grace := s.config.LagGrace
 	f, err = s.ask(ctx)
@@ -112,7 +113,7 @@ func (s *server) applyHistory(status *serverStatus, lagUnknown bool, now time.Ti
 	}
 }
 
-// saveHistory saves what the status checks have learned so far. After an error, the next status check tries again.
+// saveHistory saves the history, the driver's memory and the state of the watched files. After an error, the next status check tries again.
 func (d *Datastore) saveHistory() {
 	latest := d.server.latest.Load()
 	if err := errors.Join(d.server.files.Save(), d.pending.remember(latest.Memory, latest.history)); err != nil {

@@ -38,17 +38,17 @@ func (r recentMarks) with(marks []string, now time.Time) []string {
 	return slices.Sorted(maps.Keys(r))
 }
 
-// sideSettleTime is how old a side must be before a second side of its shard is shown as a split. By then, the previous primary's agent has
-// reported its new role, or its key has expired.
+// sideSettleTime is how old a side (see record.Side) must be before a second side of its shard is reported as a split brain. By then,
+// the previous primary's agent has reported its new role, or its key has expired.
 const sideSettleTime = 20 * time.Second
 
-// sideAge remembers since when the server has been on its current side.
+// sideAge records when the server joined its current side of a possible split brain. See record.Side.
 type sideAge struct {
 	Shard, ID string
 	Since     time.Time
 }
 
-// complete fills in the parts of a side that drivers leave open. A shard's name from the agent's file counts as an origin, because the
+// complete fills in the fields of a side that drivers leave empty. A shard's name from the agent's file counts as an origin, because the
 // operator has said that those servers belong together.
 func (a *sideAge) complete(f *driver.Facts, namedShard string, now time.Time) {
 	if f.Side == nil {

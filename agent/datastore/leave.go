@@ -39,7 +39,7 @@ func (a *attempt) leave(ctx context.Context) (serverStatus, error) {
 	}
 }
 
-// stopPreparation is one try to prepare the server for a stop.
+// stopPreparation is one pass through the phases that prepare the server for a stop.
 type stopPreparation struct {
 	*attempt
 	began      time.Time
@@ -84,7 +84,7 @@ func (d *stopPreparation) yieldToOtherWork(context.Context) error {
 	return nil
 }
 
-// runBeforeStop runs the before_stop action. It first notes that after_start is owed, because after_start undoes that action.
+// runBeforeStop runs the before_stop action. It first records that after_start is pending, because after_start undoes that action.
 func (d *stopPreparation) runBeforeStop(ctx context.Context) (err error) {
 	name := d.file.BeforeStop
 	if err := d.pending.change(func(p *pendingWork) { p.AfterStart = d.file.AfterStart != "" }); err != nil || name == "" {
@@ -135,7 +135,7 @@ func (d *stopPreparation) giveUpRole(ctx context.Context) error {
 	return nil
 }
 
-// checkNextStart fails if the server would not come back well.
+// checkNextStart fails if the start check predicts a harm that blocks the run.
 func (d *stopPreparation) checkNextStart(ctx context.Context) (err error) {
 	if d.status, err = d.checkBeforeStop(ctx, d.status); err != nil {
 		return err

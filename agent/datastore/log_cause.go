@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	maxJournalLines = 1000 // that one search reads
+	maxJournalLines = 1000 // the most lines that one search reads
 	// The pause between two searches grows with the age of the problem, from the first of these times to the second.
 	minSearchPause, maxSearchPause = time.Second, 30 * time.Second
 )
@@ -104,7 +104,7 @@ func (l *logSearch) paths() (paths []string) {
 // reason returns the reason of a status, preceded by the cause that the logs report. It waits only briefly for a search, so that a
 // slow journal cannot make a status check time out. A later call then has the result.
 func (l *logSearch) reason(ctx context.Context, status *serverStatus) string {
-	// A server that rejects the driver has told the reason itself.
+	// A server that rejects the driver has already given the reason in its error.
 	if status.Status == wire.StatusHealthy || status.Explained || status.ClusterFault || status.rejectsDriver() {
 		return status.Reason
 	}

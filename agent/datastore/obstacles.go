@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// reportObstacles sets the fields in which obstacles travel to the control plane. record.Node.Obstacles reads them back.
+// reportObstacles sets the fields that carry the obstacles to the control plane. record.Node.Obstacles reads them back.
 func reportObstacles(info *agent.Info, obstacles []record.Obstacle) {
 	var unsafe string
 	var work []record.OtherWork

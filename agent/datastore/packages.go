@@ -141,7 +141,7 @@ func (a *attempt) upgradeByCommand(ctx context.Context, name string) error {
 	return a.checkVersion(installer.Plan{}, &after, &after)
 }
 
-// installAndRestart calls install(), and sees to it that the datastore restarts. The progress line describes the server only if the
+// installAndRestart calls install(), and makes sure that the datastore restarts. The progress line describes the server only if the
 // installation has stopped it, because the installer reports its own waits.
 func (a *attempt) installAndRestart(ctx context.Context, before *serverStatus, install func() error) error {
 	watch := a.watch

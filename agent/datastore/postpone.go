@@ -61,7 +61,7 @@ func (a *attempt) blockingWork(status *serverStatus) string {
 type blockage struct {
 	why   error // nil once a hand-over could begin
 	since time.Time
-	// delay is the least time until the next try. It doubles with each try in a row, because some refusals show in no check.
+	// delay is the backoff before the next try. It doubles with each consecutive try, because CheckHandOver cannot detect every refusal.
 	delay time.Duration
 }
 

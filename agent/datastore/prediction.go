@@ -19,7 +19,7 @@ import (
 // Predict reports what a restart would do to the server now.
 func (d *Datastore) Predict(ctx context.Context) *record.StartReport { return d.PredictAfter(ctx, nil) }
 
-// PredictAfter is Predict for a server that may repeat the changes that other nodes have shown.
+// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts.
 func (d *Datastore) PredictAfter(ctx context.Context, shown []record.UnpredictedChange) *record.StartReport {
 	actions := d.actions.Load()
 	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
@@ -38,7 +38,7 @@ type prediction struct {
 	err      error // why the driver has not predicted; NotChecked or a harm says the same
 }
 
-// predictWithCertificates answers a plan or a stop. It adds the harms of certificates to the result of predictBoth.
+// predictWithCertificates makes the prediction for a plan or a stop. It adds the harms of certificates to the result of predictBoth.
 func (d *Datastore) predictWithCertificates(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
 	predicted := d.predictBoth(ctx, status, handsOver, shown)
 	if !d.kind.PeersVerify || !status.answers() {
@@ -100,7 +100,8 @@ func noAnswer(status *serverStatus) error {
 	return errors.New("the server does not answer")
 }
 
-// refuseBadStart returns an error if the server would not come back well from a restart. It keeps the predicted settings for the baseline.
+// refuseBadStart returns an error if the server is predicted to suffer a harm in a restart. It keeps the predicted settings for the
+// baseline.
 func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {
 	if a.args.StartCheck == "" {
 		return nil

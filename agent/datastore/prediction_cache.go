@@ -15,7 +15,7 @@ import (
 const (
 	usualInterval    = time.Hour
 	expiringInterval = 5 * time.Minute  // while a certificate expires soon
-	harmInterval     = 30 * time.Second // while there is a harm or an expired certificate, whose cure need not touch a file
+	harmInterval     = 30 * time.Second // while there is a harm or an expired certificate, which may be fixed without a change of any file
 	firstRetry       = 5 * time.Second  // doubles with each failure
 	lastRetry        = 10 * time.Minute
 )
@@ -33,16 +33,16 @@ type predictionCache struct {
 	reading schedule
 	ports   []port
 
-	informed bool // true once a report has not been pending
+	hasReported bool // true once report() has returned a result that is not Pending
 }
 
-// schedule says when a question was last asked, and when it is due again.
+// schedule says when the prediction or the certificates were last refreshed, and when the next refresh is due.
 type schedule struct {
 	asked, due time.Time
 	backoff    time.Duration // 0 after a success
 }
 
-// advance records an attempt. The jitter keeps agents that have started together from asking together.
+// advance records an attempt. The jitter keeps agents that have started together from refreshing at the same time.
 func (s *schedule) advance(asked time.Time, interval time.Duration, failed bool) {
 	if failed {
 		s.backoff = min(max(2*s.backoff, firstRetry), lastRetry)
@@ -89,7 +89,7 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 }
 
 // raisesLimit reports whether a primary's harm comes from a limit that it raises. That is the ordinary state after the limit has been
-// raised in the files of all nodes. Only a plan knows the files of the standbys, and so can tell it from a mistake.
+// raised in the files of all nodes. Only a plan knows the files of the standbys, and so can distinguish that state from a mistake.
 func raisesLimit(h record.Harm, limits []record.ReplicaLimit) bool {
 	return h.Kind == record.HarmReplicaLimit && slices.ContainsFunc(limits, func(l record.ReplicaLimit) bool { return l.Name == h.Setting && l.After > l.Before })
 }
@@ -145,7 +145,8 @@ func (o *predictionCache) report(status *serverStatus) (_ *record.NextStart, cer
 	next := o.next
 	next.Harms = slices.Concat(next.Harms, certificateHarms(o.ports))
 	unread := o.reading.asked.IsZero() || len(certificates) < len(o.ports)
-	o.informed = o.informed || o.predicted && !unread || len(next.Harms) > 0 // an unreadable port must hide neither a harm nor its cure
-	next.Pending, next.NotChecked = !o.informed, next.NotChecked || unread
+	// An unreadable port must hide neither a harm nor the fact that it was fixed.
+	o.hasReported = o.hasReported || o.predicted && !unread || len(next.Harms) > 0
+	next.Pending, next.NotChecked = !o.hasReported, next.NotChecked || unread
 	return &next, certificates
 }

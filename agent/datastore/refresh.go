@@ -12,14 +12,14 @@ import (
 const (
 	// debounceTime is how long the inputs must stay the same, so that a half-written file or a failover in progress is not judged.
 	debounceTime = 3 * time.Second
-	// maxDebounce limits the wait for quiet, because some tool may touch a file all the time.
+	// maxDebounce limits the wait for unchanged inputs, because some tool may touch a file all the time.
 	maxDebounce = 5 * time.Minute
 	// followUpDelay is the time after which a change is judged a second time. An edit is often followed by a reload, or by the same edit
 	// on the other nodes, and the agent notices neither.
 	followUpDelay = time.Minute
 )
 
-// inputs are the cheap signs that the prediction or the certificates may have changed.
+// inputs are cheap to read, and change when the prediction or the certificates may have changed.
 type inputs struct {
 	process                      start
 	predictable                  bool
@@ -30,7 +30,7 @@ type inputs struct {
 	watched                      string
 }
 
-// refresher decides when the outlook is renewed.
+// refresher decides when to refresh the predictionCache.
 type refresher struct {
 	*Datastore
 	seen                    inputs
@@ -38,7 +38,7 @@ type refresher struct {
 	followUp                time.Time // zero if none is planned
 }
 
-// KeepFresh keeps the facts NextStart and Certificates current until ctx ends. It works just after status checks, so it has a recent
+// KeepFresh keeps the facts NextStart and Certificates current until ctx ends. It runs just after each status check, so it has a recent
 // status and needs no timer. It returns at once if the Datastore is nil.
 func (d *Datastore) KeepFresh(ctx context.Context) {
 	if d == nil {
@@ -85,7 +85,7 @@ func (r *refresher) inputs(status *serverStatus, files []string) inputs {
 }
 
 // observe reports whether a change has to be judged now, and whether the inputs are quiet enough to judge anything. The first
-// prediction changes the list of files, so a second one follows. That one catches an edit from before the files were known.
+// prediction changes the list of files, so a second prediction follows. It catches an edit from before the files were known.
 func (r *refresher) observe(current inputs, now time.Time) (changed, quiet bool) {
 	if current != r.seen && r.seen != (inputs{}) {
 		r.lastChange = now

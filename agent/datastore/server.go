@@ -290,7 +290,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 }
 
 // askProbe returns the facts from the probe, unless the driver reports a problem with the unit. A probe cannot hand over the primary
-// role, so a primary gets the duty CannotHandOver unless the config file has "primary: elected".
+// role, so a primary gets the mode CannotHandOver unless the config file has "primary: elected".
 func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	asking, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

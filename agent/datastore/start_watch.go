@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// stoppedProcess describes the last server process that an action has stopped. A retry needs them while the server is down.
+// stoppedProcess describes the last server process that an action has stopped. A retry needs these details while the server is down.
 type stoppedProcess struct {
 	program string
 	stderr  string // the file that received the standard error, or ""

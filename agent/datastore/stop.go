@@ -83,9 +83,9 @@ func (a *attempt) refusal(ctx context.Context, status *serverStatus) error {
 	return nil
 }
 
-// awaitSafe follows work that took a while. If the server has become unsafe to stop meanwhile, awaitSafe waits until it is safe
-// again. The argument "objected" is true if the server was already unsafe to stop. In that case the run has overridden the check, so
-// awaitSafe does not wait.
+// awaitSafe is called after a slow step, such as a download. If the server has become unsafe to stop meanwhile, awaitSafe waits until
+// it is safe again. The argument wasUnsafe is true if the server was already unsafe to stop. In that case the run has overridden the
+// check, so awaitSafe does not wait.
 func (a *attempt) awaitSafe(ctx context.Context, wasUnsafe bool) (serverStatus, error) {
 	defer a.progress.show(func(context.Context) string { return a.server.latest.Load().UnsafeToStop() })()
 	return a.await(ctx, func(status *serverStatus) (string, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// No prediction sees everything that decides a start. So the agent compares each start with its prediction, and remembers the
+// A prediction cannot see everything that affects a server's start. So the agent compares each start with its prediction, and remembers the
 // differences on disk. It reports them until the server starts without them, because a second restart would change nothing, and so
 // show nothing. The control plane passes them on to the agents of the other nodes, which judge their own servers with those values.
 
@@ -66,7 +66,7 @@ func (u *unpredicted) lasting(now driver.Settings) map[string]mismatch {
 }
 
 // withoutRepeats returns the predicted settings, except for those that only repeat a mismatch. A driver may assume that its server keeps
-// its present command line. That explains nothing, whereas a line of a file does. The receiver may be nil.
+// its present command line. Such an assumption does not explain the mismatch, whereas a line of a file does. The receiver may be nil.
 func (u *unpredicted) withoutRepeats(predicted driver.Settings) driver.Settings {
 	predicted = maps.Clone(predicted)
 	for name := range u.lasting(predicted) {
@@ -126,8 +126,8 @@ func (d *Datastore) stillPredicted(ctx context.Context, before *baseline, status
 	return counting
 }
 
-// recheckUnpredicted compares a start that its action could not read, and forgets the changes that a start outside a run has ended.
-// After an error, the next status check tries again. The caller must hold d.acting.
+// recheckUnpredicted compares a restarted server whose settings the action could not read. It also forgets the changes that are gone
+// after a restart outside a run. After an error, the next status check tries again. The caller must hold d.acting.
 func (d *Datastore) recheckUnpredicted(ctx context.Context, status *serverStatus) {
 	todo, _ := d.pending.read() // completePending() reports a read error
 	uncompared := todo.Baseline != nil && status.StartID != "" && todo.Baseline.Uncompared == status.StartID
@@ -143,8 +143,8 @@ func (d *Datastore) recheckUnpredicted(ctx context.Context, status *serverStatus
 	}
 }
 
-// predictBoth predicts a restart twice: by the server's files, and with the values that other nodes have shown. The result has the
-// harms of both, because nobody knows which of the two will happen.
+// predictBoth predicts a restart twice: by the server's files, and with the unpredicted values that other nodes had after their
+// restarts. The result has the harms of both, because nobody knows which of the two will happen.
 func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
 	// A replica may find out whether the cause of its own change is gone. A primary that restarts in place has too much to lose.
 	if todo, _ := d.pending.read(); status.HandOverMode != driver.NoHandOverNeeded && !handsOver {

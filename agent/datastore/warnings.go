@@ -44,7 +44,7 @@ func unreported(all []warning, now time.Time) (texts []string) {
 	return texts
 }
 
-// passOnWarnings adds the warnings that no run has got to an action that has succeeded.
+// passOnWarnings attaches the warnings that have not reached any run to an action that has succeeded.
 func (a *attempt) passOnWarnings(began time.Time) {
 	todo, _ := a.pending.read() // after an error, there are no warnings
 	var sent []warning

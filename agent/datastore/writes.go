@@ -39,7 +39,7 @@ func (m *writesMemory) complete(status *serverStatus, kind *driver.Kind) {
 // workAges holds the time at which the agent first saw each kind of other work that is under way.
 type workAges map[record.WorkKind]time.Time
 
-// complete dates the work whose start the driver does not know, and sorts the oldest work first. The ages from before
+// complete sets a start time for other work if the driver does not know it, and sorts the oldest work first. The ages from before
 // watchedSince stay for a while without their work, because a new driver's first checks may miss work, as when a query times out.
 func (a workAges) complete(f *driver.Facts, watchedSince, now time.Time) {
 	const findAgainWithin = 15 * time.Second

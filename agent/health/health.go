@@ -83,7 +83,7 @@ var needed = []string{"role", "shards", "min_healthy_copies", "start_id"}
 // info converts the evaluated facts to an Info. If there is no status expression, the status defaults to HEALTHY.
 func (sc *statusCheck) info() (agent.Info, error) {
 	values, attributes := map[string]any{"status": wire.StatusHealthy}, map[string]any{}
-	var reason, objection string
+	var reason, unsafeToStop string
 	var warnings []string
 	for _, f := range sc.facts {
 		name, isAttribute := strings.CutPrefix(f.Key, "attributes.")
@@ -100,21 +100,21 @@ func (sc *statusCheck) info() (agent.Info, error) {
 		case f.mistake && f.Key != "unsafe_to_stop":
 			warnings = append(warnings, f.unknown)
 		}
-		if objection == "" && (f.Key == "unsafe_to_stop" || f.Key == "role") { // a node with an unknown role may be the primary
-			objection = f.unknown
+		if unsafeToStop == "" && (f.Key == "unsafe_to_stop" || f.Key == "role") { // a node with an unknown role may be the primary
+			unsafeToStop = f.unknown
 		}
 	}
 	values["attributes"] = attributes
 	info, err := agent.InfoOf(values, sc.secrets)
 	info.Reason, info.Warnings = reason, append(info.Warnings, warnings...)
-	info.UnsafeToStop = agent.JoinReasons(strings.TrimSpace(info.UnsafeToStop), objection)
+	info.UnsafeToStop = agent.JoinReasons(strings.TrimSpace(info.UnsafeToStop), unsafeToStop)
 	if info.Status == wire.StatusUnavailable {
 		info.UnsafeToStop = ""
 	}
 	return info, err
 }
 
-// Beside returns a probe that combines the readings with the result of the given probe.
+// Beside wraps a driver's or a command's probe. The returned probe adds the readings to the result of the wrapped probe.
 func (h *Health) Beside(probe func(context.Context) (agent.Info, error)) func(context.Context) (agent.Info, error) {
 	return func(ctx context.Context) (agent.Info, error) {
 		// Take the readings before the probe runs, so that a slow reading does not make the probe's facts stale.

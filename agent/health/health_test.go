@@ -222,7 +222,7 @@ func TestANodeIsNotHealthyWithoutTheFactsThatProtectIt(t *testing.T) {
 
 func TestBesideADriverReadingsOnlyMakeTheAnswerMoreCareful(t *testing.T) {
 	file := "datastore: {driver: redis, address: /a}\nhealth: {readings: {r: {url: '" + serve(t) + "/ok'}}, "
-	for _, c := range []struct{ status, objection, part, wantStatus, wantObjection string }{
+	for _, c := range []struct{ status, unsafeToStop, part, wantStatus, wantUnsafe string }{
 		{"HEALTHY", "", "status: r.json.ok, unsafe_to_stop: r.json.busy", "HEALTHY", ""},
 		{"HEALTHY", "", "unsafe_to_stop: r.json.ok", "HEALTHY", "health.unsafe_to_stop: r.json.ok is true"},
 		{"HEALTHY", "", "unsafe_to_stop: r.json.none", "HEALTHY", "health.unsafe_to_stop is not known: r.json.none is absent"},
@@ -235,9 +235,9 @@ func TestBesideADriverReadingsOnlyMakeTheAnswerMoreCareful(t *testing.T) {
 		{"UNAVAILABLE", "", "status: r.json.ok, unsafe_to_stop: r.json.none", "UNAVAILABLE", ""},
 	} {
 		got, err := open(t, file+c.part+", attributes: {a: r.json.state, b: r.json.state}}").Beside(func(context.Context) (agent.Info, error) {
-			return agent.Info{Status: c.status, UnsafeToStop: c.objection, Role: "PRIMARY", Attributes: map[string]any{"a": "driver"}}, nil
+			return agent.Info{Status: c.status, UnsafeToStop: c.unsafeToStop, Role: "PRIMARY", Attributes: map[string]any{"a": "driver"}}, nil
 		})(t.Context())
-		if err != nil || got.Status != c.wantStatus || got.UnsafeToStop != c.wantObjection || got.Role != "PRIMARY" ||
+		if err != nil || got.Status != c.wantStatus || got.UnsafeToStop != c.wantUnsafe || got.Role != "PRIMARY" ||
 			!reflect.DeepEqual(got.Attributes, map[string]any{"a": "driver", "b": "leader"}) {
 			t.Errorf("want %+v; got %+v, %v", c, got, err)
 		}

@@ -41,7 +41,7 @@ const slowly = 15 * time.Minute
 
 // judgeReadings kills one of three servers, and demands that the others object to a stop. It then restarts the cluster with a batch
 // that is too large, and demands one node at a time and no lost write.
-func judgeReadings(l *drivertest.Lab, c drivertest.Cluster, objection string) {
+func judgeReadings(l *drivertest.Lab, c drivertest.Cluster, unsafeToStop string) {
 	f := l.Attach()
 	f.Timeout = wait.Within(slowly)
 	defer f.ShowIfFailed()
@@ -55,7 +55,7 @@ func judgeReadings(l *drivertest.Lab, c drivertest.Cluster, objection string) {
 	awaitWrites()
 	l.Servers[2].Kill()
 	for _, s := range l.Servers[:2] {
-		f.AwaitNode(s, "objects", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, objection) })
+		f.AwaitNode(s, "is unsafe to stop", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, unsafeToStop) })
 	}
 	var stops atomic.Int32
 	for _, s := range l.Servers {

@@ -159,7 +159,7 @@ func TestZooKeeperIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	// With one follower down, neither of the others may stop.
 	followers[0].Kill()
 	f.AwaitNode(followers[0], "is down", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
-	f.AwaitNode(leader, "objects", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, "no quorum") })
+	f.AwaitNode(leader, "is unsafe to stop", func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, "no quorum") })
 	run := f.StartRun(record.RunRequest{Playbook: drivertest.Quick, Cluster: drivertest.ClusterID, Nodes: []string{followers[1].Name},
 		Override: []record.Rule{record.RuleLimit}, Reason: "only the quorum is to protect it"})
 	f.Timeout.For(t, "the run waits for the copies", func() error {

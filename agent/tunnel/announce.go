@@ -18,12 +18,12 @@ const (
 	spreadPerAgent = 2 * time.Millisecond
 	// minSpread keeps even a small number of agents from reconnecting at the same moment.
 	minSpread = 100 * time.Millisecond
-	// announcingAtOnce bounds the announcements in flight.
-	announcingAtOnce = 64
+	// maxConcurrentAnnouncements bounds the announcements in flight.
+	maxConcurrentAnnouncements = 64
 )
 
-// audience records the last announcement to this replica's agents.
-type audience struct {
+// lastAnnouncement records the last announcement to this replica's agents.
+type lastAnnouncement struct {
 	instances []string
 	agents    int64
 	left      time.Time // when the agents were last asked to leave
@@ -31,7 +31,7 @@ type audience struct {
 
 // outdated reports whether the agents need a new announcement, and if so records the announcement as sent. The loss of a replica is not announced,
 // because the remaining replicas are busy accepting its agents.
-func (a *audience) outdated(h *Hub, replicas []election.Leader) bool {
+func (a *lastAnnouncement) outdated(h *Hub, replicas []election.Leader) bool {
 	outdated := false
 	instances := make([]string, len(replicas))
 	for i, r := range replicas {
@@ -81,7 +81,7 @@ func (h *Hub) announceAll(due <-chan struct{}) {
 		h.mu.Unlock()
 		news := h.announcement()
 		var telling errgroup.Group
-		telling.SetLimit(announcingAtOnce)
+		telling.SetLimit(maxConcurrentAnnouncements)
 		for _, t := range tunnels {
 			telling.Go(func() error {
 				ctx, cancel := context.WithTimeout(h.life, time.Second)

@@ -35,7 +35,7 @@ const (
 
 // DialerConfig configures a Dialer.
 type DialerConfig struct {
-	Replicas      []string    // the initial URLs; the Dialer learns more from announcements
+	Replicas      []string    // the initial URLs; the Dialer discovers more in announcements
 	Discovered    *Discovered // may be nil
 	Cluster, Node string
 	Handler       http.Handler // serves the agent's API
@@ -49,10 +49,10 @@ type DialerConfig struct {
 // Each node ranks the replicas by a hash of its name and their URLs, and connects to the first replica that accepts it. So nodes
 // spread evenly without coordination, and adding or removing a replica moves only that replica's share of the nodes.
 type Dialer struct {
-	config    DialerConfig
-	client    *http.Client
-	firstMove time.Duration
-	seconds   chan struct{} // a semaphore for the extra connections that carry command output (see second.go)
+	config          DialerConfig
+	client          *http.Client
+	firstMove       time.Duration
+	secondConnSlots chan struct{} // a semaphore for the extra connections that carry command output (see second.go)
 
 	life    context.Context // ends when Close is called
 	end     context.CancelFunc
@@ -71,7 +71,7 @@ type Dialer struct {
 func NewDialer(c DialerConfig) *Dialer {
 	c.Replicas = usable(c.Replicas)
 	// Tunnel numbers start at the current time, so that a restarted agent does not reuse them.
-	d := &Dialer{config: c, client: newClient(c.TLS), firstMove: firstMove, seconds: make(chan struct{}, maxSeconds), number: time.Now().UnixMicro()}
+	d := &Dialer{config: c, client: newClient(c.TLS), firstMove: firstMove, secondConnSlots: make(chan struct{}, maxSecondConns), number: time.Now().UnixMicro()}
 	d.life, d.end = context.WithCancel(context.Background())
 	return d
 }
@@ -226,7 +226,7 @@ func (d *Dialer) supervise(s *session) {
 			d.replace(s)
 			return
 		case latest = <-s.announced:
-			d.learn(latest)
+			d.recordReplicas(latest)
 		case <-due:
 			moved := d.move(s, latest)
 			if moved {
@@ -296,8 +296,8 @@ func (d *Dialer) handOver(s, next *session) {
 	s.finish(membership.ErrMoved)
 }
 
-// learn records the replicas of an announcement. If the list has changed, it resets the backoff for moving.
-func (d *Dialer) learn(a announcement) {
+// recordReplicas records the replicas of an announcement. If the list has changed, it resets the backoff for moving.
+func (d *Dialer) recordReplicas(a announcement) {
 	replicas := usable(a.Replicas[:min(len(a.Replicas), maxReplicas)])
 	d.start(func() { // a disk that hangs must not keep the agent from moving
 		if err := d.config.Discovered.remember(replicas); err != nil {

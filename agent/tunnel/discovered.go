@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// maxAbsent limits the remembered replicas that the latest announcement lacks. They may only be restarting, but each one that is gone
-	// for good can cost a dialTimeout.
+	// maxAbsent limits the remembered replicas that the latest announcement lacks. They may only be restarting, but each replica that
+	// was removed can cost a dialTimeout.
 	maxAbsent = 4
 	// maxDiscoveredBytes limits what is read of the file.
 	maxDiscoveredBytes = 128 << 10
@@ -31,7 +31,7 @@ type Discovered struct {
 }
 
 type discoveredFile struct {
-	// Configured is the agent's own list at that time. A different list may lead to another installation, so it voids the file.
+	// Configured is the agent's own list at that time. A different list may lead to another installation, so it invalidates the file.
 	Configured []string `json:"configured"`
 	Replicas   []string `json:"replicas"` // the most recently announced first
 }

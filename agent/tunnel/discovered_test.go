@@ -45,7 +45,7 @@ func TestADiskThatHangsDoesNotDelayAReconnect(t *testing.T) {
 		}
 		d := NewDialer(DialerConfig{Discovered: discovered})
 		for _, url := range want {
-			d.learn(announcement{Replicas: []string{url}})
+			d.recordReplicas(announcement{Replicas: []string{url}})
 			synctest.Wait()
 		}
 		if got := usable(d.ranked()); !slices.Equal(got, want) {

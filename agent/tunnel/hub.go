@@ -143,12 +143,12 @@ func (h *Hub) Run(ctx context.Context) {
 	h.start(func() { h.announceAll(announce) })
 	ticker := time.NewTicker(h.config.CutOffTimeout / 10)
 	defer ticker.Stop()
-	var told audience
+	var told lastAnnouncement
 	for ctx.Err() == nil {
 		replicas := h.config.Replicas()
 		h.noteMembers(replicas)
 		h.keepLinks(replicas)
-		h.judgeLeader(replicas)
+		h.checkLeaderPings(replicas)
 		outdated := told.outdated(h, replicas)
 		if outdated {
 			select {
@@ -178,8 +178,8 @@ func (h *Hub) start(work func()) bool {
 	return true
 }
 
-// judgeLeader marks this replica as cut off if the leader has not pinged it within CutOffTimeout.
-func (h *Hub) judgeLeader(replicas []election.Leader) {
+// checkLeaderPings marks this replica as cut off if the leader has not pinged it within CutOffTimeout.
+func (h *Hub) checkLeaderPings(replicas []election.Leader) {
 	var leader election.Leader
 	if len(replicas) > 0 {
 		leader = replicas[0]

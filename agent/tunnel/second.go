@@ -20,8 +20,8 @@ import (
 // sends the agent an invitation with a secret ticket. The agent dials the same address as for its tunnel. If a different replica
 // accepts the connection, it proxies the connection to the inviting replica.
 
-// maxSeconds limits how many second connections (for command output) an agent may have open.
-const maxSeconds = 32
+// maxSecondConns limits how many second connections (for command output) an agent may have open.
+const maxSecondConns = 32
 
 // roundTripSecond sends a request over a new second connection. Closing the response body closes that connection.
 func (h *Hub) roundTripSecond(ctx context.Context, call *message) (*http.Response, error) {
@@ -111,7 +111,7 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 		}
 		onward := http.Header{headerTicket: {ticket}, headerInstance: {instance}, headerFrom: {h.config.Instance}}
 		serve = func(ctx context.Context, conn *transport.Upgraded) error {
-			return h.passOn(ctx, conn, replica.Advertise, onward)
+			return h.proxyTo(ctx, conn, replica.Advertise, onward)
 		}
 	}
 	return func(ctx context.Context, conn *transport.Upgraded) error {
@@ -123,8 +123,8 @@ func (h *Hub) AcceptSecond(header http.Header) (transport.ServeUpgraded, error) 
 	}, nil
 }
 
-// passOn proxies conn to the replica at url until either side closes.
-func (h *Hub) passOn(ctx context.Context, conn *transport.Upgraded, url string, header http.Header) error {
+// proxyTo proxies conn to the replica at url until either side closes.
+func (h *Hub) proxyTo(ctx context.Context, conn *transport.Upgraded, url string, header http.Header) error {
 	onward, err := transport.DialUpgrade(transport.ExpectController(ctx), h.client, upgradeURL(url), transport.ProtocolSecond, header)
 	if err != nil {
 		return fmt.Errorf("forward an agent's output connection to another replicore process: %w", err)
@@ -148,15 +148,15 @@ func (d *Dialer) dialSecond(w http.ResponseWriter, r *http.Request, url string) 
 		return
 	}
 	select {
-	case d.seconds <- struct{}{}:
+	case d.secondConnSlots <- struct{}{}:
 	default:
-		http.Error(w, fmt.Sprintf("%d are open already", maxSeconds), http.StatusServiceUnavailable)
+		http.Error(w, fmt.Sprintf("%d are open already", maxSecondConns), http.StatusServiceUnavailable)
 		return
 	}
 	conn, err := transport.DialUpgrade(transport.ExpectController(r.Context()), d.client, upgradeURL(url), transport.ProtocolSecond,
 		http.Header{headerTicket: {invited.Ticket}, headerInstance: {invited.Instance}})
 	if err != nil {
-		<-d.seconds
+		<-d.secondConnSlots
 		http.Error(w, explainRefusal(url, err).Error(), http.StatusBadGateway)
 		return
 	}
@@ -167,7 +167,7 @@ func (d *Dialer) dialSecond(w http.ResponseWriter, r *http.Request, url string) 
 		case <-d.life.Done():
 		}
 		_ = conn.Close()
-		<-d.seconds
+		<-d.secondConnSlots
 	}
 	started := d.start(serve)
 	if !started {

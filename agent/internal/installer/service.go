@@ -58,8 +58,8 @@ func (t *Tool) freeService(ctx context.Context) (string, error) {
 		advice.New("see systemctl status 'replicante-%s*'", t.Name))
 }
 
-// Ask runs a read-only command, and returns the lines of its output. If the error wraps a Failure, Ask returns the lines too.
-func (t *Tool) Ask(ctx context.Context, program string, args ...string) ([]string, error) {
+// Query runs a read-only command, and returns the lines of its output. If the error wraps a Failure, Query returns the lines too.
+func (t *Tool) Query(ctx context.Context, program string, args ...string) ([]string, error) {
 	var stdout, stderr bytes.Buffer
 	command := exec.CommandContext(ctx, program, args...)
 	command.Env, command.Stdout, command.Stderr = append(os.Environ(), t.Environment...), &stdout, &stderr
@@ -88,9 +88,9 @@ func (t *Tool) Fetch(ctx context.Context, plan Plan, options ...string) error {
 	return err
 }
 
-// AwaitSound waits until the package manager is idle, and calls read(). It fails if read() finds an unfinished installation. The advice
+// AwaitConsistent waits until the package manager is idle, and calls read(). It fails if read() finds an unfinished installation. The advice
 // is the start of a sentence, such as "Run dpkg --configure -a".
-func (t *Tool) AwaitSound(ctx context.Context, read func() (unfinished, advice string, err error)) error {
+func (t *Tool) AwaitConsistent(ctx context.Context, read func() (unfinished, advice string, err error)) error {
 	for {
 		if err := t.AwaitIdle(ctx); err != nil {
 			return err

@@ -38,7 +38,7 @@ func Find(log string) (found Finding) {
 			continue
 		}
 		if signs[at].cause == UntrustedCertificate && found.Down == ExpiredCertificate {
-			continue // the other end of a connection often learns only that the expired certificate was rejected
+			continue // the other end of a connection often logs only that the expired certificate was rejected
 		}
 		found.Down = signs[at].cause
 		if !signs[at].fatal {

@@ -11,14 +11,14 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// standIns are programs that hold a container's published port, or that wait for a container as the main process of a unit.
-var standIns = []string{"docker-proxy", "docker", "docker-compose", "podman", "conmon", "nerdctl", "ctr",
+// containerProxies are programs that hold a container's published port, or that wait for a container as the main process of a unit.
+var containerProxies = []string{"docker-proxy", "docker", "docker-compose", "podman", "conmon", "nerdctl", "ctr",
 	"rootlessport", "rootlesskit", "slirp4netns", "pasta", "pasta.avx2", "passt.avx2"}
 
-func isStandIn(pid int) bool { return slices.Contains(standIns, Name(pid)) }
+func isContainerProxy(pid int) bool { return slices.Contains(containerProxies, Name(pid)) }
 
-// InContainer reports whether a process is known to run in another container than the agent, or to stand in for such a process.
-func InContainer(pid int) bool { return HasOtherRoot(pid) || isStandIn(pid) }
+// InContainer reports whether a process is known to run in another container than the agent, or is one of the containerProxies.
+func InContainer(pid int) bool { return HasOtherRoot(pid) || isContainerProxy(pid) }
 
 // behindProxy returns the process to which a docker-proxy forwards. It returns 0 for other programs, or if that process is not found.
 func behindProxy(proxy int) int {

@@ -241,7 +241,7 @@ func oldestHolder(all procfs.Procs, sockets []string) int {
 
 // Instances returns the other processes that run the same program as pid. It skips workers, whose parent runs that program too.
 func Instances(pid int) (others []int) {
-	if isStandIn(pid) { // its other instances belong to any port or container
+	if isContainerProxy(pid) { // its other instances belong to any port or container
 		return nil
 	}
 	own := identity(pid)

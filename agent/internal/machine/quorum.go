@@ -24,7 +24,7 @@ func QuorumMembers() map[int]string {
 	return members
 }
 
-// isConsulServer tells a server from a client, which runs the same program but has no vote and no Raft log.
+// isConsulServer distinguishes a server from a client, which runs the same program but has no vote and no Raft log.
 func isConsulServer(pid int) bool {
 	return slices.ContainsFunc(openFiles(pid), func(path string) bool { return strings.Contains(path, "/raft/") })
 }

@@ -33,7 +33,7 @@ var streamNames = []string{1: wire.Stdout, 2: wire.Stderr}
 // Writer writes the output of one action. It returns no errors: a failed write becomes a gap in the output.
 type Writer struct {
 	store  *Store
-	output *Kept
+	output *Output
 	file   *os.File // the open segment; nil if the next record starts a new segment
 	size   int64    // the size of the open segment
 	end    int64
@@ -84,7 +84,7 @@ func (w *Writer) writeRecord(stream string, text []byte) error {
 
 // textSize returns an upper bound on the bytes of text in the segments. Gaps do not count, so that a gap caused by a full disk does
 // not evict earlier output.
-func (o *Kept) textSize() (size int64) {
+func (o *Output) textSize() (size int64) {
 	for i, s := range o.segments {
 		next := o.end
 		if i+1 < len(o.segments) {
@@ -184,7 +184,7 @@ func (w *Writer) Close() {
 // Reader reads an action's output. While it reads, text may be appended and the oldest segments may be removed.
 type Reader struct {
 	store  *Store
-	output *Kept
+	output *Output
 	offset int64 // the offset of the next byte to return
 
 	// These fields track the reader's progress. "segment" is the output offset at which the current segment starts. "position" is
@@ -193,7 +193,7 @@ type Reader struct {
 }
 
 // NewReader returns a reader that begins at the requested offset or tail.
-func (s *Store) NewReader(o *Kept, request wire.OutputRequest) *Reader {
+func (s *Store) NewReader(o *Output, request wire.OutputRequest) *Reader {
 	r := &Reader{store: s, output: o, offset: request.Offset, segment: -1}
 	if end := s.endOf(o); request.Tail > 0 {
 		r.offset = max(r.offset, end-request.Tail)
@@ -218,7 +218,7 @@ func (r *Reader) Lines() iter.Seq[wire.OutputLine] {
 func (r *Reader) Offset() int64 { return r.offset }
 
 // endOf returns the offset after the last byte of an output.
-func (s *Store) endOf(o *Kept) int64 {
+func (s *Store) endOf(o *Output) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o.end == unknownEnd && len(o.segments) > 0 {

@@ -43,17 +43,17 @@ type Store struct {
 	ttl     time.Duration
 	log     hclog.Logger
 
-	mu      sync.Mutex // guards the fields below and every Kept
-	byID    map[string]*Kept
-	byAge   []*Kept // the oldest first
+	mu      sync.Mutex // guards the fields below and every Output
+	byID    map[string]*Output
+	byAge   []*Output // the oldest first
 	size    int64
 	changed chan struct{} // closed, and replaced, when an output begins or grows
 	expiry  *time.Timer   // nil while nothing can expire
 	closed  bool
 }
 
-// Kept is the output of one action.
-type Kept struct {
+// Output is the output of one action.
+type Output struct {
 	id       string
 	segments []segment // in order
 	end      int64     // the offset after the last byte; after a restart it is unknownEnd until the output is read
@@ -76,7 +76,7 @@ func OpenStore(dataDir string, cfg Config, isID func(string) bool, log hclog.Log
 		return nil
 	}
 	s := &Store{dir: filepath.Join(dataDir, outputDir), maxSize: max(cmp.Or(cfg.MaxSize, defaultOutputSize), minOutputSize),
-		ttl: cmp.Or(cfg.TTL, defaultOutputTTL), log: log, byID: map[string]*Kept{}, changed: make(chan struct{})}
+		ttl: cmp.Or(cfg.TTL, defaultOutputTTL), log: log, byID: map[string]*Output{}, changed: make(chan struct{})}
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		log.Warn("the output of earlier actions cannot be read", "error", err)
@@ -89,7 +89,7 @@ func OpenStore(dataDir string, cfg Config, isID func(string) bool, log hclog.Log
 	for _, o := range s.byAge {
 		slices.SortFunc(o.segments, func(a, b segment) int { return cmp.Compare(a.offset, b.offset) })
 	}
-	slices.SortFunc(s.byAge, func(a, b *Kept) int { return a.endTS.Compare(b.endTS) })
+	slices.SortFunc(s.byAge, func(a, b *Output) int { return a.endTS.Compare(b.endTS) })
 	if cfg.Disabled {
 		for len(s.byAge) > 0 {
 			s.removeOldest()
@@ -114,7 +114,7 @@ func (s *Store) adopt(entry os.DirEntry, isID func(string) bool) {
 	}
 	o := s.byID[id]
 	if o == nil {
-		o = &Kept{id: id, end: unknownEnd}
+		o = &Output{id: id, end: unknownEnd}
 		s.byID[id], s.byAge = o, append(s.byAge, o)
 	}
 	found := segment{offset: offset, size: info.Size()}
@@ -133,14 +133,14 @@ func (s *Store) path(id string, offset int64) string {
 func (s *Store) Create(id string) *Writer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := &Kept{id: id}
+	o := &Output{id: id}
 	s.byID[id], s.byAge = o, append(s.byAge, o)
 	s.signal()
 	return &Writer{store: s, output: o}
 }
 
 // Find returns the stored output of an action, or nil. The returned channel is closed when any output starts or grows.
-func (s *Store) Find(id string) (*Kept, <-chan struct{}) {
+func (s *Store) Find(id string) (*Output, <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.byID[id], s.changed
@@ -202,7 +202,7 @@ func (s *Store) removeOldest() {
 	s.byAge[0], s.byAge = nil, s.byAge[1:]
 }
 
-func (s *Store) removeFirstSegment(o *Kept) {
+func (s *Store) removeFirstSegment(o *Output) {
 	if err := os.Remove(s.path(o.id, o.segments[0].offset)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		s.log.Warn("old output cannot be removed", "action", o.id, "error", err)
 	}

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// Become returns the credential and the environment variables for running a command as a user, given by name or UID. Both are nil
+// CredentialOf returns the credential and the environment variables for running a command as a user, given by name or UID. Both are nil
 // for the agent's own user.
-func Become(name string) (*syscall.Credential, []string, error) {
+func CredentialOf(name string) (*syscall.Credential, []string, error) {
 	if name == "" {
 		return nil, nil, nil
 	}

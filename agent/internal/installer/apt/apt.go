@@ -37,7 +37,7 @@ func (a *Apt) Install(ctx context.Context, plan installer.Plan) ([]installer.Cha
 	if len(plan.Changes) == 0 {
 		return nil, nil
 	}
-	before, err := a.soundPackages(ctx)
+	before, err := a.consistentPackages(ctx)
 	if err != nil {
 		return nil, err
 	}

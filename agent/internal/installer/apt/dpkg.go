@@ -43,7 +43,7 @@ func (p installed) String() string {
 type database map[string]installed
 
 func (a *Apt) packages(ctx context.Context) (database, error) {
-	lines, err := a.Ask(ctx, "dpkg-query", "-W", "-f", "${db:Status-Abbrev}\t${Package}\t${Version}\t${source:Package}\n")
+	lines, err := a.Query(ctx, "dpkg-query", "-W", "-f", "${db:Status-Abbrev}\t${Package}\t${Version}\t${source:Package}\n")
 	return readPackages(lines), err
 }
 
@@ -90,9 +90,9 @@ func (all database) unfinished(dir string) string {
 	return ""
 }
 
-// soundPackages waits until apt and dpkg are idle, and returns the installed packages. It fails if a dpkg operation is incomplete.
-func (a *Apt) soundPackages(ctx context.Context) (all database, err error) {
-	err = a.AwaitSound(ctx, func() (unfinished, advice string, err error) {
+// consistentPackages waits until apt and dpkg are idle, and returns the installed packages. It fails if a dpkg operation is incomplete.
+func (a *Apt) consistentPackages(ctx context.Context) (all database, err error) {
+	err = a.AwaitConsistent(ctx, func() (unfinished, advice string, err error) {
 		all, err = a.packages(ctx)
 		return all.unfinished(dpkgDir), "Run dpkg --configure -a and apt-get -f install", err
 	})
@@ -109,7 +109,7 @@ func (all database) sources() installer.Sources {
 
 // search returns the package that owns a file, or "".
 func (a *Apt) search(ctx context.Context, pattern string) (string, error) {
-	lines, err := a.Ask(ctx, "dpkg-query", "--search", pattern)
+	lines, err := a.Query(ctx, "dpkg-query", "--search", pattern)
 	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == 1 { // no package matches
 		return "", nil
 	} else if err != nil {

@@ -25,7 +25,7 @@ func (a *Apt) planOptions() []string {
 
 // PlanUpgrade implements installer.Installer.
 func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (installer.Plan, error) {
-	have, err := a.soundPackages(ctx)
+	have, err := a.consistentPackages(ctx)
 	if err := cmp.Or(err, have.sources().CheckInstalled(packages)); err != nil {
 		return installer.Plan{}, err
 	}
@@ -58,7 +58,7 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 
 // PlanPatch implements installer.Installer.
 func (a *Apt) PlanPatch(ctx context.Context, packages []string, unit string) (installer.Plan, error) {
-	have, err := a.soundPackages(ctx)
+	have, err := a.consistentPackages(ctx)
 	if err != nil {
 		return installer.Plan{}, err
 	}
@@ -113,7 +113,7 @@ var simulated = regexp.MustCompile(`^(Inst|Remv|Purg) ([^ :]+)\S*(?: \[(\S+)\])?
 
 // simulate fills in the changes of a plan. It refuses removals and downgrades.
 func (a *Apt) simulate(ctx context.Context, plan *installer.Plan) error {
-	lines, err := a.Ask(ctx, "apt-get", append([]string{"--simulate"}, plan.Args...)...)
+	lines, err := a.Query(ctx, "apt-get", append([]string{"--simulate"}, plan.Args...)...)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (a *Apt) simulate(ctx context.Context, plan *installer.Plan) error {
 		if change.From == "" {
 			continue
 		}
-		if _, err := a.Ask(ctx, "dpkg", "--compare-versions", change.To, "ge", change.From); errors.As(err, new(*exec.ExitError)) {
+		if _, err := a.Query(ctx, "dpkg", "--compare-versions", change.To, "ge", change.From); errors.As(err, new(*exec.ExitError)) {
 			return change.RefuseDowngrade()
 		} else if err != nil {
 			return err

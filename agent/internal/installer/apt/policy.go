@@ -22,7 +22,7 @@ type policy struct {
 
 func (a *Apt) policy(ctx context.Context, name string) (policy, error) {
 	// By default, only "apt-get upgrade" respects phasing. Phase-Policy applies it to the candidate, by giving other versions priority 1.
-	lines, err := a.Ask(ctx, "apt-cache", append(a.planOptions(), "-o", "APT::Get::Phase-Policy=true", "policy", name)...)
+	lines, err := a.Query(ctx, "apt-cache", append(a.planOptions(), "-o", "APT::Get::Phase-Policy=true", "policy", name)...)
 	return readPolicy(lines), err
 }
 

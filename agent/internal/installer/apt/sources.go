@@ -45,7 +45,7 @@ var login = regexp.MustCompile(`://[^/]*@`)
 
 // lists returns all package indexes that the configured sources may provide.
 func (a *Apt) lists(ctx context.Context) (lists []list, err error) {
-	lines, err := a.Ask(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(SITE) $(RELEASE)\t$(BASE_URI)\t$(FILENAME)", "Created-By: Packages")
+	lines, err := a.Query(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(SITE) $(RELEASE)\t$(BASE_URI)\t$(FILENAME)", "Created-By: Packages")
 	for _, line := range lines {
 		if fields := strings.Split(line, "\t"); len(fields) == 3 {
 			lists = append(lists, list{fields[0], login.ReplaceAllString(fields[1], "://"), fields[2]})
@@ -128,9 +128,9 @@ func (a *Apt) listOptions() []string {
 // ListsChanged implements installer.Installer. A list has the time of its source's server, so this is the time of their directory.
 func (a *Apt) ListsChanged() time.Time { return installer.Modified("/var/lib/apt/lists") }
 
-// checkCached returns installer.ErrNoLists unless apt has downloaded a file of each source. apt would ignore such a source in silence.
+// checkCached returns installer.ErrNoLists unless apt has downloaded a file of each source. apt would silently ignore such a source.
 func (a *Apt) checkCached(ctx context.Context) error {
-	lines, err := a.Ask(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(METAKEY)\t$(FILENAME)", "Created-By: Packages")
+	lines, err := a.Query(ctx, "apt-get", "indextargets", "--no-release-info", "--format", "$(METAKEY)\t$(FILENAME)", "Created-By: Packages")
 	if err != nil {
 		return err
 	}

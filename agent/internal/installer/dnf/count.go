@@ -28,7 +28,7 @@ func (d *Dnf) CountPatch(ctx context.Context, packages []string, unit string) (i
 	if locked := have.lockedRelease(releaseFile); locked != nil {
 		return 0, installer.PartialError(locked.Error())
 	}
-	options := slices.Concat(strictly, []string{"--cacheonly", "--setopt=cachedir=" + dir, "--setopt=system_cachedir=" + dir, "--setopt=logdir=" + dir})
+	options := slices.Concat(strictOptions, []string{"--cacheonly", "--setopt=cachedir=" + dir, "--setopt=system_cachedir=" + dir, "--setopt=logdir=" + dir})
 	plan, err := planner{d, have, options}.planPatch(ctx, packages, unit)
 	if err != nil && strings.Contains(err.Error(), "no cache for") {
 		return 0, installer.ErrNoLists

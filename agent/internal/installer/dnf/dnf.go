@@ -35,11 +35,11 @@ func New(c installer.Config) *Dnf {
 		HeldLock: heldLock, ErrorLines: errorLines}}
 }
 
-// Without these options, dnf would skip a source or a package in silence, and replace or remove packages.
-var strictly = []string{"--setopt=skip_if_unavailable=0", "--setopt=*.skip_if_unavailable=0", "--setopt=strict=1", "--setopt=obsoletes=0", "--noautoremove"}
+// Without these options, dnf would skip a source or a package silently, and replace or remove packages.
+var strictOptions = []string{"--setopt=skip_if_unavailable=0", "--setopt=*.skip_if_unavailable=0", "--setopt=strict=1", "--setopt=obsoletes=0", "--noautoremove"}
 
-// Nothing may kill a dnf that changes the machine, so that dnf must not wait for a lock without limit.
-var changing = []string{"--assumeyes", "--setopt=exit_on_lock=1"}
+// Nothing may kill a dnf that changes the machine, so it must not wait for a lock without limit.
+var changeOptions = []string{"--assumeyes", "--setopt=exit_on_lock=1"}
 
 var failedSource = regexp.MustCompile(`(?m)^Error: Failed to download metadata for repo '([\w.:-]+)'`)
 
@@ -48,7 +48,7 @@ func (d *Dnf) Update(ctx context.Context) (skipped []string, err error) {
 	if program, _ := exec.LookPath(d.Program); isDnf5(program) {
 		return nil, fmt.Errorf("this machine has dnf 5, and the agent knows only dnf 4; %w", advice.New("name commands in datastore.replace"))
 	}
-	have, err := d.soundPackages(ctx) // the next command replaces the log, which may tell of a failed script
+	have, err := d.consistentPackages(ctx) // the next command replaces the log, which may record a failed script
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (d *Dnf) Update(ctx context.Context) (skipped []string, err error) {
 		d.Action.WarnOf(locked)
 	}
 	for {
-		printed, err := d.Change(ctx, slices.Concat(changing, strictly, without(skipped), []string{"--refresh", "makecache"})...)
+		printed, err := d.Change(ctx, slices.Concat(changeOptions, strictOptions, without(skipped), []string{"--refresh", "makecache"})...)
 		if err == nil {
 			break
 		}
@@ -111,7 +111,7 @@ func without(sources []string) (options []string) {
 
 // planOptions returns the options that a simulation and its installation share. The lists must not expire between the two.
 func (d *Dnf) planOptions() ([]string, error) {
-	options := slices.Concat(strictly, []string{"--setopt=metadata_expire=-1", "--setopt=*.metadata_expire=-1"})
+	options := slices.Concat(strictOptions, []string{"--setopt=metadata_expire=-1", "--setopt=*.metadata_expire=-1"})
 	skipped, err := os.ReadFile(d.skippedFile())
 	if !d.SkipFailedSources || errors.Is(err, fs.ErrNotExist) {
 		return options, nil
@@ -121,7 +121,7 @@ func (d *Dnf) planOptions() ([]string, error) {
 
 // Download implements installer.Installer.
 func (d *Dnf) Download(ctx context.Context, plan installer.Plan) error {
-	return d.Fetch(ctx, plan, append(slices.Clone(changing), "--downloadonly")...)
+	return d.Fetch(ctx, plan, append(slices.Clone(changeOptions), "--downloadonly")...)
 }
 
 // Install implements installer.Installer.
@@ -129,11 +129,11 @@ func (d *Dnf) Install(ctx context.Context, plan installer.Plan) ([]installer.Cha
 	if len(plan.Changes) == 0 {
 		return nil, nil
 	}
-	before, err := d.soundPackages(ctx)
+	before, err := d.consistentPackages(ctx)
 	if err != nil {
 		return nil, err
 	}
-	printed, err := d.Change(ctx, slices.Concat(changing, plan.Args)...)
+	printed, err := d.Change(ctx, slices.Concat(changeOptions, plan.Args)...)
 	ctx, cancel := d.Action.Outlast(ctx)
 	defer cancel()
 	if names := failedScripts(printed); err == nil && len(names) > 0 {

@@ -30,7 +30,7 @@ type planner struct {
 
 func (d *Dnf) newPlanner(ctx context.Context) (p planner, err error) {
 	p.Dnf = d
-	if p.have, err = d.soundPackages(ctx); err == nil {
+	if p.have, err = d.consistentPackages(ctx); err == nil {
 		p.options, err = d.planOptions()
 	}
 	return p, err
@@ -152,7 +152,7 @@ func (p planner) siblings(ctx context.Context, versions map[string]string) (spec
 
 // query returns the versions that the sources have for the installed architectures, by package.
 func (p planner) query(ctx context.Context, args ...string) (map[string][]string, error) {
-	lines, err := p.Ask(ctx, "dnf", slices.Concat(p.options, []string{"--quiet", "repoquery", "--queryformat", "%{name} %{arch} %{evr}"}, args)...)
+	lines, err := p.Query(ctx, "dnf", slices.Concat(p.options, []string{"--quiet", "repoquery", "--queryformat", "%{name} %{arch} %{evr}"}, args)...)
 	versions := map[string][]string{}
 	for _, line := range lines {
 		if fields := strings.Fields(line); len(fields) == 3 && (fields[1] == "noarch" || fields[1] == p.have.latest(fields[0]).arch) {
@@ -193,7 +193,7 @@ func (p planner) planPatch(ctx context.Context, packages []string, unit string) 
 		if !removes {
 			return plan, cmp.Or(err, p.CheckPatch(plan, kept, system))
 		}
-		if args, err = p.sparing(ctx, removal, args); err != nil {
+		if args, err = p.excludeObsoleters(ctx, removal, args); err != nil {
 			return plan, err
 		}
 	}
@@ -206,10 +206,10 @@ type removalError struct {
 	steps []step
 }
 
-// sparing adds arguments that leave out the packages which replace an installed one. The option obsoletes=0 does not cover the update of
-// an installed package. If no package is left to blame, sparing returns the refusal.
-func (p planner) sparing(ctx context.Context, removal *removalError, args []string) ([]string, error) {
-	names, err := p.Ask(ctx, "dnf", slices.Concat(p.options, []string{"--quiet", "repoquery", "--queryformat", "%{name}", "--whatobsoletes", removal.name})...)
+// excludeObsoleters adds arguments that leave out the packages which replace an installed one. The option obsoletes=0 does not cover
+// the update of an installed package. If no such package is left, excludeObsoleters returns the refusal.
+func (p planner) excludeObsoleters(ctx context.Context, removal *removalError, args []string) ([]string, error) {
+	names, err := p.Query(ctx, "dnf", slices.Concat(p.options, []string{"--quiet", "repoquery", "--queryformat", "%{name}", "--whatobsoletes", removal.name})...)
 	names = slices.DeleteFunc(names, func(name string) bool {
 		return slices.Contains(args, "--exclude="+name) || !slices.ContainsFunc(removal.steps, func(s step) bool { return s.name == name })
 	})
@@ -242,7 +242,7 @@ func readSteps(lines []string) (steps []step) {
 }
 
 func (p planner) simulate(ctx context.Context, args []string) ([]step, error) {
-	lines, err := p.Ask(ctx, "dnf", slices.Concat([]string{"--verbose", "--assumeno"}, p.options, args)...)
+	lines, err := p.Query(ctx, "dnf", slices.Concat([]string{"--verbose", "--assumeno"}, p.options, args)...)
 	steps := readSteps(lines)
 	switch {
 	case !printedError(err, aborted):

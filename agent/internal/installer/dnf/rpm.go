@@ -34,7 +34,7 @@ type installed struct {
 type database map[string][]installed
 
 func (d *Dnf) packages(ctx context.Context) (database, error) {
-	lines, err := d.Ask(ctx, "rpm", "--query", "--all", "--queryformat", "%{NAME} %{EPOCHNUM}:%{VERSION}-%{RELEASE} %{ARCH} %{SOURCERPM} %{INSTALLTIME}\n")
+	lines, err := d.Query(ctx, "rpm", "--query", "--all", "--queryformat", "%{NAME} %{EPOCHNUM}:%{VERSION}-%{RELEASE} %{ARCH} %{SOURCERPM} %{INSTALLTIME}\n")
 	return readPackages(lines), err
 }
 
@@ -125,16 +125,16 @@ func (d *Dnf) unfinished(ctx context.Context, all database) (what, advice string
 		return "", "", nil
 	}
 	// Only dnf knows which packages may have several versions.
-	lines, err := d.Ask(ctx, "dnf", "--quiet", "--disablerepo=*", "--disableexcludes=all", "repoquery", "--duplicates", "--queryformat", "%{name}")
+	lines, err := d.Query(ctx, "dnf", "--quiet", "--disablerepo=*", "--disableexcludes=all", "repoquery", "--duplicates", "--queryformat", "%{name}")
 	if names := all.where(func(name string) bool { return slices.Contains(lines, name) }); len(names) > 0 {
 		return "rpm was interrupted, and has two versions of " + machine.Some(names), "Run dnf remove --duplicates", err
 	}
 	return "", "", err
 }
 
-// soundPackages waits until dnf and rpm are idle, and returns the installed packages. It fails if an installation is incomplete.
-func (d *Dnf) soundPackages(ctx context.Context) (all database, err error) {
-	err = d.AwaitSound(ctx, func() (unfinished, advice string, err error) {
+// consistentPackages waits until dnf and rpm are idle, and returns the installed packages. It fails if an installation is incomplete.
+func (d *Dnf) consistentPackages(ctx context.Context) (all database, err error) {
+	err = d.AwaitConsistent(ctx, func() (unfinished, advice string, err error) {
 		if all, err = d.packages(ctx); err != nil {
 			return "", "", err
 		}
@@ -145,7 +145,7 @@ func (d *Dnf) soundPackages(ctx context.Context) (all database, err error) {
 
 // ownerOf returns the package that owns one of the files, or "".
 func (d *Dnf) ownerOf(ctx context.Context, paths ...string) (string, error) {
-	lines, err := d.Ask(ctx, "rpm", append([]string{"--query", "--queryformat", "owner %{NAME}\n", "--file"}, paths...)...)
+	lines, err := d.Query(ctx, "rpm", append([]string{"--query", "--queryformat", "owner %{NAME}\n", "--file"}, paths...)...)
 	for _, line := range lines {
 		if name, found := strings.CutPrefix(line, "owner "); found {
 			return name, nil
