@@ -1,4 +1,4 @@
-# Builds the packages of a tag into a draft release. They are signed if the repository has the secret SIGNING_KEY: a private OpenPGP key.
+# Builds the packages and the bare programs of a tag into a draft release. They are signed if the repository has the secret SIGNING_KEY: a private OpenPGP key.
 name: Release
 on:
   push:
