@@ -34,13 +34,22 @@ func BriefFinding(f record.ClusterFinding) record.ClusterFinding {
 func ForCondition(c record.Condition, now time.Time) *record.Condition {
 	shown := BriefCondition(c)
 	for i := range c.Findings {
-		shown.Findings[i].Data, shown.Findings[i].Explanation = c.Findings[i].Data, explainFinding(c.Cluster, &c.Findings[i], now).done()
+		shown.Findings[i].Data, shown.Findings[i].Explanation = c.Findings[i].Data, explainFinding(c.Cluster, &c.Findings[i], findingValues(&c.Findings[i], now)).done()
 	}
 	return shown
 }
 
-func explainFinding(cluster string, f *record.ClusterFinding, now time.Time) draft {
-	about, v := clusterFindings[f.Code], findingValues(f, now)
+// ServerFinding explains a finding about a server that is no node. It gives only the driver's advice, because the general advice needs
+// a control plane.
+func ServerFinding(f *record.ClusterFinding, now time.Time) record.Explanation {
+	v := findingValues(f, now).with("Nodes", "this server")
+	e := *explainFinding("", f, v).done()
+	e.Advice, e.Command = v.text("advice"), ""
+	return e
+}
+
+func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
+	about := clusterFindings[f.Code]
 	if f.Code == record.FindingShardSplit && f.Data != nil {
 		return explainSplit(v.with("cluster", cluster))
 	}

@@ -76,7 +76,7 @@ func addConditionValues(v values, e *record.HistoryEntry) {
 	switch e.Kind {
 	case record.HistoryFinding, record.HistoryFindingEnded:
 		f := record.ClusterFinding{Code: record.FindingCode(e.To), Shard: e.Shard, Nodes: sortedNodesOf(e), MoreNodes: e.NodeCount - len(e.Nodes)}
-		v["finding"] = explainFinding(e.Cluster, &f, e.TS).Headline
+		v["finding"] = explainFinding(e.Cluster, &f, findingValues(&f, e.TS)).Headline
 	case record.HistoryWritesDown, record.HistoryWritesUp:
 		pause := when(e.Times > 1, "up to ") + pauseText(e.PauseMS)
 		v["writes"], v["outcome"] = "writes"+inShard(e.Shard), "were up again after "+pause

@@ -35,6 +35,7 @@ type Config struct {
 	Probe func(context.Context) (agent.Info, error)
 	// AskUnit makes each status check query systemd first, and call Probe only if File.Unit is active. It has no effect without a unit.
 	AskUnit bool
+	// DataDir may be empty if only Try and Inspect are called.
 	DataDir string
 	Reaper  *agent.Reaper
 	Log     hclog.Logger

@@ -23,6 +23,8 @@ type Found struct {
 	Driver  string
 	Address string   // the address that the driver most likely needs
 	Ports   []uint16 // all ports that the server listens on
+	// Socket is the server's Unix socket, if the server listens at the usual one. A system user may have a login there without a password.
+	Socket string
 }
 
 // Find returns the servers on this machine that are visible to the current user. It also returns the addresses of helper processes,
@@ -55,6 +57,7 @@ func Find() (found []Found, companions []string, err error) {
 					one.Address = address.String()
 				}
 			}
+			one.Socket = socketOf(kind, s.PID, one.Ports[0])
 			found = append(found, one)
 		}
 	}
@@ -62,6 +65,17 @@ func Find() (found []Found, companions []string, err error) {
 		return cmp.Or(strings.Compare(a.Driver, b.Driver), cmp.Compare(a.Ports[0], b.Ports[0]))
 	})
 	return found, companions, nil
+}
+
+func socketOf(kind driver.Kind, pid int, port uint16) string {
+	if kind.Socket == "" {
+		return ""
+	}
+	path := strings.ReplaceAll(kind.Socket, "PORT", fmt.Sprint(port))
+	if holder, _ := machine.SocketHolder(path); holder != pid {
+		return ""
+	}
+	return path
 }
 
 // Errors that Try can return with any driver. A rejected login matches neither of them.
@@ -90,6 +104,8 @@ type Trial struct {
 	Restarts bool
 	// InPlace is true if the server is a primary that cannot hand its role over, or would be one after a failover.
 	InPlace bool
+	// MissesMembers is true if another member cannot be queried.
+	MissesMembers bool
 	// Warnings describe other problems that would hinder a run.
 	Warnings []string
 }
@@ -120,6 +136,7 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	if t.Warnings, err = d.tryPeers(ctx); err != nil {
 		return t, err
 	}
+	t.MissesMembers = len(t.Warnings) > 0
 	for _, caveat := range d.caveats(ctx, &status) {
 		// A driver's caveat only warns, because its cure may be a key in the file that the join has yet to write.
 		byDriver := slices.ContainsFunc(status.Caveats(), func(c record.Obstacle) bool { return c.Cause == caveat.Cause })

@@ -77,7 +77,11 @@ type pendingFile struct {
 	cached *pendingWork // nil before the file has been read
 }
 
+// newPendingFile returns the file in dataDir. Without a directory, there is no pending work, and none can be added.
 func newPendingFile(dataDir string) *pendingFile {
+	if dataDir == "" {
+		return &pendingFile{cached: &pendingWork{}}
+	}
 	return &pendingFile{path: filepath.Join(dataDir, "datastore.json")}
 }
 
@@ -109,6 +113,9 @@ func (f *pendingFile) load() (pendingWork, error) {
 func (f *pendingFile) change(change func(*pendingWork)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.path == "" {
+		return errors.New("there is no data directory for pending work")
+	}
 	next, err := f.load()
 	if err != nil {
 		return err

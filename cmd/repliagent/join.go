@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/join"
 )
@@ -38,9 +39,21 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
 	flags.StringVar(&o.Node, "node", "", "the `name` of the node (default: the host name)")
 	flags.StringSliceVar(&o.Allow, "allow", nil, "the built-in `actions` to allow: restart, upgrade, patch, reboot; or none")
 	flags.StringVar(&o.Driver, "driver", "", "the datastore's `driver`, \"service\" for any systemd unit, or \"none\" (default: found)")
+	addLoginFlags(flags, &o, "; join keeps a copy")
+	flags.StringVar(&o.Unit, "unit", "", "the systemd `unit` of the server (default: found)")
+	flags.StringVar(&o.RestartCommand, "restart-command", "", "the shell `command` that restarts the server if it has no systemd unit")
+	flags.StringSliceVar(&o.Packages, "packages", nil, "the datastore's `packages`, or none (default: found)")
+	flags.StringVar(&o.Primary, "primary", "", "what to do with a primary that cannot hand over its role: `in_place` stops it, skip leaves it out")
+	flags.StringVar(&o.Dir, "dir", "", "keep all files in this `directory`, and do not use a systemd service")
+	flags.BoolVar(&o.NoStart, "no-start", false, "do not start the service")
+	return cmd
+}
+
+// addLoginFlags adds the flags for a server's address and login. The text ofPasswords ends the help of each password file.
+func addLoginFlags(flags *pflag.FlagSet, o *join.Options, ofPasswords string) {
 	flags.StringVar(&o.Address, "address", "", "the `address` of the server (default: found)")
 	flags.StringVar(&o.User, "user", "", "the driver's `user` in the datastore")
-	flags.StringVar(&o.PasswordFile, "password-file", "", "the `file` with the password for --user; join keeps a copy")
+	flags.StringVar(&o.PasswordFile, "password-file", "", "the `file` with the password for --user"+ofPasswords)
 	flags.BoolVar(&o.UseTLS, "tls", false, "use TLS for the datastore, with the system's root certificates")
 	flags.StringVar(&o.TLS.CAFile, "tls-ca-file", "", "the `file` with the datastore's root certificates")
 	flags.StringVar(&o.TLS.CertFile, "tls-cert-file", "", "the `file` with the driver's certificate")
@@ -50,12 +63,5 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
 	flags.StringVar(&o.Sentinel.Address, "sentinel", "", "the `address` of a Redis Sentinel (default: found)")
 	flags.StringVar(&o.Sentinel.Name, "sentinel-name", "", "the `name` under which Sentinel monitors the primary")
 	flags.StringVar(&o.Sentinel.User, "sentinel-user", "", "the driver's `user` in Sentinel")
-	flags.StringVar(&o.SentinelPasswordFile, "sentinel-password-file", "", "the `file` with the password for --sentinel-user; join keeps a copy")
-	flags.StringVar(&o.Unit, "unit", "", "the systemd `unit` of the server (default: found)")
-	flags.StringVar(&o.RestartCommand, "restart-command", "", "the shell `command` that restarts the server if it has no systemd unit")
-	flags.StringSliceVar(&o.Packages, "packages", nil, "the datastore's `packages`, or none (default: found)")
-	flags.StringVar(&o.Primary, "primary", "", "what to do with a primary that cannot hand over its role: `in_place` stops it, skip leaves it out")
-	flags.StringVar(&o.Dir, "dir", "", "keep all files in this `directory`, and do not use a systemd service")
-	flags.BoolVar(&o.NoStart, "no-start", false, "do not start the service")
-	return cmd
+	flags.StringVar(&o.SentinelPasswordFile, "sentinel-password-file", "", "the `file` with the password for --sentinel-user"+ofPasswords)
 }

@@ -130,6 +130,7 @@ func Judge(facts *Facts, previous *record.ConditionRecord) record.ConditionRecor
 type judge struct {
 	*Facts
 	before map[subject]*earlier
+	once   bool // see JudgeServer
 	// disturbed is true while work has a node down or the cluster in maintenance. The map interrupted has the shards whose other
 	// members may be unhealthy because of that work.
 	disturbed   bool
@@ -200,7 +201,7 @@ func (j *judge) add(code record.FindingCode, node string, data record.Document) 
 // is expected. Work excuses no problem that was found before the work began.
 func (j *judge) addIfLasting(about subject, data record.Document, lasts time.Duration, expected bool) bool {
 	since := j.since(about)
-	found := j.wasFound(about) || !expected && j.At.Sub(since) >= lasts
+	found := j.once || j.wasFound(about) || !expected && j.At.Sub(since) >= lasts
 	if found {
 		j.findings.add(about, since, data)
 	} else if !expected {

@@ -45,7 +45,7 @@ type folder struct {
 
 // readActionsDir adds the actions from actions_dir to the actions from the config file.
 func (a *Agent) readActionsDir(s *source) {
-	if s.file == "" {
+	if s.file == "" || s.text != nil {
 		return
 	}
 	path := cmp.Or(a.ActionsDir, ActionsDir)

@@ -232,8 +232,18 @@ func LoadStore(file string, flags *pflag.FlagSet) (Core, error) {
 
 // LoadAgent reads an agent's configuration from a file, the environment (REPLIAGENT_…) and the flags from AgentFlags.
 func LoadAgent(file string, flags *pflag.FlagSet) (Agent, error) {
+	return loadAgent(&source{file: file, env: agentVariables, flags: flags})
+}
+
+// ParseAgent is LoadAgent for a file that has not been written. It reads no folder of actions. Errors call the file by the given name.
+func ParseAgent(name, text string) (Agent, error) {
+	return loadAgent(&source{file: name, text: []byte(text), env: agentVariables})
+}
+
+const agentVariables = "REPLIAGENT_"
+
+func loadAgent(s *source) (Agent, error) {
 	agent := defaultAgent()
-	s := &source{file: file, env: "REPLIAGENT_", flags: flags}
 	if err := s.load(&agent); err != nil {
 		return Agent{}, err
 	}

@@ -26,7 +26,10 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 	if s.file == "" {
 		return nil
 	}
-	data, err := readFile(s.file)
+	data, err := s.text, error(nil)
+	if data == nil {
+		data, err = readFile(s.file)
+	}
 	if err != nil {
 		s.problems = append(s.problems, fmt.Errorf("read configuration: %w", err))
 		return nil

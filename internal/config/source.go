@@ -18,6 +18,7 @@ import (
 // source combines a config file, the environment and flags. It collects problems, each with the origin of the bad value.
 type source struct {
 	file  string
+	text  []byte // if it is not nil, it stands for the content of the file
 	env   string // prefix of environment variables
 	flags *pflag.FlagSet
 

@@ -99,6 +99,7 @@ func (tr *trial) check() {
 			strings.Contains(printed, Password) {
 			tr.T.Fatalf("want repliagent check to show the server, its peers and the rights, and no password; got:\n%s", printed)
 		}
+		tr.inspect(tr.Server(name))
 		if n := tr.Node(tr.Server(name)); n.StartID == "" || n.Upkeep == nil || n.Upkeep.StoreStartTS == nil || n.Upkeep.NeedsRestart != "" {
 			tr.T.Errorf("want a start id, the start of its process, and no need of a restart; got %+v, %+v", n, n.Upkeep)
 		}

@@ -177,6 +177,32 @@ complete=yes`)
 	}
 }
 
+func TestOneFileInspectsDebiansServers(t *testing.T) {
+	root := testenv.Machine(t, "../../tools/machine", "lab")
+	run(t, "cp", testenv.Programs(t)+"/repliagent", root+"/opt/repliagent-linux")
+	run(t, "cp", "testdata/root/runs.sh", root+"/root")
+	run(t, "cp", "testdata/root/inspect.sh", root+"/root/inside.sh")
+	want := strings.TrimSpace(`
+untouched=0 yes
+config_set=1 yes
+loses_data=2 yes
+as_json=2 yes
+several=3 yes
+no_login=3 yes
+postgresql=0 yes
+alter_system=1 yes
+files_written=0
+still_not_reloaded=4MB
+typo=2 yes
+down=2 yes
+complete=yes`)
+	got, all := testenv.Boot(t, root)
+	if got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+	t.Log(all)
+}
+
 // Debian runs PostgreSQL as an instance of a template unit. An empty umbrella unit starts that instance at boot.
 func TestDebiansPostgreSQLIsRestartedAndRebootedByItsOwnUnit(t *testing.T) {
 	root := machine(t, "lab")

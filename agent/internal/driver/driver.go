@@ -206,6 +206,10 @@ type Kind struct {
 	Name string
 	// Address is an example value of datastore.address. It is empty if the driver needs no address.
 	Address string
+	// Socket is the usual path of the server's Unix socket, if system users can log in there. PORT stands for the server's port.
+	Socket string
+	// LocalLogin is true if the driver sends its password only to the node's own server.
+	LocalLogin bool
 	// Programs are the process, script or class names by which repliagent join finds the server.
 	Programs []string
 	// IsCompanion reports whether the process with this program name and title is a helper process and not a server. It may be nil.

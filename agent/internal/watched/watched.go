@@ -41,6 +41,9 @@ type history struct {
 // next starts.
 func New(patterns []string, dataDir string) *Files {
 	f := &Files{patterns: patterns, path: filepath.Join(dataDir, "watched.json"), cache: map[string]content{}}
+	if dataDir == "" {
+		return f
+	}
 	if text, err := os.ReadFile(f.path); err != nil || json.Unmarshal(text, &f.history) != nil {
 		f.history = nil
 	}

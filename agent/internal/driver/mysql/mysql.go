@@ -20,7 +20,7 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Programs: []string{"mysqld", "mariadbd"},
+var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: "/run/mysqld/mysqld.sock", Programs: []string{"mysqld", "mariadbd"},
 	Options: []string{"shard", "size"}, Rights: rights, Open: open,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",

@@ -20,7 +20,7 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Programs: []string{"postgres", "postmaster"},
+var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: "/var/run/postgresql/.s.PGSQL.PORT", Programs: []string{"postgres", "postmaster"},
 	Options: []string{"database", "peers", "shard"}, Rights: rights, Open: open,
 	Rewrites:   []string{"postgresql.auto.conf"},
 	Individual: []string{"replicas", "wal_bytes", "primary", "upstream", "port", "listen_addresses"}}

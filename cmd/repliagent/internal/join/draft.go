@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -142,16 +141,7 @@ var position = regexp.MustCompile(`(?m)^.*repliagent\.yaml:\d+:\d+: `)
 
 // load parses the draft with the agent's config loader, and returns the datastore block.
 func (d *draft) load() (config.Datastore, error) {
-	dir, err := os.MkdirTemp("", "replicante-join-")
-	if err != nil {
-		return config.Datastore{}, err
-	}
-	defer os.RemoveAll(dir)
-	path := filepath.Join(dir, "repliagent.yaml")
-	if err := os.WriteFile(path, []byte(d.text()), 0o600); err != nil {
-		return config.Datastore{}, err
-	}
-	c, err := config.LoadAgent(path, nil)
+	c, err := config.ParseAgent("repliagent.yaml", d.text())
 	if err != nil {
 		return config.Datastore{}, errors.New(position.ReplaceAllString(err.Error(), ""))
 	}

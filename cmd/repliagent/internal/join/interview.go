@@ -40,21 +40,27 @@ var asFlags = strings.NewReplacer("datastore.sentinel.password", "--sentinel-pas
 	"datastore.unit", "--unit", "datastore.packages", "--packages", "datastore.allow", "--allow", "datastore.driver", "--driver", "datastore.primary", "--primary",
 	"replace.restart", "--restart-command")
 
+// WithFlags returns an error whose text names flags in place of config keys. It returns nil for nil.
+func WithFlags(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New(asFlags.Replace(err.Error()))
+}
+
 // interview fills in the datastore block of a draft. It uses the flags, inspects the machine, and prompts the user.
 type interview struct {
 	Options
 	*terminal
 	file      *draft
 	sentinels []string // addresses of the Redis Sentinels on this machine
+	socket    string   // see datastore.Found
+	inspects  bool     // true if the server is only inspected, and does not become a node
 }
 
 // run completes the draft, tests it against the datastore, and returns the result of the test.
 func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) {
-	defer func() {
-		if err != nil {
-			err = errors.New(asFlags.Replace(err.Error()))
-		}
-	}()
+	defer func() { err = WithFlags(err) }()
 	if i.Driver == none {
 		if len(withoutNone(i.Allow)) > 0 {
 			return trial, errors.New("--allow needs a driver\n  To manage a plain systemd unit, give --driver service --unit NAME")
@@ -145,6 +151,9 @@ func (i *interview) chooseServer(ctx context.Context) error {
 	store := &i.file.datastore
 	i.sentinels = sentinels
 	if store.Driver == "service" || store.Driver != "" && store.Address != "" {
+		if at := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Driver == store.Driver && f.Address == store.Address }); at >= 0 {
+			i.socket = found[at].Socket
+		}
 		return nil
 	}
 	if err != nil {
@@ -168,6 +177,7 @@ func (i *interview) chooseServer(ctx context.Context) error {
 		}
 	}
 	store.Driver, store.Address = found[chosen].Driver, cmp.Or(store.Address, found[chosen].Address)
+	i.socket = found[chosen].Socket
 	return nil
 }
 
@@ -179,16 +189,23 @@ func (i *interview) foundNothing() error {
 	if os.Geteuid() != 0 {
 		what += "\n  Only your own processes were searched, because you are not root."
 	}
-	return errors.New("found " + what + "\n  Start the datastore, or name it with --driver and --address.\n" +
-		"  For a datastore without a driver, give --driver service --unit NAME, or --driver none")
+	what += "\n  Start the datastore, or name it with --driver and --address."
+	if !i.inspects {
+		what += "\n  For a datastore without a driver, give --driver service --unit NAME, or --driver none"
+	}
+	return errors.New("found " + what)
 }
 
 // askWhich asks the user which of the detected servers this node represents, and returns its index.
 func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int, error) {
-	list := fmt.Sprintf("this machine has %d datastores, and a node is one of them:", len(found))
+	var list string
 	for n, f := range found {
 		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, f.Address)
 	}
+	if i.inspects {
+		return 0, fmt.Errorf("this machine has %d datastores:%s\nChoose a server by adding its flags to the command", len(found), list)
+	}
+	list = fmt.Sprintf("this machine has %d datastores, and a node is one of them:%s", len(found), list)
 	others := "To add another server as a separate node, join again with its flags, --node NAME and --dir DIRECTORY."
 	if i.Dir == "" && os.Geteuid() != 0 { // each node name gets its own directory, so --dir is not needed
 		others = "To add another server as a separate node, join again with its flags and --node NAME."
@@ -218,18 +235,18 @@ func (i *interview) try(ctx context.Context) (trial datastore.Trial, rights stri
 
 // try connects to the configured datastore and inspects it. It also returns the privileges that the driver's user needs.
 func try(ctx context.Context, file config.Datastore, secret func(*config.Secret) func() (string, error)) (trial datastore.Trial, rights string, err error) {
-	empty, err := os.MkdirTemp("", "replicante-join-")
-	if err != nil {
-		return trial, "", errFile{err}
-	}
-	defer os.RemoveAll(empty)
-	d, err := datastore.New(datastore.Config{File: file, Secret: secret, DataDir: empty, Log: hclog.NewNullLogger()})
+	d, err := open(file, secret)
 	if err != nil {
 		return trial, "", errFile{err}
 	}
 	defer d.Close()
 	trial, err = d.Try(ctx)
 	return trial, d.Rights(), err
+}
+
+// open returns a datastore without a data directory, which neither reads nor writes the files of an agent.
+func open(file config.Datastore, secret func(*config.Secret) func() (string, error)) (*datastore.Datastore, error) {
+	return datastore.New(datastore.Config{File: file, Secret: secret, Log: hclog.NewNullLogger()})
 }
 
 // logIn connects to the datastore. After each failure it prompts for the missing credentials, TLS files or Sentinel, and retries.
@@ -243,6 +260,9 @@ func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 		case errors.Is(err, datastore.ErrDown):
 			return trial, fmt.Errorf("%w\n  Start the datastore, or correct --address", err)
 		case errors.Is(err, datastore.ErrLoginDelayed):
+			if i.inspects {
+				return trial, err
+			}
 			return trial, fmt.Errorf("%w\n  Then repeat this command, with a new invitation if this one has expired", err)
 		case errors.Is(err, datastore.ErrNoSentinel):
 			err = i.findSentinel(ctx, err)
@@ -263,6 +283,7 @@ func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 			i.say("%s", withoutHint(err))
 			if logins == 0 {
 				i.say("%s", rightsText(rights))
+				i.announceLogin()
 			}
 			logins++
 			err = i.askForLogin(ctx, errors.Is(err, datastore.ErrSentinel))

@@ -1,0 +1,80 @@
+package datastore
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// Inspection is what the agent can tell about a server that it has not watched before.
+type Inspection struct {
+	Node *record.Node
+	// Restart describes a restart in place. It is nil if the server does not answer.
+	Restart *record.StartReport
+	// LoginSentTo lists the other members that the driver has logged in to, or has tried to.
+	LoginSentTo []string
+}
+
+// Inspect checks the server, and predicts a restart in place. Unlike Probe, it completes no pending work and saves nothing. It returns an
+// error if the server's state is unknown. It may take max_lag, because one sample cannot tell a short replication lag from a long one.
+func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
+	status, err := d.server.check(ctx)
+	end := time.Now().Add(d.file.MaxLag)
+	for err == nil && status.answers() && !status.rejoined() && time.Now().Before(end) && retry.Sleep(ctx, time.Second) {
+		status, err = d.server.check(ctx)
+	}
+	if err != nil {
+		return Inspection{}, err
+	}
+	var found Inspection
+	if status.answers() {
+		found.Restart = d.predictInPlace(ctx, &status)
+	}
+	if status.Status != wire.StatusUnavailable && !d.kind.LocalLogin {
+		peers, _ := d.peers(ctx) // the status already says what an unreachable member means for this server
+		found.LoginSentTo = slices.Sorted(maps.Keys(peers))
+	}
+	status.Remove(warmingUp)
+	obstacles := d.obstacles(ctx, &status)
+	if loss := status.Cause(driver.Loss); loss != "" && !d.stopsInPlace(&status) { // a run would hand the role over, but a crash does not
+		obstacles = append(obstacles, record.Obstacle{Kind: record.ObstacleDataLoss, Cause: loss})
+	}
+	info, upkeep := status.Info, status.Reported
+	upkeep.Driver = d.kind.Name
+	upkeep.NextStart, upkeep.Certificates = d.predictions.report(&status)
+	if upkeep.NextStart != nil {
+		upkeep.NextStart.Pending = false // no later prediction follows, and NotChecked names what is in doubt
+	}
+	info.Upkeep, info.Advice = &upkeep, status.Advice
+	reportObstacles(&info, obstacles)
+	found.Node = info.AsNode(d.file.Address)
+	return found, ctx.Err()
+}
+
+// predictInPlace fills the prediction cache, as the refresher of a running agent does.
+func (d *Datastore) predictInPlace(ctx context.Context, status *serverStatus) *record.StartReport {
+	predicted := d.predictBoth(ctx, status, false, nil)
+	d.predictions.keepPrediction(time.Now(), status, predicted)
+	doubt := func(what string) { predicted.NotChecked = agent.JoinReasons(predicted.NotChecked, what) }
+	if !predicted.byDriver {
+		predicted.NotChecked = "the driver " + d.kind.Name + " does not read the server's files"
+	}
+	for _, h := range predicted.Harms {
+		if status.Role == record.RolePrimary && raisesLimit(h, predicted.Limits) {
+			doubt("whether the standbys raise " + h.Setting + " too; they must restart with it before this primary does")
+		}
+	}
+	for _, p := range d.readCertificates(ctx) {
+		if p.unread {
+			doubt("the certificate of the " + p.Name + " cannot be read")
+		}
+	}
+	return &predicted.StartReport
+}

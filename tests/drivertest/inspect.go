@@ -1,0 +1,61 @@
+package drivertest
+
+import (
+	"encoding/json"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// inspectFlags translates the address and the login in an agent's file into the flags of repliagent inspect.
+func (l *Lab) inspectFlags(s *Server) (flags []string) {
+	type login struct {
+		Address, User, Name string
+		Password            struct{ File string }
+	}
+	var block struct {
+		Driver       string
+		Server       login `yaml:",inline"`
+		Sentinel     login
+		TLS, Options map[string]string
+	}
+	l.Must(yaml.Unmarshal([]byte("{"+s.Datastore+"}"), &block))
+	values := map[string]string{"driver": block.Driver, "address": block.Server.Address, "user": block.Server.User,
+		"password-file": block.Server.Password.File, "sentinel": block.Sentinel.Address, "sentinel-name": block.Sentinel.Name,
+		"sentinel-user": block.Sentinel.User, "sentinel-password-file": block.Sentinel.Password.File}
+	for key, value := range block.TLS {
+		values["tls-"+strings.ReplaceAll(key, "_", "-")] = value
+	}
+	for name, value := range values {
+		if value != "" {
+			flags = append(flags, "--"+name, value)
+		}
+	}
+	for name, value := range block.Options {
+		flags = append(flags, "--option", name+"="+value)
+	}
+	return flags
+}
+
+// inspect checks that repliagent inspect agrees with the agent of a healthy server. A warning is allowed, as for a cache without
+// persistence.
+func (tr *trial) inspect(s *Server) {
+	args := append([]string{"inspect", "-o", "json"}, tr.inspectFlags(s)...)
+	command := exec.Command(filepath.Join(tr.Programs, "repliagent"), args...)
+	printed, _ := command.Output()
+	var report struct {
+		Server struct {
+			Status record.Status
+			Role   string
+		}
+	}
+	err := json.Unmarshal(printed, &report)
+	if err != nil || command.ProcessState.ExitCode() > 1 || report.Server.Status != record.StatusHealthy || report.Server.Role != tr.Node(s).Role ||
+		strings.Contains(string(printed), Password) {
+		tr.T.Errorf("want %s inspected as its agent reports it, and no password; got %s:\n%s", s.Name, command.ProcessState, printed)
+	}
+}

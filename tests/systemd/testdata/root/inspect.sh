@@ -1,0 +1,47 @@
+# Follows the README's first command on a machine that has only the bare program, and writes its results to /root/result.
+exec >>/root/result 2>>/root/errors
+. /root/runs.sh
+cd /tmp
+
+sql() { runuser -u postgres -- psql -XAtqc "$1"; }
+# inspect NAME TEXT COMMAND… prints the exit code, and whether the report contains TEXT.
+inspect() {
+  "${@:3}" >/root/report 2>&1 </dev/null
+  echo "$1=$? $(has "$2" cat /root/report)"
+  note </root/report
+}
+as_root() { /opt/repliagent-linux inspect "$@"; }
+as_postgres() { runuser -u postgres -- /opt/repliagent-linux inspect "$@"; }
+
+systemctl stop etcd postgresql
+systemctl start redis-server
+wait_for redis-cli ping
+inspect untouched 'OK: no problem found' as_root
+redis-cli CONFIG SET maxmemory 200mb >/dev/null
+inspect config_set 'maxmemory 200mb 0' as_root
+redis-cli CONFIG SET appendonly yes >/dev/null
+redis-cli CONFIG SET save '' >/dev/null
+redis-cli SET key value >/dev/null
+inspect loses_data 'CRITICAL: this server would not come back well' as_root
+inspect as_json '"harm": "loses_data"' as_root -o json
+
+systemctl start postgresql
+wait_for sql 'SELECT 1'
+inspect several '--driver postgresql --address 127.0.0.1:5432' as_root
+inspect no_login '--user and --password-file' as_root --driver postgresql
+inspect postgresql 'OK: no problem found' as_postgres
+sql "ALTER SYSTEM SET work_mem = '64MB'"
+touch /root/before
+inspect alter_system 'work_mem 4MB 64MB' as_postgres
+as_root --driver redis >/dev/null
+echo "files_written=$(find / /tmp /run -xdev -newer /root/before -not -path '/root*' -not -path '/var/l[io][bg]/postgresql/*' -not -path '/var/log/journal/*' \
+  -not -path '/run/systemd/*' -not -path '/run/log/*' -not -path '/run/user*' -not -path /run/postgresql/.s.PGSQL.5432.lock | tee /root/written | wc -l)"
+note </root/written
+echo "still_not_reloaded=$(sql 'SHOW work_mem')"
+echo 'no_such_setting = 1' >>"$(sql 'SHOW config_file')"
+inspect typo 'CRITICAL: this server would not start again' as_postgres
+
+systemctl stop redis-server
+inspect down 'nothing listens' as_root --driver redis --address 127.0.0.1:6379
+echo complete=yes
+exec systemctl poweroff
