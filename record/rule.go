@@ -5,7 +5,7 @@ import "slices"
 // Rule is a safety rule that an operator can override. A playbook's own guard, max_unavailable and windows cannot be overridden.
 type Rule string
 
-// The rules. `make generated` writes the comments into docs/reference/runs.md.
+// The rules. docs/reference/overrides.md says when to lift each.
 const (
 	// Limits how many nodes are down at once. This rule covers both the default limit and `max_unavailable` in the cluster's document.
 	// With a limit of 1, `db-2` is not stopped while `db-1` is down.

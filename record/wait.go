@@ -53,7 +53,7 @@ const (
 	WaitFreeze WaitReason = "freeze"
 	// A node is gone, is locked by another run, or cannot be stopped safely.
 	// Cure: If the node is gone, start its agent. If it is locked, wait for the other run's batch to end. Otherwise [repair a node,
-	// or override the rule](runs.md#when-these-rules-block-a-run).
+	// or override the rule](overrides.md).
 	// Data: code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if a
 	// step is blocked), handed_over (true if the node has just handed its role over), overdue (true if that was over 30 s ago).
 	WaitNode WaitReason = "node"

@@ -22,6 +22,7 @@ var page = template.Must(template.ParseFS(files, "page.html"))
 // contents are the documents in the order of the menu.
 var contents = []struct{ Title, File string }{
 	{"Overview", "README.md"},
+	{"Inspect a server", "docs/inspect.md"},
 	{"Install", "docs/install.md"},
 	{"FAQ", "docs/faq.md"},
 	{"Restart", "docs/tasks/restart.md"},
@@ -46,6 +47,7 @@ var contents = []struct{ Title, File string }{
 	{"Performance", "docs/performance.md"},
 	{"Comparison", "docs/comparison.md"},
 	{"Examples", "examples"},
+	{"Architecture", "docs/architecture.md"},
 	{"Decisions", "docs/decisions.md"},
 	{"Hooks, holds and stops", "docs/lifecycles.md"},
 }
