@@ -61,7 +61,7 @@ type member struct {
 // agent returns the configuration of the member's agent.
 func (m *member) agent(data string) agent.Config {
 	nothing := func(context.Context, *agent.Call) error { return nil }
-	return agent.Config{
+	c := agent.Config{
 		NodeID: m.id, ClusterID: m.name, DataDir: filepath.Join(data, "agents", m.id), NoMachine: true,
 		Attributes: map[string]any{"zone": m.zone}, Probe: m.probe, ProbeInterval: time.Second,
 		Predict: m.predict, Settings: m.settings,
@@ -77,6 +77,11 @@ func (m *member) agent(data string) agent.Config {
 			record.ActionPatch:          {Effect: record.EffectNone, Run: m.patch},
 		},
 	}
+	for kind, builtin := range c.Builtins {
+		builtin.Feature = record.FeatureOf(kind)
+		c.Builtins[kind] = builtin
+	}
+	return c
 }
 
 func (m *member) down() bool { return time.Now().Before(m.started) }
