@@ -67,6 +67,11 @@ func Find() (found []Found, companions []string, err error) {
 	return found, companions, nil
 }
 
+// AdmitsSystemUsers reports whether a driver's servers may let a system user log in at their Unix socket.
+func AdmitsSystemUsers(name string) bool {
+	return slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.Name == name && k.Socket != "" })
+}
+
 func socketOf(kind driver.Kind, pid int, port uint16) string {
 	if kind.Socket == "" {
 		return ""

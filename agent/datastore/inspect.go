@@ -2,12 +2,17 @@ package datastore
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
+	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
@@ -20,6 +25,8 @@ type Inspection struct {
 	Restart *record.StartReport
 	// LoginSentTo lists the other members that the driver has logged in to, or has tried to.
 	LoginSentTo []string
+	// Unprivileged is true if this process runs neither as root nor as the server's user.
+	Unprivileged bool
 }
 
 // Inspect checks the server, and predicts a restart in place. Unlike Probe, it completes no pending work and saves nothing. It returns an
@@ -36,10 +43,14 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 	var found Inspection
 	if status.answers() {
 		found.Restart = d.predictInPlace(ctx, &status)
+		found.Unprivileged = !machine.MayInspect(status.PID)
 	}
 	if status.Status != wire.StatusUnavailable && !d.kind.LocalLogin {
 		peers, _ := d.peers(ctx) // the status already says what an unreachable member means for this server
 		found.LoginSentTo = slices.Sorted(maps.Keys(peers))
+		if err := refusedByMember(ctx, &status, peers); err != nil {
+			return Inspection{}, err
+		}
 	}
 	status.Remove(warmingUp)
 	obstacles := d.obstacles(ctx, &status)
@@ -56,6 +67,21 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 	reportObstacles(&info, obstacles)
 	found.Node = info.AsNode(d.file.Address)
 	return found, ctx.Err()
+}
+
+// refusedByMember returns an error if the server only seems unhealthy, because a member that is up has refused the driver's query.
+func refusedByMember(ctx context.Context, status *serverStatus, peers map[string]error) error {
+	for _, address := range slices.Sorted(maps.Keys(peers)) {
+		err := peers[address]
+		if err == nil || status.rejoined() || errors.Is(err, context.DeadlineExceeded) || !strings.Contains(status.Reason, address) {
+			continue
+		}
+		if conn, down := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", address); down == nil {
+			_ = conn.Close()
+			return fmt.Errorf("member %s cannot be queried, so the replication cannot be judged: %w", address, err)
+		}
+	}
+	return nil
 }
 
 // predictInPlace fills the prediction cache, as the refresher of a running agent does.

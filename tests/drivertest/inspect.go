@@ -44,7 +44,7 @@ func (l *Lab) inspectFlags(s *Server) (flags []string) {
 // inspect checks that repliagent inspect agrees with the agent of a healthy server. A warning is allowed, as for a cache without
 // persistence.
 func (tr *trial) inspect(s *Server) {
-	args := append([]string{"inspect", "-o", "json"}, tr.inspectFlags(s)...)
+	args := append([]string{"inspect", "-o", "json"}, tr.Lab.inspectFlags(s)...)
 	command := exec.Command(filepath.Join(tr.Programs, "repliagent"), args...)
 	printed, _ := command.Output()
 	var report struct {

@@ -184,6 +184,8 @@ func TestOneFileInspectsDebiansServers(t *testing.T) {
 	run(t, "cp", "testdata/root/inspect.sh", root+"/root/inside.sh")
 	want := strings.TrimSpace(`
 untouched=0 yes
+unprivileged=3 yes
+hung=3 yes
 config_set=1 yes
 loses_data=2 yes
 as_json=2 yes
@@ -193,6 +195,8 @@ postgresql=0 yes
 alter_system=1 yes
 files_written=0
 still_not_reloaded=4MB
+refused_by_primary=3 yes
+primary_down=2 yes
 typo=2 yes
 down=2 yes
 complete=yes`)

@@ -199,6 +199,16 @@ func Service(pid int) (unit string) {
 	return unit
 }
 
+// MayInspect reports whether this process runs as root, or as the user of the process with the given PID.
+func MayInspect(pid int) bool {
+	process, err := procfs.NewProc(pid)
+	if err != nil {
+		return os.Geteuid() == 0
+	}
+	status, err := process.NewStatus()
+	return os.Geteuid() == 0 || err == nil && status.UIDs[1] == uint64(os.Geteuid())
+}
+
 // ErrNoListener means that nothing on this machine listens at an address.
 var ErrNoListener = errors.New("no process on this machine listens at that address")
 

@@ -34,6 +34,8 @@ func (s State) ExitCode() int { return slices.Index([]State{OK, Warning, Critica
 type Report struct {
 	State   State  `json:"state"`
 	Summary string `json:"summary"`
+	// Details continues the summary of an inspection that has failed.
+	Details string `json:"details,omitempty"`
 	Server  Server `json:"server,omitzero"`
 
 	Findings    []Finding              `json:"findings"`
@@ -67,13 +69,14 @@ type Finding struct {
 
 var needsAgent = []string{
 	"whether the cluster can spare this server, or has a second primary",
-	"whether writes stall, or a consumer makes progress",
+	"whether writes stall, or a replication slot is stuck",
 	"which certificates and other files have changed since the server started",
 }
 
 // Failed returns the report of an inspection that has no result.
 func Failed(err error) *Report {
-	return &Report{State: Unknown, Summary: err.Error(), Findings: []Finding{}}
+	summary, details, _ := strings.Cut(err.Error(), "\n")
+	return &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}}
 }
 
 // New judges an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
@@ -86,7 +89,7 @@ func New(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 		r.Server.OtherWork = append(r.Server.OtherWork, work.What)
 	}
 	if hasLogin {
-		r.LoginSentTo = append([]string{n.NodeID}, found.LoginSentTo...)
+		r.LoginSentTo = append([]string{n.NodeID}, slices.DeleteFunc(found.LoginSentTo, func(member string) bool { return member == n.NodeID })...)
 	}
 	if restart := found.Restart; restart == nil {
 		r.NotChecked = []string{"what a restart would do, because the server does not answer"}
@@ -107,6 +110,8 @@ func New(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	switch {
 	case len(r.Findings) > 0:
 		r.State, r.Summary = r.Findings[0].State, r.Findings[0].Headline
+	case len(r.NotChecked) > 0 && found.Unprivileged:
+		r.State, r.Summary = Unknown, "cannot tell what a restart would do; run this command as root, or as the server's user"
 	case len(r.NotChecked) > 0:
 		r.Summary += ", but a restart was not fully checked"
 	}
@@ -117,7 +122,10 @@ func New(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 func (r *Report) Print(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "%s: %s\n", r.State, r.Summary)
-	if r.State == Unknown {
+	if r.Details != "" {
+		fmt.Fprintln(w, r.Details)
+	}
+	if r.Server.Address == "" {
 		return w.Flush()
 	}
 	for i, f := range r.Findings {

@@ -23,6 +23,7 @@ func TestTheWorstFindingDecidesTheExitCode(t *testing.T) {
 	}{
 		{func(*datastore.Inspection) {}, 0, "OK: no problem found\n"},
 		{func(i *datastore.Inspection) { i.Restart.NotChecked = "no right" }, 0, "OK: no problem found, but a restart was not fully checked"},
+		{func(i *datastore.Inspection) { i.Restart.NotChecked, i.Unprivileged = "no file", true }, 3, "UNKNOWN: cannot tell what a restart would do"},
 		{func(i *datastore.Inspection) { i.Node.Upkeep.NextStart.Changes = 2 }, 1, "WARNING: a restart would change 2 settings"},
 		{func(i *datastore.Inspection) { i.Node.UnsafeToStop = "its primary is down" }, 1, "WARNING: a restart of this server would wait"},
 		{expires(time.Hour), 1, "WARNING: the datastore's certificate on this server expires"},

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/user"
+	"path/filepath"
 
 	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
@@ -59,11 +60,18 @@ func (i *interview) announceLogin() {
 }
 
 // trySocket logs in at the server's Unix socket as the current system user, unless a flag gives a login. It changes the draft only if
-// that login is enough, which it is not if other members need a password.
+// that login is enough, which it is not if other members need a password. If --address names a socket, it only sets the user.
 func (i *interview) trySocket(ctx context.Context) (datastore.Trial, bool) {
 	store := &i.file.datastore
 	current, err := user.Current()
-	if err != nil || i.socket == "" || store.User != "" || store.Password != nil || store.TLS != nil {
+	named := filepath.IsAbs(store.Address)
+	if err != nil || i.socket == "" && !named || store.User != "" || store.Password != nil || store.TLS != nil {
+		return datastore.Trial{}, false
+	}
+	if named {
+		if datastore.AdmitsSystemUsers(store.Driver) {
+			store.User = current.Username
+		}
 		return datastore.Trial{}, false
 	}
 	before := *store

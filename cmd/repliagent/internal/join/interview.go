@@ -159,6 +159,9 @@ func (i *interview) chooseServer(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; give --driver and --address", err)
 	}
+	if filepath.IsAbs(store.Address) {
+		return errors.New("give --driver too, because --address names a socket")
+	}
 	_, port, _ := net.SplitHostPort(store.Address)
 	number, _ := strconv.ParseUint(port, 10, 16)
 	found = slices.DeleteFunc(found, func(f datastore.Found) bool {
@@ -273,16 +276,18 @@ func (i *interview) logIn(ctx context.Context) (datastore.Trial, error) {
 		case errors.As(err, new(*tls.CertificateVerificationError)):
 			return trial, fmt.Errorf("%w\n  Check --tls-ca-file.\n"+
 				"  If only the host name is wrong, use the certificate's name in --address, or give --tls-verify ca", err)
+		case errors.Is(err, context.DeadlineExceeded): // another login would not help
+			return trial, fmt.Errorf("%s\n  The server may hang, or a firewall may drop the packets", strings.TrimSuffix(err.Error(), "; see datastore.timeout"))
 		case !i.interactive || logins == maxLogins:
 			flags := "--user and --password-file"
 			if errors.Is(err, datastore.ErrSentinel) {
 				flags = "--sentinel-user and --sentinel-password-file"
 			}
-			return trial, fmt.Errorf("%s\nGive a login that works, with %s. %s", withoutHint(err), flags, rightsText(rights))
+			return trial, fmt.Errorf("%s\nGive a login that works, with %s. %s", withoutHint(err), flags, i.rightsText(rights))
 		default:
 			i.say("%s", withoutHint(err))
 			if logins == 0 {
-				i.say("%s", rightsText(rights))
+				i.say("%s", i.rightsText(rights))
 				i.announceLogin()
 			}
 			logins++
@@ -300,11 +305,15 @@ func withoutHint(err error) string {
 	return text
 }
 
-func rightsText(rights string) string {
+func (i *interview) rightsText(rights string) string {
 	if rights == "" {
 		return ""
 	}
-	return "Any user with these rights will do:\n  " + strings.ReplaceAll(rights, "\n", "\n  ")
+	intro := "Any user with these rights will do:"
+	if i.inspects {
+		intro = "An administrator will do, or a user with an agent's rights, of which inspect uses only those that read:"
+	}
+	return intro + "\n  " + strings.ReplaceAll(rights, "\n", "\n  ")
 }
 
 func (i *interview) askForLogin(ctx context.Context, ofSentinel bool) (err error) {

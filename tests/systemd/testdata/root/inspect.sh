@@ -17,6 +17,10 @@ systemctl stop etcd postgresql
 systemctl start redis-server
 wait_for redis-cli ping
 inspect untouched 'OK: no problem found' as_root
+inspect unprivileged 'run this command as root' runuser -u nobody -- /opt/repliagent-linux inspect --driver redis --address 127.0.0.1:6379
+systemctl kill -s STOP redis-server
+inspect hung 'may hang' as_root
+systemctl kill -s CONT redis-server
 redis-cli CONFIG SET maxmemory 200mb >/dev/null
 inspect config_set 'maxmemory 200mb 0' as_root
 redis-cli CONFIG SET appendonly yes >/dev/null
@@ -38,6 +42,19 @@ echo "files_written=$(find / /tmp /run -xdev -newer /root/before -not -path '/ro
   -not -path '/run/systemd/*' -not -path '/run/log/*' -not -path '/run/user*' -not -path /run/postgresql/.s.PGSQL.5432.lock | tee /root/written | wc -l)"
 note </root/written
 echo "still_not_reloaded=$(sql 'SHOW work_mem')"
+
+# The standby's primary wants a password, which the socket's login lacks.
+sql "CREATE ROLE copier LOGIN REPLICATION PASSWORD 'pw'"
+pg_createcluster 15 standby -p 5433 >/dev/null
+rm -r /var/lib/postgresql/15/standby
+runuser -u postgres -- pg_basebackup -d 'host=127.0.0.1 user=copier password=pw' -D /var/lib/postgresql/15/standby -R -c fast
+pg_ctlcluster 15 standby start
+inspect refused_by_primary 'replication cannot be judged' as_postgres --driver postgresql --address /var/run/postgresql/.s.PGSQL.5433
+systemctl stop postgresql@15-main
+inspect primary_down 'CRITICAL' as_postgres --driver postgresql --address /var/run/postgresql/.s.PGSQL.5433
+pg_ctlcluster 15 standby stop
+systemctl start postgresql@15-main
+
 echo 'no_such_setting = 1' >>"$(sql 'SHOW config_file')"
 inspect typo 'CRITICAL: this server would not start again' as_postgres
 
