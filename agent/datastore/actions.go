@@ -6,7 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -101,6 +103,14 @@ type attempt struct {
 	watch    *startWatch     // nil until the action restarts the server or waits for its start
 }
 
+func (a *attempt) argumentNames() (names []string) {
+	for field := range reflect.TypeOf(a.args).Fields() {
+		names = append(names, field.Tag.Get("json"))
+	}
+	slices.Sort(names)
+	return names
+}
+
 func (d *Datastore) asBuiltin(kind string, run func(*attempt, context.Context) error) func(context.Context, *agent.Call) error {
 	return func(ctx context.Context, call *agent.Call) error {
 		a := &attempt{Datastore: d, call: call, kind: kind}
@@ -108,7 +118,7 @@ func (d *Datastore) asBuiltin(kind string, run func(*attempt, context.Context) e
 			decoder := json.NewDecoder(bytes.NewReader(args))
 			decoder.DisallowUnknownFields()
 			if err := decoder.Decode(&a.args); err != nil {
-				return fmt.Errorf("the action accepts only the arguments even_unknown, in_place, skip_failed_sources, start_check, switchover, to, version and versions: %w", err)
+				return fmt.Errorf("the action accepts only the arguments %s: %w", strings.Join(a.argumentNames(), ", "), err)
 			}
 		}
 		if !slices.Contains([]record.StartCheck{"", record.RefuseAll, record.RefuseDataLoss, record.WarnOnly}, a.args.StartCheck) {
