@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -25,6 +23,8 @@ type Inspection struct {
 	Restart *record.StartReport
 	// LoginSentTo lists the other members that the driver has logged in to, or has tried to.
 	LoginSentTo []string
+	// ReplicationLoginSentTo lists the members at which the driver has tried a password from the server's files.
+	ReplicationLoginSentTo []string
 	// Unprivileged is true if this process runs neither as root nor as the server's user.
 	Unprivileged bool
 }
@@ -42,13 +42,14 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 	}
 	var found Inspection
 	if status.answers() {
-		found.Restart = d.predictInPlace(ctx, &status)
+		predicted := d.predictInPlace(ctx, &status)
+		found.Restart, found.ReplicationLoginSentTo = &predicted.StartReport, predicted.ReplicationLoginSentTo
 		found.Unprivileged = !machine.MayInspect(status.PID)
 	}
 	if status.Status != wire.StatusUnavailable && !d.kind.LocalLogin {
 		peers, _ := d.peers(ctx) // the status already says what an unreachable member means for this server
 		found.LoginSentTo = slices.Sorted(maps.Keys(peers))
-		if err := refusedByMember(ctx, &status, peers); err != nil {
+		if err := refusedByMember(&status, peers); err != nil {
 			return Inspection{}, err
 		}
 	}
@@ -69,15 +70,15 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 	return found, ctx.Err()
 }
 
-// refusedByMember returns an error if the server only seems unhealthy, because a member that is up has refused the driver's query.
-func refusedByMember(ctx context.Context, status *serverStatus, peers map[string]error) error {
+// refusedByMember returns an error if the server may only seem unhealthy, because the given login or TLS files do not work at a member.
+func refusedByMember(status *serverStatus, peers map[string]error) error {
 	for _, address := range slices.Sorted(maps.Keys(peers)) {
 		err := peers[address]
-		if err == nil || status.rejoined() || errors.Is(err, context.DeadlineExceeded) || !strings.Contains(status.Reason, address) {
+		if err == nil || status.rejoined() || !strings.Contains(status.Reason, address) {
 			continue
 		}
-		if conn, down := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", address); down == nil {
-			_ = conn.Close()
+		// Some clients, such as gRPC, keep only the text of a failed TLS handshake.
+		if _, rejected := errors.AsType[*driver.LoginError](err); rejected || strings.Contains(err.Error(), "tls: ") {
 			return fmt.Errorf("member %s cannot be queried, so the replication cannot be judged: %w", address, err)
 		}
 	}
@@ -85,22 +86,17 @@ func refusedByMember(ctx context.Context, status *serverStatus, peers map[string
 }
 
 // predictInPlace fills the prediction cache, as the refresher of a running agent does.
-func (d *Datastore) predictInPlace(ctx context.Context, status *serverStatus) *record.StartReport {
+func (d *Datastore) predictInPlace(ctx context.Context, status *serverStatus) *prediction {
 	predicted := d.predictBoth(ctx, status, false, nil)
 	d.predictions.keepPrediction(time.Now(), status, predicted)
-	doubt := func(what string) { predicted.NotChecked = agent.JoinReasons(predicted.NotChecked, what) }
 	if !predicted.byDriver {
 		predicted.NotChecked = "the driver " + d.kind.Name + " does not read the server's files"
 	}
 	for _, h := range predicted.Harms {
 		if status.Role == record.RolePrimary && raisesLimit(h, predicted.Limits) {
-			doubt("whether the standbys raise " + h.Setting + " too; they must restart with it before this primary does")
+			predicted.addNotChecked("whether the standbys raise " + h.Setting + " too; they must restart with it before this primary does")
 		}
 	}
-	for _, p := range d.readCertificates(ctx) {
-		if p.unread {
-			doubt("the certificate of the " + p.Name + " cannot be read")
-		}
-	}
-	return &predicted.StartReport
+	predicted.noteUnread(d.readCertificates(ctx))
+	return predicted
 }

@@ -38,6 +38,17 @@ type prediction struct {
 	err      error // why the driver has not predicted; NotChecked or a harm says the same
 }
 
+func (p *prediction) addNotChecked(what string) { p.NotChecked = agent.JoinReasons(p.NotChecked, what) }
+
+// noteUnread reports each certificate that could not be read as not checked.
+func (p *prediction) noteUnread(ports []port) {
+	for _, port := range ports {
+		if port.unread {
+			p.addNotChecked("the agent cannot read the certificate of the " + port.Name)
+		}
+	}
+}
+
 // predictWithCertificates makes the prediction for a plan or a stop. It adds the harms of certificates to the result of predictBoth.
 func (d *Datastore) predictWithCertificates(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
 	predicted := d.predictBoth(ctx, status, handsOver, shown)
@@ -48,11 +59,7 @@ func (d *Datastore) predictWithCertificates(ctx context.Context, status *serverS
 	defer cancel()
 	ports := d.readCertificates(ctx)
 	predicted.Harms = append(predicted.Harms, certificateHarms(ports)...)
-	for _, p := range ports {
-		if p.unread {
-			predicted.NotChecked = agent.JoinReasons(predicted.NotChecked, "the agent cannot read the certificate of the "+p.Name)
-		}
-	}
+	predicted.noteUnread(ports)
 	return predicted
 }
 
@@ -80,7 +87,7 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		report.Prediction = driver.Prediction{StartReport: record.StartReport{NotChecked: report.err.Error()}}
 	}
 	if status.answers() {
-		report.NotChecked = agent.JoinReasons(report.NotChecked, status.files.Unknown)
+		report.addNotChecked(status.files.Unknown)
 	}
 	for _, pattern := range status.files.Changed {
 		// Name a file only if no changed setting explains its change.

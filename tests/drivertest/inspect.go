@@ -9,6 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 // inspectFlags translates the address and the login in an agent's file into the flags of repliagent inspect.
@@ -39,6 +40,15 @@ func (l *Lab) inspectFlags(s *Server) (flags []string) {
 		flags = append(flags, "--option", name+"="+value)
 	}
 	return flags
+}
+
+// Inspect runs repliagent inspect on a terminal on which the answers have been typed. It returns the output and the exit code.
+func (l *Lab) Inspect(answers string, flags ...string) (printed string, code int) {
+	l.Helper()
+	command := exec.CommandContext(l.Context(), filepath.Join(testenv.Programs(l, "failpoints"), "repliagent"), append([]string{"inspect"}, flags...)...)
+	command.Stdin = l.terminal(answers)
+	out, _ := command.CombinedOutput()
+	return string(out), command.ProcessState.ExitCode()
 }
 
 // inspect checks that repliagent inspect agrees with the agent of a healthy server. A warning is allowed, as for a cache without

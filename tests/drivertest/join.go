@@ -56,8 +56,7 @@ func (i *Invitation) run(terminal *os.File, args ...string) (printed string, ok 
 func (i *Invitation) Join(s *Server, driver, address string, flags ...string) (printed string, ok bool) {
 	l := i.lab
 	l.Helper()
-	const endOfInput = "\x04"
-	printed, ok = i.run(l.terminal("yes\n"+endOfInput), slices.Concat(i.join, []string{"--node", s.Name, "--dir", filepath.Dir(i.file(s)),
+	printed, ok = i.run(l.terminal("yes\n"), slices.Concat(i.join, []string{"--node", s.Name, "--dir", filepath.Dir(i.file(s)),
 		"--driver", driver, "--address", address, "--user", "replicante", "--password-file", l.PasswordFile,
 		"--tls-ca-file", l.TLS.CAFile, "--tls-cert-file", l.TLS.CertFile, "--tls-key-file", l.TLS.KeyFile,
 		"--allow", "restart", "--restart-command", "true"}, flags)...)
@@ -81,7 +80,7 @@ func (i *Invitation) JoinInPlace(s *Server, driver, address string) {
 
 func (i *Invitation) file(s *Server) string { return filepath.Join(i.home, s.Name, "repliagent.yaml") }
 
-// terminal returns a pseudo-terminal on which the input has already been typed.
+// terminal returns a pseudo-terminal on which the input and Ctrl-D have already been typed.
 func (l *Lab) terminal(input string) *os.File {
 	l.Helper()
 	open := func(path string) *os.File {
@@ -95,7 +94,8 @@ func (l *Lab) terminal(input string) *os.File {
 	l.Must(err)
 	l.Must(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	terminal := open("/dev/pts/" + strconv.Itoa(number))
-	_, err = keyboard.WriteString(input)
+	const endOfInput = "\x04"
+	_, err = keyboard.WriteString(input + endOfInput)
 	l.Must(err)
 	return terminal
 }

@@ -87,6 +87,13 @@ func (e *RequiredPeerError) Error() string { return e.Err.Error() }
 
 func (e *RequiredPeerError) Unwrap() error { return e.Err }
 
+// LoginError is the error that Peers reports if a member rejects the driver's login, or denies it a right. Such a member may be healthy.
+type LoginError struct{ Err error }
+
+func (e *LoginError) Error() string { return e.Err.Error() }
+
+func (e *LoginError) Unwrap() error { return e.Err }
+
 // ErrLoginDelayed is wrapped by the error of Status if a delayed replica rejects a login that its primary accepts.
 var ErrLoginDelayed = errors.New("the driver's login works on the primary, but has not reached this member yet")
 

@@ -23,6 +23,8 @@ type Prediction struct {
 	// Undecided lists the harms that could not be judged, because a server did not answer. The agent keeps reporting such a harm if it
 	// knew of it, and soon tries again.
 	Undecided []record.HarmKind
+	// ReplicationLoginSentTo lists the members at which the driver has tried a password from the server's files.
+	ReplicationLoginSentTo []string
 }
 
 // UnableError is an error of Predict that follows from the set-up, such as a missing right. The agent does not retry soon.

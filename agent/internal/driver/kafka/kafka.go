@@ -246,6 +246,9 @@ func (k *kafka) Peers(ctx context.Context) (map[string]error, error) {
 	}
 	peers := driver.Try(addresses, func(address string) error {
 		_, err := kmsg.NewPtrDescribeQuorumRequest().RequestWith(ctx, k.clients.Get(address)) // any response proves that the login works
+		if errors.Is(err, kerr.SaslAuthenticationFailed) {
+			return &driver.LoginError{Err: err}
+		}
 		return err
 	})
 	_, peers["the active controller"] = k.readQuorum(ctx, n, cluster)

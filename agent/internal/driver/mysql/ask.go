@@ -81,7 +81,7 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 func (m *mysql) askServer(ctx context.Context, address string) reply {
 	s, err := m.read(ctx, address)
 	if err != nil {
-		return reply{member: member{Address: address}, Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED)}
+		return reply{member: member{Address: address}, Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED), Denied: deniesAccess(err)}
 	}
 	return reply{member: member{Address: address}, Server: s}
 }

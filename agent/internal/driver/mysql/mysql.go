@@ -132,6 +132,9 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 		addresses, _ := own.galeraPeers()
 		peers := driver.Try(addresses, func(address string) error {
 			_, err := m.read(ctx, address)
+			if deniesAccess(err) {
+				return &driver.LoginError{Err: err}
+			}
 			return err
 		})
 		if slices.Contains(own.galeraMembers(), noAddress) {

@@ -2,13 +2,9 @@ package mysql
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"slices"
 	"strconv"
 	"time"
-
-	gomysql "github.com/go-sql-driver/mysql"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/record"
@@ -104,13 +100,6 @@ func (r *activityReader) read(ctx context.Context, own *server, now time.Time) a
 		r.lastDump, r.dumpSeen = id, now
 	}
 	return found
-}
-
-// isMissingRight reports whether a query has failed for lack of a privilege or a plugin.
-func isMissingRight(err error) bool {
-	const unknownTable, tableDenied, columnDenied, noSuchTable, privilegeNeeded = 1109, 1142, 1143, 1146, 1227
-	refusal, answered := errors.AsType[*gomysql.MySQLError](err)
-	return answered && slices.Contains([]uint16{unknownTable, tableDenied, columnDenied, noSuchTable, privilegeNeeded}, refusal.Number)
 }
 
 // connection returns the ID of a connection with one of the signs, or "".

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 )
 
 // fields maps column or variable names to values. Names are in lower case, and use MySQL 8.4's terms "source" and "replica".
@@ -172,11 +173,14 @@ type reply struct {
 	Server  *server `json:",omitempty"` // nil if Error is set
 	Error   string  `json:",omitempty"`
 	Refused bool    `json:",omitempty"` // true if the connection was refused, which means that nothing listens at the address
+	Denied  bool    `json:",omitempty"` // see deniesAccess
 }
 
 // err returns an error if the server could not be read, has another server_id than expected, or reports an unknown value.
 func (r reply) err() error {
 	switch {
+	case r.Denied:
+		return &driver.LoginError{Err: errors.New(r.Error)}
 	case r.Server == nil:
 		return errors.New(r.Error)
 	case r.ID != "" && r.Server.id() != r.ID:

@@ -174,6 +174,8 @@ func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {
 	guessed := !own.Standby && len(p.peers) == 0
 	for _, a := range p.askAll(ctx, p.members(own)) {
 		switch {
+		case pg.RefusesLogin(a.err):
+			a.err = &driver.LoginError{Err: a.err}
 		case a.err != nil:
 		case a.server.System != own.System:
 			a.err = errors.New("it has a different system identifier")

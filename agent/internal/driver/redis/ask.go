@@ -179,9 +179,14 @@ func isRefusal(err error) bool {
 	return refused
 }
 
+// rejectsLogin reports whether a password is missing or wrong, or was sent to a server that has none.
+func rejectsLogin(err error) bool {
+	return goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") || goredis.HasErrorPrefix(err, "AUTH <password>")
+}
+
 // withKeys extends an authentication error with the config keys that the operator should check. Other errors pass unchanged.
 func withKeys(err error, below string) error {
-	if goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") {
+	if rejectsLogin(err) {
 		return fmt.Errorf("%w; %w", err, advice.New("check %s.user and %s.password", below, below))
 	}
 	return err

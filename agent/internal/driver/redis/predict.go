@@ -73,15 +73,16 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	p.judgeOwnPassword(r.returningRole(p.own, inPlace))
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
+	var sentTo []string
 	if !inPlace {
-		r.predictLogin(ctx, p)
+		sentTo = r.predictLogin(ctx, p)
 	}
 	if p.differs("replicaof") && followsItself(ctx, p.next) {
 		p.harm(record.HarmCannotFollow, "replicaof", "It would start as a replica of itself.", "Correct or remove replicaof in "+p.place("replicaof")+".")
 	} else if p.differs("replicaof") {
 		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
 	}
-	return driver.Prediction{StartReport: p.report, Covered: covered, Files: p.files.Inputs(), Undecided: p.undecided}, nil
+	return driver.Prediction{StartReport: p.report, Covered: covered, Files: p.files.Inputs(), Undecided: p.undecided, ReplicationLoginSentTo: sentTo}, nil
 }
 
 // revision returns driver.Facts.Revision. It covers only the inputs of a prediction that a status check reads anyway.

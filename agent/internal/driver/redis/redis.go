@@ -317,6 +317,9 @@ func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
 	}
 	peers := driver.Try(addresses, func(address string) error {
 		_, err := readInfo(ctx, r.servers.Get(address))
+		if rejectsLogin(err) || goredis.HasErrorPrefix(err, "NOPERM") {
+			return &driver.LoginError{Err: err}
+		}
 		return err
 	})
 	if r.sentinel != nil {

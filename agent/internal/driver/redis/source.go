@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	goredis "github.com/redis/go-redis/v9"
-
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 )
@@ -92,22 +90,26 @@ const (
 )
 
 // predictLogin tries the server's next login at its primary, or at its possible successors. It never contacts an address that only a
-// file names, because a foreign server must not receive a password.
-func (r *redis) predictLogin(ctx context.Context, p *prediction) {
+// file names, because a foreign server must not receive a password. It returns the members to which it has sent a password.
+func (r *redis) predictLogin(ctx context.Context, p *prediction) (sentTo []string) {
 	for _, name := range []string{"masterauth", "masteruser"} {
 		if _, known := p.next[name]; !known {
-			return
+			return nil
 		}
 	}
 	sources := []string{p.own.upstream()}
 	if p.own.isPrimary() {
 		sources = p.own.replicaAddresses()
 	}
+	if p.next["masterauth"].Text != "" {
+		sentTo = sources
+	}
 	results := driver.Each(sources, func(address string) login { return r.tryLogin(ctx, address, p.next) })
 	if p.differs("replicaof") && slices.Contains(results, loginWrongTLS) {
-		return // the new source may have the other kind of port
+		return sentTo // the new source may have the other kind of port
 	}
 	p.judgeLogin(results)
+	return sentTo
 }
 
 // tryLogin logs in to a member as a replica with these settings does.
@@ -125,7 +127,7 @@ func (r *redis) tryLogin(ctx context.Context, address string, settings conf.Valu
 	}
 	tls, known := settings["tls-replication"]
 	switch err := client.Do(ctx, command...).Err(); {
-	case goredis.HasErrorPrefix(err, "NOAUTH"), goredis.HasErrorPrefix(err, "WRONGPASS"), goredis.HasErrorPrefix(err, "AUTH <password>"):
+	case rejectsLogin(err):
 		return loginRejected
 	case err != nil:
 		return loginUnknown
