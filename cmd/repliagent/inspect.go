@@ -5,16 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/inspect"
-	"github.com/replicante-io/playbooks/cmd/repliagent/internal/join"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
 )
 
 func inspectCommand() *cobra.Command {
-	var o join.Options
+	var o login.Flags
 	var format string
 	cannotTell := func(err error) error { return &exitError{inspect.Unknown.ExitCode(), err} }
 	cmd := &cobra.Command{Use: "inspect", Short: "Report a server's health, and what a restart would do; needs no installation",
@@ -40,7 +40,8 @@ Exit: 0 no problem found, 1 a warning, 2 a harm or an unhealthy server, 3 cannot
 			if format != "text" && format != "json" {
 				return cannotTell(fmt.Errorf("--output must be text or json, not %q", format))
 			}
-			report := inspectServer(cmd, o)
+			_ = forbidCoreDumps() // the report is useful even where the kernel refuses this
+			report := inspect.Run(cmd.Context(), o, prompt.New(os.Stdin, cmd.ErrOrStderr()))
 			if format == "json" {
 				encoder := json.NewEncoder(cmd.OutOrStdout())
 				encoder.SetIndent("", "  ")
@@ -62,18 +63,4 @@ Exit: 0 no problem found, 1 a warning, 2 a harm or an unhealthy server, 3 cannot
 	addLoginFlags(cmd.Flags(), &o, "")
 	cmd.Flags().StringVarP(&format, "output", "o", "text", "the `format` of the report: text or json")
 	return cmd
-}
-
-func inspectServer(cmd *cobra.Command, o join.Options) *inspect.Report {
-	_ = forbidCoreDumps() // the report is useful even where the kernel refuses this
-	store, block, err := join.Connect(cmd.Context(), o, os.Stdin, cmd.ErrOrStderr())
-	if err != nil {
-		return inspect.Failed(err)
-	}
-	defer store.Close()
-	found, err := store.Inspect(cmd.Context())
-	if err != nil {
-		return inspect.Failed(join.WithFlags(err))
-	}
-	return inspect.New(found, len(block.Passwords()) > 0, time.Now())
 }

@@ -10,11 +10,12 @@ import (
 // A monitoring system would take the usual exit code 1 for a warning about the server.
 func TestInspectCannotTellAfterAWrongCommandLine(t *testing.T) {
 	for args, want := range map[string]string{
-		"hunter2":                            "takes no arguments",
-		"--password hunter2":                 "unknown flag",
-		"-o yaml":                            "text or json",
-		"--driver service":                   "UNKNOWN: --driver must name",
-		"--driver rediss --address /nowhere": "did you mean redis",
+		"hunter2":            "takes no arguments",
+		"--password hunter2": "unknown flag",
+		"--driver redis --address /nowhere --tls-verify no": "--tls-verify: must be full or ca",
+		"-o yaml":                                   "text or json",
+		"--driver service":                          "UNKNOWN: --driver must name",
+		"--driver rediss --address /nowhere":        "did you mean redis",
 		"--driver redis --address nowhere -o json":  `"state": "UNKNOWN"`,
 		"--driver redis --password-file /not/there": "read the password",
 	} {

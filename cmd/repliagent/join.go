@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/join"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 )
 
 func joinCommand() *cobra.Command {
@@ -39,7 +40,7 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
 	flags.StringVar(&o.Node, "node", "", "the `name` of the node (default: the host name)")
 	flags.StringSliceVar(&o.Allow, "allow", nil, "the built-in `actions` to allow: restart, upgrade, patch, reboot; or none")
 	flags.StringVar(&o.Driver, "driver", "", "the datastore's `driver`, \"service\" for any systemd unit, or \"none\" (default: found)")
-	addLoginFlags(flags, &o, "; join keeps a copy")
+	addLoginFlags(flags, &o.Flags, "; join keeps a copy")
 	flags.StringVar(&o.Unit, "unit", "", "the systemd `unit` of the server (default: found)")
 	flags.StringVar(&o.RestartCommand, "restart-command", "", "the shell `command` that restarts the server if it has no systemd unit")
 	flags.StringSliceVar(&o.Packages, "packages", nil, "the datastore's `packages`, or none (default: found)")
@@ -50,7 +51,7 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
 }
 
 // addLoginFlags adds the flags for a server's address and login. The text ofPasswords ends the help of each password file.
-func addLoginFlags(flags *pflag.FlagSet, o *join.Options, ofPasswords string) {
+func addLoginFlags(flags *pflag.FlagSet, o *login.Flags, ofPasswords string) {
 	flags.StringVar(&o.Address, "address", "", "the `address` of the server (default: found)")
 	flags.StringVar(&o.User, "user", "", "the driver's `user` in the datastore")
 	flags.StringVar(&o.PasswordFile, "password-file", "", "the `file` with the password for --user"+ofPasswords)

@@ -75,6 +75,14 @@ func (d *Datastore) driver() string {
 	return d.Driver
 }
 
+// WithDefaults validates a block that comes from no file, and returns a copy with the default durations.
+func (d *Datastore) WithDefaults() (Datastore, error) {
+	block, s := *d, &source{}
+	block.complete(s)
+	block.check(s, &Agent{})
+	return block, s.err()
+}
+
 // complete sets the defaults. The receiver may be nil.
 func (d *Datastore) complete(s *source) {
 	if d == nil {

@@ -21,7 +21,7 @@ func (t *DatastoreTLS) check(s *source, key string) {
 		return
 	}
 	Files{CertFile: t.CertFile, KeyFile: t.KeyFile}.check(s, key, "")
-	if s.given(key+".verify") && t.Verify != "full" && t.Verify != "ca" {
+	if (t.Verify != "" || s.given(key+".verify")) && t.Verify != "full" && t.Verify != "ca" {
 		s.invalid(key+".verify", "must be full or ca, not %q", t.Verify)
 	} else if t.Verify == "ca" && t.CAFile == "" {
 		s.invalid(key+".verify", "is \"ca\", but ca_file is missing, so any public certificate would be accepted; set ca_file")

@@ -1,4 +1,3 @@
-// Package inspect makes the report of repliagent inspect. The findings are those of package condition, as in replictl doctor.
 package inspect
 
 import (
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/internal/condition"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/text"
@@ -45,6 +45,8 @@ type Report struct {
 	NotChecked  []string `json:"not_checked,omitempty"`
 	NeedsAgent  []string `json:"needs_agent,omitempty"`
 	LoginSentTo []string `json:"login_sent_to,omitempty"`
+	// ReplicationLoginSentTo lists the members that got the password in the server's own files.
+	ReplicationLoginSentTo []string `json:"replication_login_sent_to,omitempty"`
 }
 
 // Server holds the facts of the inspected server.
@@ -73,16 +75,16 @@ var needsAgent = []string{
 	"which certificates and other files have changed since the server started",
 }
 
-// Failed returns the report of an inspection that has no result.
-func Failed(err error) *Report {
-	summary, details, _ := strings.Cut(err.Error(), "\n")
+// failed returns the report of an inspection that has no result.
+func failed(err error) *Report {
+	summary, details, _ := strings.Cut(login.WithFlags(err).Error(), "\n")
 	return &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}}
 }
 
-// New judges an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
-func New(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
+// judge makes the report of an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
+func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	n := found.Node
-	r := &Report{State: OK, Summary: "no problem found", Findings: []Finding{}, NeedsAgent: needsAgent,
+	r := &Report{State: OK, Summary: "no problem found", Findings: []Finding{}, NeedsAgent: needsAgent, ReplicationLoginSentTo: found.ReplicationLoginSentTo,
 		Server: Server{Driver: n.Upkeep.Driver, Address: n.NodeID, Product: n.Upkeep.Product, Version: n.StoreVersion, Status: n.Status,
 			Role: n.Role, NeedsRestart: n.Upkeep.NeedsRestart}}
 	for _, work := range n.Upkeep.OtherWork {
@@ -151,10 +153,18 @@ func (r *Report) Print(out io.Writer) error {
 	rows("Status:", strings.TrimSuffix(string(s.Status)+", "+s.Role, ", "))
 	rows("Needs restart:", s.NeedsRestart)
 	rows("Other work:", s.OtherWork...)
-	rows("Login sent to:", strings.Join(r.LoginSentTo, ", "))
+	rows("Login sent to:", r.logins()...)
 	rows("Not checked:", r.NotChecked...)
 	rows("Needs an agent:", r.NeedsAgent...)
 	return w.Flush()
+}
+
+func (r *Report) logins() []string {
+	lines := []string{strings.Join(r.LoginSentTo, ", ")}
+	for _, member := range r.ReplicationLoginSentTo {
+		lines = append(lines, member+" (the replication login in this server's files)")
+	}
+	return lines
 }
 
 func (r *Report) printChanges(w io.Writer) {

@@ -39,7 +39,7 @@ func TestTheWorstFindingDecidesTheExitCode(t *testing.T) {
 		found := datastore.Inspection{Restart: &record.StartReport{}, Node: &record.Node{NodeID: "db:1", Status: record.StatusHealthy,
 			Role: "SECONDARY", Upkeep: &record.Upkeep{Driver: "redis", NextStart: &record.NextStart{}}}}
 		c.change(&found)
-		report := New(found, false, now)
+		report := judge(found, false, now)
 		var printed strings.Builder
 		if err := report.Print(&printed); err != nil {
 			t.Fatal(err)

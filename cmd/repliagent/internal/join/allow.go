@@ -19,14 +19,14 @@ import (
 func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial) error {
 	store := &i.file.datastore
 	store.Allow = withoutNone(i.Allow)
-	if i.Allow == nil && i.interactive {
+	if i.Allow == nil && i.Interactive {
 		if err := i.askForActions(ctx); err != nil {
 			return err
 		}
 	}
 	if len(store.Allow) == 0 {
 		if i.Allow == nil {
-			i.say("no actions are allowed, so built-in playbooks cannot run here\n" +
+			i.Say("no actions are allowed, so built-in playbooks cannot run here\n" +
 				"  To allow actions, move the agent's config file away and join again.")
 		}
 		return nil
@@ -39,11 +39,11 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 	if err := checkCommand(ctx, i.file.restart); err != nil {
 		return fmt.Errorf("--restart-command: %w", err)
 	}
-	if trial.InPlace && i.Primary == "" && i.interactive && store.Allows("restart", "upgrade", "reboot") {
-		i.say("Whenever this server is the primary, it cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
+	if trial.InPlace && i.Primary == "" && i.Interactive && store.Allows("restart", "upgrade", "reboot") {
+		i.Say("Whenever this server is the primary, it cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
 			"Answer yes only if the cluster has no automatic failover. If you answer no, runs skip this server while it is the primary.\n" +
 			"Give the same answer on all nodes.")
-		inPlace, err := i.confirm(ctx, "Allow stopping the primary in place?")
+		inPlace, err := i.Confirm(ctx, "Allow stopping the primary in place?")
 		if inPlace {
 			store.Primary = "in_place"
 		}
@@ -68,7 +68,7 @@ func (i *interview) askForActions(ctx context.Context) error {
 		if !q.possible {
 			continue
 		}
-		allowed, err := i.confirm(ctx, q.question)
+		allowed, err := i.Confirm(ctx, q.question)
 		if err != nil {
 			return err
 		}
@@ -81,15 +81,15 @@ func (i *interview) askForActions(ctx context.Context) error {
 
 func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
 	const why = "the server has no systemd unit of its own"
-	if !i.interactive {
+	if !i.Interactive {
 		return errors.New(why + "\n  Name its unit with --unit, or give --restart-command.\n" +
 			"  That command must stop the server, and start it again in the background")
 	}
-	i.say("%s. Which shell command stops it, and starts it again in the background?\nThe command runs as the current user, and must also work while the server is down. Use full paths.", why)
+	i.Say("%s. Which shell command stops it, and starts it again in the background?\nThe command runs as the current user, and must also work while the server is down. Use full paths.", why)
 	for i.file.restart == "" && err == nil {
-		i.file.restart, err = i.ask(ctx, "Restart command:")
+		i.file.restart, err = i.Ask(ctx, "Restart command:")
 		if wrong := checkCommand(ctx, i.file.restart); wrong != nil {
-			i.say("%v", wrong)
+			i.Say("%v", wrong)
 			i.file.restart = ""
 		}
 	}

@@ -14,16 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
-)
-
-// These password files are written next to the agent's config file.
-const (
-	passwordFile = "datastore.pw"
-	sentinelFile = "sentinel.pw"
 )
 
 // draft is the agent's config file before it is written.
@@ -32,36 +27,14 @@ type draft struct {
 	service   bool // true if the agent will run as a systemd service
 	node      record.NodeKey
 	replicas  []string
-	datastore config.Datastore  // omitted from the file if Driver is empty
-	restart   string            // a shell command, or ""
-	passwords map[string]string // keyed by the path of the password file
+	datastore config.Datastore // omitted from the file if Driver is empty
+	restart   string           // a shell command, or ""
+	passwords login.Passwords  // their files are written next to the config file
 }
 
 func (d *draft) tls() config.TLS {
 	dir := filepath.Join(d.place.Data, "tls")
 	return config.TLS{CertFile: filepath.Join(dir, "node.crt"), KeyFile: filepath.Join(dir, "node.key"), CAFile: filepath.Join(dir, "ca.crt")}
-}
-
-// keep saves a password in the draft, and returns a reference to the file that will contain it. It returns nil for an empty password.
-func (d *draft) keep(name, password string) *config.Secret {
-	path := filepath.Join(d.place.Config, name)
-	if password == "" {
-		delete(d.passwords, path)
-		return nil
-	}
-	if d.passwords == nil {
-		d.passwords = map[string]string{}
-	}
-	d.passwords[path] = password
-	return &config.Secret{File: path}
-}
-
-// secret returns a function that reads a password from the draft, because its file does not exist yet. It returns nil if s is nil.
-func (d *draft) secret(s *config.Secret) func() (string, error) {
-	if s == nil {
-		return nil
-	}
-	return func() (string, error) { return d.passwords[s.File], nil }
 }
 
 // text renders the config file as YAML.
@@ -153,9 +126,9 @@ func (d *draft) write() (paths []string, err error) {
 	if err := ca.MakeDirectory(filepath.Join(d.place.Config, config.ActionsDir)); err != nil {
 		return nil, err
 	}
-	paths = slices.Sorted(maps.Keys(d.passwords))
+	paths = slices.Sorted(maps.Keys(d.passwords.ByPath))
 	for _, path := range paths {
-		if err := atomicfile.Write(path, []byte(d.passwords[path]+"\n"), 0o600); err != nil {
+		if err := atomicfile.Write(path, []byte(d.passwords.ByPath[path]+"\n"), 0o600); err != nil {
 			return nil, err
 		}
 	}

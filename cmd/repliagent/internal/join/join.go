@@ -21,6 +21,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/retry"
@@ -33,13 +35,7 @@ type Options struct {
 	Node, Dir        string
 	NoStart          bool
 
-	Driver, Address      string
-	User, PasswordFile   string
-	UseTLS               bool
-	TLS                  config.DatastoreTLS
-	DriverOptions        []string
-	Sentinel             config.Sentinel
-	SentinelPasswordFile string
+	login.Flags
 	Unit, RestartCommand string
 	Packages, Allow      []string
 	Primary              string
@@ -57,7 +53,7 @@ const (
 // joiner holds the state of one invocation of "repliagent join".
 type joiner struct {
 	Options
-	*terminal
+	*prompt.Terminal
 	plane        *plane
 	place        setup.Place
 	asked        record.JoinRequest
@@ -67,7 +63,7 @@ type joiner struct {
 
 // Run joins the control plane at the URLs in args. It prompts the user only if the input is a terminal.
 func Run(ctx context.Context, args []string, o Options, in *os.File, out io.Writer) error {
-	j := &joiner{Options: o, terminal: newTerminal(in, out)}
+	j := &joiner{Options: o, Terminal: prompt.New(in, out)}
 	token, err := j.readToken(ctx)
 	if err != nil {
 		return err
@@ -110,7 +106,7 @@ func (j *joiner) check(ctx context.Context) (record.JoinAnswer, error) {
 // withNewFile interviews the user, and writes a new config file. If the invitation can no longer be used, it falls back to the
 // certificate from an earlier join.
 func (j *joiner) withNewFile(ctx context.Context) error {
-	file := &draft{place: j.place, service: j.place.HasUnit(ctx), replicas: j.plane.Servers}
+	file := &draft{place: j.place, service: j.place.HasUnit(ctx), replicas: j.plane.Servers, passwords: login.Passwords{Dir: j.place.Config}}
 	earlier := j.plane.ownerOf(ctx, file.tls())
 	j.replacesFile = earlier.Node != ""
 	if j.Node == "" && earlier.Node != "" {
@@ -121,7 +117,7 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 	switch {
 	case earlier.Node == j.asked.Node && admitsNoMore(err):
 		invited = record.JoinAnswer{Cluster: earlier.Cluster, Node: earlier.Node}
-		j.say("this machine has the certificate of node %s of cluster %s already, and keeps it", earlier.Node, earlier.Cluster)
+		j.Say("this machine has the certificate of node %s of cluster %s already, and keeps it", earlier.Node, earlier.Cluster)
 	case err != nil:
 		return err
 	}
@@ -129,7 +125,7 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 	if err := cmp.Or(mayWrite(j.place.Config), mayWrite(j.place.Data)); err != nil {
 		return err
 	}
-	j.trial, err = (&interview{Options: j.Options, terminal: j.terminal, file: file}).run(ctx)
+	j.trial, err = (&interview{Options: j.Options, Terminal: j.Terminal, file: file}).run(ctx)
 	if err != nil {
 		return fmt.Errorf("%w\nNothing was written, and the invitation was not used", err)
 	}
@@ -143,7 +139,7 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w\n  Repeat this command, which does not count as another use of the invitation", err)
 	}
-	j.say("wrote %s", strings.Join(written, ", "))
+	j.Say("wrote %s", strings.Join(written, ", "))
 	return j.start(ctx, invited, "restart")
 }
 
@@ -170,22 +166,22 @@ func (j *joiner) withExistingFile(ctx context.Context) error {
 	case err == nil && invited.Cluster != c.Node.Cluster:
 		return fmt.Errorf("%s exists, and is for cluster %s\n  The invitation is for cluster %s.\n%s", path, c.Node.Cluster, invited.Cluster, again)
 	case certified && (admitsNoMore(err) || err == nil && invited.Repeated):
-		j.say("kept %s and the certificate: this machine has joined before\n  To change the agent's settings, edit that file.", path)
+		j.Say("kept %s and the certificate: this machine has joined before\n  To change the agent's settings, edit that file.", path)
 		invited.Cluster, invited.Node = c.Node.Cluster, c.Node.ID
 		return j.start(ctx, invited, "start")
 	case err != nil:
 		return err
 	case !slices.ContainsFunc(c.Replicas, func(url string) bool { return slices.Contains(j.plane.Servers, strings.TrimRight(url, "/")) }):
-		j.say("warning: %s lists none of the given URLs in the setting \"replicas\"", path)
+		j.Say("warning: %s lists none of the given URLs in the setting \"replicas\"", path)
 	}
 	if c.Datastore != nil {
-		j.trial, _, _ = try(ctx, *c.Datastore, j.Secret) // a node whose datastore is down still needs its certificate
+		j.trial, _, _ = login.Try(ctx, *c.Datastore, j.Secret) // a node whose datastore is down still needs its certificate
 		j.asked.Driver, j.asked.Marks, j.asked.Alone = c.Datastore.Driver, j.trial.Marks, j.trial.Alone
 	}
 	if invited, err = j.getCertificate(ctx, c.TLS); err != nil {
 		return err
 	}
-	j.say("kept %s, and wrote the certificate %s", path, c.TLS.CertFile)
+	j.Say("kept %s, and wrote the certificate %s", path, c.TLS.CertFile)
 	return j.start(ctx, invited, "reload-or-restart")
 }
 
@@ -230,7 +226,7 @@ func (j *joiner) getCertificate(ctx context.Context, files config.TLS) (record.J
 func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb string) error {
 	service := j.place.HasUnit(ctx)
 	if service && !j.NoStart {
-		if err := j.place.Start(ctx, j.out, verb); err != nil {
+		if err := j.place.Start(ctx, j.Out, verb); err != nil {
 			return err
 		}
 		if joined.Disabled == "" {
@@ -239,24 +235,24 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 	}
 	switch {
 	case joined.Disabled != "":
-		j.say("node %s has joined cluster %s DISABLED: %s.\nIf it belongs there: replictl node enable %[1]s -c %[2]s\n"+
+		j.Say("node %s has joined cluster %s DISABLED: %s.\nIf it belongs there: replictl node enable %[1]s -c %[2]s\n"+
 			"If not: replictl node forget %[1]s -c %[2]s; then move %[4]s away, and join the right cluster", joined.Node, joined.Cluster, joined.Disabled, j.place.File())
 	case joined.Status != "":
-		j.say("node %s has joined cluster %s, and is %s", joined.Node, joined.Cluster, strings.TrimSuffix(string(joined.Status)+": "+joined.StatusReason, ": "))
+		j.Say("node %s has joined cluster %s, and is %s", joined.Node, joined.Cluster, strings.TrimSuffix(string(joined.Status)+": "+joined.StatusReason, ": "))
 	default:
-		j.say("node %s has joined cluster %s", joined.Node, joined.Cluster)
+		j.Say("node %s has joined cluster %s", joined.Node, joined.Cluster)
 	}
 	j.warnUnlessHealthy(joined) // before the start command, because the Ansible role drops the last two lines
 	if hint := j.place.Unused(ctx, j.Dir); hint != "" {
-		j.say("%s", hint)
+		j.Say("%s", hint)
 	}
 	switch {
 	case !service && j.replacesFile:
-		j.say("If the agent is running, stop it, because it still uses the old config file. Then start it, and keep it running:\n  %s", j.place.Command())
+		j.Say("If the agent is running, stop it, because it still uses the old config file. Then start it, and keep it running:\n  %s", j.place.Command())
 	case !service:
-		j.say("Start the agent, and keep it running:\n  %s", j.place.Command())
+		j.Say("Start the agent, and keep it running:\n  %s", j.place.Command())
 	case j.NoStart:
-		j.say("Start the agent:\n  systemctl enable --now repliagent")
+		j.Say("Start the agent:\n  systemctl enable --now repliagent")
 	}
 	return nil
 }
@@ -268,14 +264,14 @@ func (j *joiner) warnUnlessHealthy(joined record.JoinAnswer) {
 	if status == "" || status == record.StatusHealthy {
 		return
 	}
-	j.say("warning: node %s is %s, which can hold up runs on its cluster", joined.Node, status)
+	j.Say("warning: node %s is %s, which can hold up runs on its cluster", joined.Node, status)
 	if cause := j.trial.Reason.Cause; !strings.Contains(joined.StatusReason, cause) {
-		j.say("  Cause: %s", cause)
+		j.Say("  Cause: %s", cause)
 	}
 	if advice := j.trial.Reason.Advice; advice != "" {
-		j.say("  To do: %s", advice)
+		j.Say("  To do: %s", advice)
 	}
-	j.say("  You need not join again. To check the node, run: %s", j.place.Command("check"))
+	j.Say("  You need not join again. To check the node, run: %s", j.place.Command("check"))
 }
 
 // awaitAgent waits for the agent to connect, and returns the node's status. The status is empty after a timeout, or if this
@@ -293,7 +289,7 @@ func (j *joiner) awaitAgent(ctx context.Context) (status record.Status, reason s
 		}
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			if status == "" {
-				j.say("warning: the agent has not connected within %s; see journalctl -u repliagent", connectTimeout)
+				j.Say("warning: the agent has not connected within %s; see journalctl -u repliagent", connectTimeout)
 			}
 			return status, reason
 		}

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -18,11 +17,11 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/internal/version"
-	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -46,11 +45,11 @@ func (j *joiner) readToken(ctx context.Context) (text string, err error) {
 	case (j.Token == "") == (j.TokenFile == ""):
 		return "", errors.New("give one of --token and --token-file\n  To get the complete join command, run: replictl node invite -c CLUSTER")
 	case j.TokenFile != "":
-		text, err = readSmall(j.TokenFile)
-	case text == "-" && j.interactive:
-		text, err = j.askSecret(ctx, "Token:")
+		text, err = prompt.ReadFile(j.TokenFile)
+	case text == "-" && j.Interactive:
+		text, err = j.AskSecret(ctx, "Token:")
 	case text == "-":
-		text, err = readLimited(j.in)
+		text, err = j.ReadInput()
 	}
 	if err != nil {
 		return "", fmt.Errorf("read the token: %w", err)
@@ -63,25 +62,6 @@ func (j *joiner) readToken(ctx context.Context) (text string, err error) {
 			length, access.TokenPrefix)
 	}
 	return text[:length], nil
-}
-
-// readSmall reads a token or a password from a file, which may be a pipe.
-func readSmall(path string) (string, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	return readLimited(file)
-}
-
-func readLimited(file *os.File) (string, error) {
-	const most = 16 << 10
-	text, err := io.ReadAll(io.LimitReader(file, most+1))
-	if len(text) > most {
-		return "", fmt.Errorf("%s has more than %d bytes", file.Name(), most)
-	}
-	return yamltree.Trim(string(text)), err
 }
 
 // reach connects to the replicas at the URLs in args. It trusts only the root that the token pins.

@@ -58,6 +58,15 @@ systemctl start postgresql@15-main
 echo 'no_such_setting = 1' >>"$(sql 'SHOW config_file')"
 inspect typo 'CRITICAL: this server would not start again' as_postgres
 
+# This replica needs no login, and its primary does.
+redis-cli CONFIG SET requirepass pw >/dev/null
+printf '%s\n' 'port 6380' 'dir /root' 'daemonize yes' 'replicaof 127.0.0.1 6379' 'masterauth pw' >/root/replica.conf
+redis-server /root/replica.conf >/dev/null
+wait_for sh -c 'redis-cli -p 6380 INFO | grep -q master_link_status:up'
+inspect redis_refused 'replication cannot be judged' as_root --address 127.0.0.1:6380
+REDISCLI_AUTH=pw redis-cli CONFIG SET maxclients 1 >/dev/null
+inspect primary_full '127.0.0.1:6379 (the replication login' as_root --address 127.0.0.1:6380
+
 systemctl stop redis-server
 inspect down 'nothing listens' as_root --driver redis --address 127.0.0.1:6379
 echo complete=yes

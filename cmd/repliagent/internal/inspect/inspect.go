@@ -1,0 +1,98 @@
+// Package inspect is the command repliagent inspect. The findings are those of package condition, as in replictl doctor.
+package inspect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/user"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
+	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
+	"github.com/replicante-io/playbooks/internal/config"
+)
+
+// Run finds the server, logs in, and reports. It writes no file.
+func Run(ctx context.Context, flags login.Flags, terminal *prompt.Terminal) *Report {
+	var passwords login.Passwords
+	store, err := connect(ctx, flags, terminal, &passwords)
+	if err != nil {
+		return failed(err)
+	}
+	defer store.Close()
+	found, err := store.Inspect(ctx)
+	if err != nil {
+		return failed(err)
+	}
+	return judge(found, len(passwords.ByPath) > 0, time.Now())
+}
+
+// connect returns a datastore that allows a restart in place, so that the agent's checks of such a restart apply. A server that is
+// down is no error.
+func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, passwords *login.Passwords) (*datastore.Datastore, error) {
+	if flags.Driver == "none" || flags.Driver == "service" {
+		return nil, errors.New("--driver must name the driver of a datastore")
+	}
+	block := &config.Datastore{}
+	announce := sync.OnceFunc(func() { // the members are known only after the first login
+		terminal.Say("The login goes to %s, and may go to the other members that this server names.", block.Address)
+	})
+	dialog := &login.Dialog{Terminal: terminal, Block: block, Passwords: passwords, Validate: block.WithDefaults, BeforePrompt: announce,
+		RightsIntro: "An administrator will do, or a user with an agent's rights, of which inspect uses only those that read:"}
+	if err := dialog.TakeFlags(flags); err != nil {
+		return nil, err
+	}
+	socket, err := dialog.FindServer(func(found []datastore.Found) (int, error) {
+		return 0, fmt.Errorf("this machine has %d datastores:%s\nChoose a server by adding its flags to the command", len(found), login.List(found))
+	})
+	if err != nil {
+		return nil, err
+	}
+	trial, admitted := trySocket(ctx, dialog, socket)
+	if !admitted {
+		if block.Password != nil {
+			announce()
+		}
+		if trial, err = dialog.LogIn(ctx); err != nil && !errors.Is(err, datastore.ErrDown) {
+			return nil, err
+		}
+	}
+	block.Primary = "in_place"
+	if trial.Unit != "" {
+		block.Unit, block.Allow = trial.Unit, []string{"restart"}
+	}
+	complete, err := block.WithDefaults()
+	if err != nil {
+		return nil, err
+	}
+	return login.Open(complete, passwords.Secret)
+}
+
+// trySocket logs in at the server's Unix socket as the current system user, unless a flag gives a login. It changes the block only if
+// that login is enough, which it is not if other members need a password. If --address names a socket, it only sets the user.
+func trySocket(ctx context.Context, dialog *login.Dialog, socket string) (datastore.Trial, bool) {
+	store := dialog.Block
+	current, err := user.Current()
+	named := filepath.IsAbs(store.Address)
+	if err != nil || socket == "" && !named || store.User != "" || store.Password != nil || store.TLS != nil {
+		return datastore.Trial{}, false
+	}
+	if named {
+		if datastore.AdmitsSystemUsers(store.Driver) {
+			store.User = current.Username
+		}
+		return datastore.Trial{}, false
+	}
+	before := *store
+	store.Address, store.User = socket, current.Username
+	trial, _, err := dialog.Try(ctx)
+	if err != nil || trial.MissesMembers {
+		*store = before
+		return datastore.Trial{}, false
+	}
+	return trial, true
+}

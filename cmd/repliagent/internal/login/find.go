@@ -1,0 +1,76 @@
+package login
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/config"
+)
+
+// ErrNoServer is wrapped by the error of FindServer if no running server matches the flags.
+var ErrNoServer = errors.New("found no")
+
+// FindServer fills in a missing driver or address by detecting the servers that run on this machine. If several servers match, it
+// calls choose, which returns the index of one. The result is the server's Unix socket, or ""; see datastore.Found.
+func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (socket string, err error) {
+	found, sentinels, err := datastore.Find()
+	store := d.Block
+	d.sentinels = sentinels
+	if store.Driver == "service" || store.Driver != "" && store.Address != "" {
+		if at := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Driver == store.Driver && f.Address == store.Address }); at >= 0 {
+			socket = found[at].Socket
+		}
+		return socket, nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("%w; give --driver and --address", err)
+	}
+	if filepath.IsAbs(store.Address) {
+		return "", errors.New("give --driver too, because --address names a socket")
+	}
+	_, port, _ := net.SplitHostPort(store.Address)
+	number, _ := strconv.ParseUint(port, 10, 16)
+	found = slices.DeleteFunc(found, func(f datastore.Found) bool {
+		return cmp.Or(store.Driver, f.Driver) != f.Driver || store.Address != "" && !slices.Contains(f.Ports, uint16(number))
+	})
+	if same := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Address == store.Address }); same >= 0 {
+		found = found[same : same+1]
+	}
+	chosen := 0
+	switch {
+	case len(found) == 0:
+		return "", noServer(store)
+	case len(found) > 1:
+		if chosen, err = choose(found); err != nil {
+			return "", err
+		}
+	}
+	store.Driver, store.Address = found[chosen].Driver, cmp.Or(store.Address, found[chosen].Address)
+	return found[chosen].Socket, nil
+}
+
+func noServer(wanted *config.Datastore) error {
+	what := "datastore that listens on this machine"
+	if wanted.Driver != "" || wanted.Address != "" {
+		what = cmp.Or(wanted.Driver, "known") + " server at " + cmp.Or(wanted.Address, "any port of this machine")
+	}
+	if os.Geteuid() != 0 {
+		what += "\n  Only your own processes were searched, because you are not root."
+	}
+	return fmt.Errorf("%w %s", ErrNoServer, what+"\n  Start the datastore, or name it with --driver and --address.")
+}
+
+// List returns a numbered line with the flags of each server. Each line begins with a line break.
+func List(found []datastore.Found) (list string) {
+	for n, f := range found {
+		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, f.Address)
+	}
+	return list
+}
