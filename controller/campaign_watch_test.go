@@ -225,7 +225,7 @@ func TestANodeThatDiesBesideTheChildMakesItsClusterWorse(t *testing.T) {
 	})
 }
 
-// allHealthy lets the leader learn that all nodes are HEALTHY.
+// allHealthy reports to the leader that all nodes are HEALTHY.
 func (h *campaigns) allHealthy() {
 	for _, node := range h.nodes {
 		h.report(node, record.StatusHealthy)

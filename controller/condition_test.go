@@ -310,7 +310,7 @@ func TestOnlyAHookThatAsksIsToldOfAnOutageAlsoByTheNextLeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.fleet.down["http://db"] = true // only its key tells
+	h.fleet.down["http://db"] = true // the node reports only through its etcd key
 	report := func(writes record.WritesReport) {
 		change := h.key("db")
 		change.Node.Status, change.Node.Shards, change.Node.Upkeep = "HEALTHY", []membership.Shard{{ID: "data"}}, &record.Upkeep{Driver: "redis", Writes: &writes}

@@ -10,19 +10,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// notebook is a controller.Witness in memory.
-type notebook struct {
+// memoryWitness is a controller.Witness in memory.
+type memoryWitness struct {
 	mu   sync.Mutex
 	note []byte
 }
 
-func (n *notebook) Read(context.Context) ([]byte, error) {
+func (n *memoryWitness) Read(context.Context) ([]byte, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.note, nil
 }
 
-func (n *notebook) Write(_ context.Context, note []byte) error {
+func (n *memoryWitness) Write(_ context.Context, note []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.note = note
@@ -34,7 +34,7 @@ const minutes = "  stages: [{name: a, health: none, steps: [{name: a, action: x/
 func TestOpenRunsPauseOnceIfTheStoreLacksTheLastCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, minutes)
-		h.witness = &notebook{}
+		h.witness = &memoryWitness{}
 		h.lead()
 		defer func() { h.kill() }()
 		first := h.start(record.Request{}, record.RunRequest{}).ID
@@ -63,7 +63,7 @@ func TestOpenRunsPauseOnceIfTheStoreLacksTheLastCommit(t *testing.T) {
 }
 
 // silentWitness is a Witness whose writes never succeed.
-type silentWitness struct{ notebook }
+type silentWitness struct{ memoryWitness }
 
 func (*silentWitness) Write(ctx context.Context, _ []byte) error {
 	<-ctx.Done()

@@ -14,13 +14,13 @@ import (
 	"github.com/replicante-io/playbooks/store/sqlite"
 )
 
-// weighed is a store that records the size of the largest commit, in bytes of node records.
-type weighed struct {
+// measuringStore is a store that records the size of the largest commit, in bytes of node records.
+type measuringStore struct {
 	store.Store
 	largest atomic.Int64
 }
 
-func (w *weighed) Commit(ctx context.Context, term int64, commit record.Commit) error {
+func (w *measuringStore) Commit(ctx context.Context, term int64, commit record.Commit) error {
 	raw, err := json.Marshal(commit.Nodes)
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func (w *weighed) Commit(ctx context.Context, term int64, commit record.Commit) 
 
 // largeArguments completes a run with a single batch, in which each node gets 900 KB of arguments.
 func largeArguments(t *testing.T, primary store.Store, nodes int) {
-	w := &weighed{Store: primary}
+	w := &measuringStore{Store: primary}
 	h := newInstallationOn(t, w, nodes, `  params: [{name: text, type: string}]
   stages:
     - name: s

@@ -38,7 +38,7 @@ func loseRelay(t *testing.T, prefix string, after time.Duration) (h *installatio
 	return h, runID
 }
 
-// leaveRelay lets the agent of node-2 move, or its key expire.
+// leaveRelay lets the agent of node-2 reconnect to another replica, or its key expire.
 func (h *installation) leaveRelay(expires bool) {
 	h.fleet.mu.Lock()
 	h.fleet.moved, h.fleet.down["http://node-2"] = true, expires
@@ -72,7 +72,7 @@ func TestANodeThatIsLostWithItsReplicaIsShownAndNamedByTheRun(t *testing.T) {
 				h, id := loseRelay(t, "at-", after)
 				defer h.kill()
 				time.Sleep(8 * time.Second)
-				h.wantSecondNodeShown(record.StatusHealthy) // its agent may be moving
+				h.wantSecondNodeShown(record.StatusHealthy) // its agent may be reconnecting to another replica
 				for range 3 {
 					if takeover {
 						h.kill()

@@ -91,7 +91,7 @@ func TestAPlanNamesTheObjectionOfANodeThatGoesLater(t *testing.T) {
 		h.fleet.reports = map[string]wire.NodeInfo{"http://node-2": {NodeStatus: wire.FormatStatus("HEALTHY", ""), UnsafeToStop: "it feeds a replica", OneProbe: true}}
 		h.lead()
 		defer func() { h.kill() }()
-		// With only node-2, the objection is the plan's first wait, and is not repeated.
+		// With only node-2, its unsafe_to_stop is the plan's first wait, so Objections does not repeat it.
 		for where, want := range map[string]int{"true": 1, `node.id == "node-1"`: 0, `node.id == "node-2"`: 0} {
 			plan, err := h.current.Plan(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c", Where: where})
 			if err != nil || len(plan.Objections) != want || want > 0 && plan.Objections[0].Data["why"] != "it feeds a replica" {

@@ -157,7 +157,7 @@ func TestACommandIsCarriedOutAlthoughANodeIsRefusedWithIt(t *testing.T) {
 	})
 }
 
-// The run keeps its nodes locked. The leader stays in office, and runs in other clusters continue.
+// The run keeps its nodes locked. The leader's term goes on, and runs in other clusters continue.
 func TestARunThatCannotEvenBeEndedIsLeft(t *testing.T) {
 	for _, what := range []string{"Commit", "Claim"} {
 		t.Run(what, func(t *testing.T) {

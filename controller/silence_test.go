@@ -103,7 +103,7 @@ func (s *shard) touched() string {
 	return strings.Join(slices.Sorted(slices.Values(s.fleet.startOrder)), " ")
 }
 
-// says returns all that the run tells a person now.
+// says returns the text that the run currently shows to an operator.
 func (s *shard) says() string {
 	run := s.read(s.run)
 	said := string(run.State) + " " + strings.Join(text.Outages(run.Writes), " ")
@@ -128,7 +128,7 @@ func (s *shard) wantSaid(when string, words ...string) {
 	}
 }
 
-// operate lets time pass, and resumes or retries the run whenever it stands still. It accepts no unpredicted change. A resume
+// operate lets time pass, and resumes or retries the run whenever it has stopped. It accepts no unpredicted change. A resume
 // while a removed node is still gone tells the run to stop counting that node, so operate() tries that only during a split.
 func (s *shard) operate(d time.Duration) {
 	const every = 5 * time.Second

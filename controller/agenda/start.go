@@ -54,7 +54,7 @@ func (f *forecast) skipTo(at time.Time) {
 // moveFirst takes the schedule that is due first, and advances it to its next due time after the given time.
 func (f *forecast) moveFirst(after time.Time) {
 	f.steps++
-	if next, comes := f.due[0].times.Next(after); comes {
+	if next, hasNext := f.due[0].times.Next(after); hasNext {
 		f.due[0].next = next
 		heap.Fix(&f.due, 0)
 	} else {
@@ -66,18 +66,18 @@ func (f *forecast) moveFirst(after time.Time) {
 // result stays valid until its end time.
 type rules struct {
 	choose.Rules
-	held     *choose.Freeze
-	heldTo   time.Time
-	openings map[[2]*playbook.Spec]opening // keyed by campaign (or nil) and playbook
+	held        *choose.Freeze
+	frozenUntil time.Time
+	openings    map[[2]*playbook.Spec]opening // keyed by campaign (or nil) and playbook
 }
 
 // frozen returns the freeze in effect at the given time, and when it ends. The freeze is nil if there is none.
 func (r *rules) frozen(at time.Time) (*choose.Freeze, time.Time) {
-	if r.held == nil || !at.Before(r.heldTo) {
+	if r.held == nil || !at.Before(r.frozenUntil) {
 		held, until := r.Freezes.Holding(at)
-		r.held, r.heldTo = held, *cmp.Or(until, &never)
+		r.held, r.frozenUntil = held, *cmp.Or(until, &never)
 	}
-	return r.held, r.heldTo
+	return r.held, r.frozenUntil
 }
 
 // opening holds the time at which a run can open its first batch, and what the run waits for until then.
@@ -164,9 +164,9 @@ func (s *start) decide() {
 
 func (s *start) decideIn(t *target) {
 	in, deadline := t.class, s.at.Add(s.Spec.Within())
-	held, heldTo := in.rules.frozen(s.at)
+	held, frozenUntil := in.rules.frozen(s.at)
 	if held != nil && s.mode == single { // the start is rejected, and is not repeated later
-		s.note(finding{cause: CauseFreeze, outcome: Skipped, with: held.Name, until: heldTo}, in.clusters)
+		s.note(finding{cause: CauseFreeze, outcome: Skipped, with: held.Name, until: frozenUntil}, in.clusters)
 		return
 	}
 	var campaign *playbook.Spec
@@ -177,7 +177,7 @@ func (s *start) decideIn(t *target) {
 	closed := finding{cause: CauseWindow, outcome: Waits, window: o.window, until: o.at}
 	if held != nil {
 		closed.cause, closed.with = CauseFreeze, held.Name
-		if o.at.Equal(heldTo) {
+		if o.at.Equal(frozenUntil) {
 			closed.window = ""
 		}
 	} else if o.window != "" {

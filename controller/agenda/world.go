@@ -175,7 +175,7 @@ func (f *forecast) addSchedule(stored *record.Schedule) *schedule {
 	} else if len(s.Spec.Selector) > 0 || record.IsPattern(s.Spec.Cluster) {
 		s.mode = spreads
 	}
-	if next, comes := times.Next(latest(f.Now, s.SinceTS)); comes {
+	if next, hasNext := times.Next(latest(f.Now, s.SinceTS)); hasNext {
 		s.next, f.due = next, append(f.due, s)
 	}
 	f.schedules = append(f.schedules, s)

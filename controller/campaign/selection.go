@@ -101,7 +101,7 @@ func (e *Engine) Ahead(cluster string) string {
 		return ""
 	}
 	from := run.StageIndex
-	if e.ledger.StageOpen() { // the open stage has already selected its clusters
+	if e.ledger.StageOpen() { // the current stage has already selected its clusters
 		from++
 	}
 	if entry := n.LastEntry(); entry != nil {

@@ -93,7 +93,7 @@ func (v *Inventory) noteTunnel(before, n *record.Node, tunnel *membership.Connec
 		r = &relay{nodes: map[record.NodeKey]struct{}{},
 			reason: "replicore process " + record.CleanText(tunnel.Replica, record.MaxName) + " is gone, and the agent has not connected to another"}
 		gone, overdue := v.departed(tunnel.Instance)
-		r.lost = overdue || gone && before.StatusReason == r.reason // an earlier leader may have waited already
+		r.lost = overdue || gone && before.StatusReason == r.reason // an earlier leader may already have waited for the agent to reconnect
 		t.byInstance[tunnel.Instance] = r
 	}
 	r.nodes[n.Key()], t.byNode[n.Key()] = struct{}{}, r

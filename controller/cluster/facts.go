@@ -33,7 +33,7 @@ const (
 // askNode queries a node's agent, and updates n with the response. Facts that the agent does not report are cleared. It stores the
 // time of the call in the argument called. That value is nil while this process cannot call any agent.
 func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.Pointer[time.Time]) {
-	timeout, now := timeoutOf(n), v.Clock.Now() // the facts are dated at the start of the query
+	timeout, now := timeoutOf(n), v.Clock.Now() // the facts get the query's start time as their timestamp
 	info, err := v.nodeInfo(ctx, agentOf(n), timeout, called)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -220,7 +220,7 @@ func (v *Inventory) Deliver(update membership.Update) error {
 			n := v.appear(known, now)
 			v.noteTunnel(&shown, n, change.Node.Connection, update.Complete)
 			present[key.Cluster] = append(present[key.Cluster], *n)
-			if !update.Complete && hasNewSide(n, &before) { // the keys of a snapshot have no order; of other keys, the last one counts
+			if !update.Complete && hasNewSide(n, &before) { // only the newest side counts, and a snapshot does not show which side that is
 				newSides[key.Cluster] = map[string]bool{key.Node: true}
 			}
 		}

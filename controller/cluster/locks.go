@@ -59,11 +59,11 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 		nodes = nodes[:fit]
 	}
 	if request.Admit != nil {
-		beside := state.outOfService()
-		fit := request.Admit(nodes, beside)
+		alreadyOut := state.outOfService()
+		fit := request.Admit(nodes, alreadyOut)
 		if fit == 0 {
 			state.wait(&waiter{runID: runID, run: by}, nil)
-			return reservation.Answer{Beside: beside}
+			return reservation.Answer{Beside: alreadyOut}
 		}
 		nodes = nodes[:fit]
 	}

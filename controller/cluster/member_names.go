@@ -62,7 +62,7 @@ func (names memberNames) replace(cause string) string {
 
 // nameMembers rewrites the causes in a node's new report, in place. The caller holds v.mu.
 func (v *Inventory) nameMembers(n *record.Node) {
-	if !hasAliases(n) || n.Status == record.StatusUnknown { // that status is about the address in the agent's file
+	if !hasAliases(n) || n.Status == record.StatusUnknown { // the reason for UNKNOWN names the address in the agent's config file
 		return
 	}
 	var names memberNames

@@ -68,7 +68,7 @@ func (p *place) conflicts(other *place) bool {
 //
 // The queue cannot be ordered by CreatedTS or by ID. The clocks of replicas differ, and two requests can be admitted in a
 // different order than they arrived. A new leader could then find the waiting run ahead of the running one, and admit both.
-func (c *Capacity) Enter(r *record.Run, ifFree bool) (inTheWay string) {
+func (c *Capacity) Enter(r *record.Run, ifFree bool) (blockingRun string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state := c.stateOf(r.Cluster)

@@ -94,7 +94,7 @@ func TestASplitOutlastsTheAgentThatHasReportedIt(t *testing.T) {
 	var confirms membership.Change // stands for the answer of node a to the leader's query
 	type changes = []membership.Change
 	for name, c := range map[string]struct {
-		then  changes // follows the reports of the primaries a and b
+		then  changes // the changes after a and b have both reported the primary role
 		split bool
 	}{
 		"the agent dies":                     {changes{confirms, gone("b")}, true},

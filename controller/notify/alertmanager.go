@@ -36,13 +36,13 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 	if err != nil {
 		return time.Time{}, err
 	}
-	still := runWaitsForPerson(&run)
+	waitsForPerson := runWaitsForPerson(&run)
 	after := silenceAfter
 	// The node of an overdue hold is unlikely to come back soon. During an outage, the datastore's own alerts must fire.
 	if run.Hold != nil && run.Hold.Overdue != "" || run.Writes.Alarmed() {
 		nodes, after = nil, time.Second
 	}
-	extend, failed := q.silenceOnly(ctx, e, d, nodes, still, after)
+	extend, failed := q.silenceOnly(ctx, e, d, nodes, waitsForPerson, after)
 	switch {
 	case ctx.Err() != nil:
 		return time.Time{}, ctx.Err()
@@ -75,7 +75,7 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 		}
 	}
 	// A long delay is safe here, because the run's next event wakes the queue.
-	if still {
+	if waitsForPerson {
 		return time.Now().Add(silenceFor), nil
 	}
 	next := time.Now().Add(extend)
@@ -88,9 +88,9 @@ func (q *queue) silenceBatch(ctx context.Context, e *entry, d *record.Delivery) 
 }
 
 // silenceOnly keeps one silence for the given nodes, and shortens the run's other silences. The argument after says how much
-// longer those other silences last. The argument still is true if the run waits for an operator. No silence is then created or
+// longer those other silences last. The argument waitsForPerson is true if the run waits for an operator. No silence is then created or
 // extended. The result is the delay until the silence must be extended. All times use Alertmanager's clock.
-func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, still bool, after time.Duration) (extend time.Duration, failed *sendError) {
+func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, nodes []string, waitsForPerson bool, after time.Duration) (extend time.Duration, failed *sendError) {
 	failed = q.findSilences(ctx, e)
 	if failed != nil {
 		return 0, failed
@@ -113,7 +113,7 @@ func (q *queue) silenceOnly(ctx context.Context, e *entry, d *record.Delivery, n
 	if kept != nil && kept.EndsAt.Sub(now) > extendBefore {
 		return kept.EndsAt.Sub(now) - extendBefore, nil
 	}
-	if len(nodes) == 0 || still {
+	if len(nodes) == 0 || waitsForPerson {
 		return extend, nil
 	}
 	if kept == nil {

@@ -189,8 +189,8 @@ func (n *Notifier) sendStandalone(ctx context.Context, name, kind, about string,
 		return old
 	}
 	select {
-	case n.telling <- struct{}{}:
-		defer func() { <-n.telling }()
+	case n.standaloneSlots <- struct{}{}:
+		defer func() { <-n.standaloneSlots }()
 	case <-ctx.Done():
 		return false
 	}

@@ -77,13 +77,13 @@ type Notifier struct {
 	// kept holds the finished runs whose expiry is delayed because a hook still needs their events. They stay open in the store, so
 	// the next leader finds them.
 	kept runSet
-	// telling is a semaphore for sending the events that belong to no run.
-	telling chan struct{}
+	// standaloneSlots is a semaphore for sending the events that belong to no run.
+	standaloneSlots chan struct{}
 }
 
 // Lead returns the Notifier for a term.
 func (h *Hooks) Lead(s store.Store, term record.Term, clock record.Clock, log hclog.Logger) *Notifier {
-	n := &Notifier{Hooks: h, store: s, term: term, clock: clock, log: log.Named("notify"), telling: make(chan struct{}, atOnce)}
+	n := &Notifier{Hooks: h, store: s, term: term, clock: clock, log: log.Named("notify"), standaloneSlots: make(chan struct{}, atOnce)}
 	if h != nil {
 		for _, hook := range h.hooks {
 			n.queues = append(n.queues, newQueue(n, hook))

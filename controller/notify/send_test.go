@@ -66,7 +66,7 @@ func TestWhatAReceiverDoesIsExplainedWithoutItsURL(t *testing.T) {
 		"no such name":         {url: "http://hook.invalid", want: "its name cannot be resolved"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := told(t, test.url+"/services/a-secret-token", func(_ *world, hook *notify.Hook) { hook.Addresses = test.addresses })
+			w := sendingTo(t, test.url+"/services/a-secret-token", func(_ *world, hook *notify.Hook) { hook.Addresses = test.addresses })
 			reason := w.reason()
 			if !strings.Contains(reason, test.want) || strings.Contains(reason+w.logs(), "secret") {
 				t.Errorf("the reason is %q, and the log %s", reason, w.logs())
@@ -78,8 +78,8 @@ func TestWhatAReceiverDoesIsExplainedWithoutItsURL(t *testing.T) {
 	}
 }
 
-// told returns a world that sends a finished run to a hook over real connections.
-func told(t *testing.T, url string, change func(*world, *notify.Hook)) *world {
+// sendingTo returns a world that sends a finished run to a hook over real connections.
+func sendingTo(t *testing.T, url string, change func(*world, *notify.Hook)) *world {
 	t.Helper()
 	w := &world{t: t, dir: t.TempDir(), store: storetest.NewMemory(), heads: map[string]record.Run{}}
 	hook := notify.Hook{Name: "hook"}
@@ -141,7 +141,7 @@ func TestAnAnswerThatNeverEndsIsOne(t *testing.T) {
 	}))
 	t.Cleanup(server.Close)
 	t.Cleanup(func() { close(ended) })
-	if reason := told(t, server.URL, nil).reason(); reason != "" || taken.Load() != 1 {
+	if reason := sendingTo(t, server.URL, nil).reason(); reason != "" || taken.Load() != 1 {
 		t.Errorf("%q: it was told %d times", reason, taken.Load())
 	}
 }
@@ -159,7 +159,7 @@ func TestNewRootsAreUsedWithoutARestart(t *testing.T) {
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	w := told(t, server.URL, func(w *world, hook *notify.Hook) { hook.CAFile = w.file("roots.pem", string(before.PEM())) })
+	w := sendingTo(t, server.URL, func(w *world, hook *notify.Hook) { hook.CAFile = w.file("roots.pem", string(before.PEM())) })
 	if reason := w.reason(); !strings.Contains(reason, "is not signed by a root that is trusted here") {
 		t.Fatalf("with other roots: %q", reason)
 	}

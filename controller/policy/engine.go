@@ -214,7 +214,7 @@ func (e *Engine) advance() {
 // advanceNode takes one node from the worklist, and reports whether there was one.
 func (e *Engine) advanceNode() bool {
 	if n := e.worklist.next(); n != nil {
-		if attended := e.processWait(n); !attended {
+		if handled := e.processWait(n); !handled {
 			e.worklist.ready = append(e.worklist.ready, n)
 		}
 		return true
@@ -223,8 +223,8 @@ func (e *Engine) advanceNode() bool {
 	if n == nil {
 		return false
 	}
-	attended := *e.worklist.starting.At(n) || e.processWait(n) // a node may be in the ready list twice
-	if !attended {
+	handled := *e.worklist.starting.At(n) || e.processWait(n) // a node may be in the ready list twice
+	if !handled {
 		e.runSteps(n)
 	}
 	return true

@@ -190,14 +190,14 @@ func TestARestartedNodeThatBreaksAtTheEndGetsOnlyTheTimeOfTheFinalCheck(t *testi
 }
 
 func TestTheFinalCheckPassesOnceANodeRecoversOrNoLongerCounts(t *testing.T) {
-	for name, cure := range map[string]func(*builtinWorld){
+	for name, fix := range map[string]func(*builtinWorld){
 		"recovered": func(w *builtinWorld) { w.set("node-3", recovers) },
 		"held":      func(w *builtinWorld) { w.apply(policy.Holds{{RunID: "hold", Node: "node-3"}}) },
 		"disabled":  func(w *builtinWorld) { w.set("node-3", func(n *record.Node) { n.Disabled = true }) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := inFinalCheck(t)
-			cure(w)
+			fix(w)
 			w.move()
 			w.ended(record.RunDone)
 		})

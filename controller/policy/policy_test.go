@@ -681,7 +681,7 @@ func TestNodeThatReturnsContinuesAtItsOldPlace(t *testing.T) {
 `)
 	w.apply(policy.Admit{})
 	w.members(false, "node-3")
-	there := w.known["node-3"]
+	original := w.known["node-3"]
 	delete(w.known, "node-3")
 	w.pass(3 * time.Second)
 	w.observe()
@@ -690,8 +690,8 @@ func TestNodeThatReturnsContinuesAtItsOldPlace(t *testing.T) {
 	if w.run.State != record.RunPaused {
 		t.Fatalf("the run is %s", w.run.State)
 	}
-	w.known["node-3"] = there
-	w.apply(policy.Members{Present: []record.Node{there}})
+	w.known["node-3"] = original
+	w.apply(policy.Members{Present: []record.Node{original}})
 	w.want("node-3", record.NodePending)
 	w.apply(command(record.VerbResume))
 	w.crash()
@@ -712,7 +712,7 @@ func TestNodeThatReturnsDuringItsStageHasItsTurnInIt(t *testing.T) {
 `)
 		w.apply(policy.Admit{})
 		w.observe()
-		there := w.known["node-3"]
+		original := w.known["node-3"]
 		w.members(false, "node-3")
 		delete(w.known, "node-3")
 		w.pass(3 * time.Second)
@@ -720,8 +720,8 @@ func TestNodeThatReturnsDuringItsStageHasItsTurnInIt(t *testing.T) {
 		w.want("node-3", record.NodeRemoved)
 		w.end("node-1", record.ActionDone, "")
 		w.observe() // the next batch opens without that node
-		w.known["node-3"] = there
-		w.apply(policy.Members{Present: []record.Node{there}})
+		w.known["node-3"] = original
+		w.apply(policy.Members{Present: []record.Node{original}})
 		w.want("node-3", record.NodePending)
 		again(w)
 		w.work()

@@ -291,7 +291,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 		return nil
 	}
 	if !e.view.Simulated {
-		ignoreWork := e.stops.cleared[n] == nil || e.ledger.Run.Overrides(record.RuleOtherWork) // only a step that needs a clearance can wait
+		ignoreWork := e.stops.cleared[n] == nil || e.ledger.Run.Overrides(record.RuleOtherWork) // only a step with safety checks can wait for other work
 		args = n.Fact.WithPostponing(step.Action, args, e.ledger.Run.Retries, ignoreWork)
 		args = n.Fact.WithUnpredicted(step.Action, args, choose.Unpredicted(e.view, n))
 		args = n.Fact.WithAnnounced(step.Action, args, choose.Announced(e.Records(), n))

@@ -9,8 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// believing returns a queued run of a built-in playbook, on agents that compare each start with their prediction.
-func believing(t *testing.T, playbook string) *builtinWorld {
+// comparingStarts returns a queued run of a built-in playbook, on agents that compare each start with their prediction.
+func comparingStarts(t *testing.T, playbook string) *builtinWorld {
 	w := copyOf(t, playbook)
 	for name := range w.known {
 		w.set(name, func(n *record.Node) { n.Kinds = append(slices.Clone(n.Kinds), record.FeatureUnpredicted) })
@@ -60,7 +60,7 @@ func (w *builtinWorld) wantTold(node string, count int) {
 }
 
 func TestAResumeAcceptsOneUnpredictedChangeForTheLaterNodes(t *testing.T) {
-	w := believing(t, "restart")
+	w := comparingStarts(t, "restart")
 	w.comesBack("node-2", w.change("appendonly", "no"))
 	if w.run.State != record.RunPaused {
 		t.Fatalf("want a pause at once; got %s", w.run.State)
@@ -78,7 +78,7 @@ func TestAResumeAcceptsOneUnpredictedChangeForTheLaterNodes(t *testing.T) {
 }
 
 func TestTheResumeOfAnotherPauseAcceptsNoChange(t *testing.T) {
-	w := believing(t, "restart")
+	w := comparingStarts(t, "restart")
 	w.moveUntil(func() bool { return len(w.orders) > 0 })
 	w.apply(command(record.VerbPause))
 	w.comesBack("node-2", w.change("appendonly", "no"))
@@ -88,7 +88,7 @@ func TestTheResumeOfAnotherPauseAcceptsNoChange(t *testing.T) {
 }
 
 func TestACampaignAcceptsNoChange(t *testing.T) {
-	w := believing(t, "restart")
+	w := comparingStarts(t, "restart")
 	w.comesBack("node-2", w.change("appendonly", "no"))
 	resume := command(record.VerbResume)
 	resume.Caller.Kind = record.CallerCampaign
@@ -98,17 +98,17 @@ func TestACampaignAcceptsNoChange(t *testing.T) {
 }
 
 func TestTheLastNodePausesNothing(t *testing.T) {
-	w := believing(t, "restart")
+	w := comparingStarts(t, "restart")
 	w.comesBack("node-1", w.change("hz", "20"))
 	w.endsAs(record.RunDone, "the primary is node-2")
 }
 
 func TestANewRunPausesForAChangeUntilItsNodeStartsWithoutIt(t *testing.T) {
 	for _, mended := range []bool{false, true} {
-		w := believing(t, "restart")
+		w := comparingStarts(t, "restart")
 		earlier := w.change("appendonly", "no")
 		w.startedWith("node-2", earlier)
-		w.comesBack("node-2", nil) // a second restart shows nothing new
+		w.comesBack("node-2", nil) // the second restart reports no new unpredicted change
 		if mended {
 			w.wantTold("node-3", 0)
 			w.endsAs(record.RunDone, "the primary is node-2")
@@ -123,7 +123,7 @@ func TestANewRunPausesForAChangeUntilItsNodeStartsWithoutIt(t *testing.T) {
 }
 
 func TestAChangeDoesNotConcernServersThatHaveStartedSince(t *testing.T) {
-	w := believing(t, "restart")
+	w := comparingStarts(t, "restart")
 	w.startedWith("node-3", w.change("hz", "20"))
 	w.pass(time.Minute)
 	w.startedWith("node-1", nil)
@@ -133,7 +133,7 @@ func TestAChangeDoesNotConcernServersThatHaveStartedSince(t *testing.T) {
 }
 
 func TestARetryForgetsAChangeThatARestartOutsideTheRunHasEnded(t *testing.T) {
-	w := believing(t, "restart")
+	w := comparingStarts(t, "restart")
 	w.comesBack("node-2", w.change("appendonly", "no"))
 	w.apply(command(record.VerbResume))
 	for range 2 {
@@ -148,7 +148,7 @@ func TestARetryForgetsAChangeThatARestartOutsideTheRunHasEnded(t *testing.T) {
 }
 
 func TestAHoldIsJudgedWithAChangeButDoesNotPause(t *testing.T) {
-	w := believing(t, "hold")
+	w := comparingStarts(t, "hold")
 	w.run.Hold = &record.Hold{RunID: w.run.ID, Node: "node-1", State: record.HoldWaiting}
 	w.set("node-2", func(n *record.Node) { n.Upkeep.Unpredicted = w.change("appendonly", "no") })
 	w.load(false)

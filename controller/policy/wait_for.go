@@ -18,16 +18,16 @@ func (e *stepper) actionDone(n *ledger.Node) {
 	}
 }
 
-// awaitEffect starts the wait for a step's wait_for, with the step's full timeout. The argument doubt is true if the result of a
+// awaitEffect starts the wait for a step's wait_for, with the step's full timeout. The argument inDoubt is true if the result of a
 // reboot action is uncertain (see reboot.go).
-func (e *stepper) awaitEffect(n *ledger.Node, doubt bool) {
+func (e *stepper) awaitEffect(n *ledger.Node, inDoubt bool) {
 	step := e.ledger.Step(n)
-	e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, effectData(step, doubt))
+	e.await(n, record.NodeStageAwaiting, record.WaitEffect, step.Timeout, effectData(step, inDoubt))
 }
 
-func effectData(step *playbook.Step, doubt bool) record.Document {
+func effectData(step *playbook.Step, inDoubt bool) record.Document {
 	data := record.WaitData(record.Document{"wait_for": step.WaitFor.String()}, record.KeyStep.Is(step.Name))
-	if doubt {
+	if inDoubt {
 		record.KeyInDoubt.Set(data, true)
 	}
 	return data

@@ -138,13 +138,13 @@ func (o *outstanding) lock(request policy.LockRequest) policy.Input {
 		request.Nodes = request.Nodes[:fit]
 	}
 	if request.Admit != nil {
-		beside := maps.Clone(o.others)
+		alreadyOut := maps.Clone(o.others)
 		for name := range o.locked {
-			beside[name] = reservation.Holder{RunID: "run-1"}
+			alreadyOut[name] = reservation.Holder{RunID: "run-1"}
 		}
-		fit := request.Admit(request.Nodes, beside)
+		fit := request.Admit(request.Nodes, alreadyOut)
 		if fit == 0 {
-			return policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Beside: beside}}
+			return policy.LockAnswer{LockRequest: request, Answer: reservation.Answer{Beside: alreadyOut}}
 		}
 		request.Nodes = request.Nodes[:fit]
 	}

@@ -109,7 +109,7 @@ func TestAnOutageRaisesOneAlarmAcrossLeadersAndFailsNothing(t *testing.T) {
 	w.crash()
 	w.watch(24 * time.Second)
 	w.wantWrites(record.WritesDown, 1)
-	w.reportsWrites("node-2", writesUp) // the successor refutes the old primary
+	w.reportsWrites("node-2", writesUp) // the new primary's report overrules that of the old primary
 	w.does("hand_over restart -")
 	w.wantWrites(record.WritesUp, 1)
 	if pause := w.run.Writes.LongestPause; pause.MS < 39_000 || pause.MS > 42_000 || !w.had(record.EventWritesUp) || w.run.Error != nil {

@@ -365,7 +365,7 @@ func (d *dispatcher) tryStop(ctx context.Context) bool {
 			return false
 		}
 	}
-	// Either the action is stopping, or the agent cannot cancel it. Third-party agents report the latter in many ways. In both cases,
+	// Either the action is stopping, or the agent cannot cancel it. Third-party agents refuse a cancellation in many ways. In both cases,
 	// polling eventually gets the outcome.
 	action, getErr := d.get(ctx, 2*time.Second)
 	if getErr != nil {

@@ -19,7 +19,7 @@ func (r *Runner) askForFacts(ctx context.Context, request policy.FactRequest) {
 	round, every := r.Inventory.NewStatusCheck(r.cluster).Poll, max(request.Every, 100*time.Millisecond)
 	maxAge := every // otherwise a short interval would get the same cached facts several times
 	if request.Key.Purpose == policy.ForStop {
-		maxAge = 0 // a member that has died a moment ago must count
+		maxAge = 0 // cached facts could miss a member that has just died
 	}
 	ctx = wire.WithMaxAge(ctx, maxAge)
 	check := func() cluster.CheckResult { return round(ctx, request.Nodes) }

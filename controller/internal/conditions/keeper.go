@@ -105,14 +105,14 @@ func (k *Keeper) Run(ctx context.Context) error {
 	k.running = true
 	k.mu.Unlock()
 
-	var beside sync.WaitGroup
-	defer beside.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for _, hook := range k.Notifier.OutageHooks(record.AllClusters) {
-		beside.Go(func() { k.send(ctx, hook) })
+		background.Go(func() { k.send(ctx, hook) })
 	}
-	beside.Go(func() { // apart from the writes, because the metrics stay current while the store hangs
+	background.Go(func() { // a separate goroutine keeps the metrics current while the store hangs
 		for retry.Sleep(ctx, tick) {
 			k.judgeDue()
 		}
@@ -139,11 +139,11 @@ func (k *Keeper) Update(ctx context.Context) error {
 		return nil
 	}
 	ids := slices.Collect(maps.Keys(unsaved))
-	if !k.marked { // the mark comes last, because it claims that all conditions are current
+	if !k.marked { // save the AllClusters record last, because it states that all conditions are current
 		ids = append(ids, record.AllClusters)
 		unsaved[record.AllClusters] = &record.ConditionRecord{Condition: record.Condition{Cluster: record.AllClusters}, Term: k.Term}
 	}
-	if err := k.History.Save(ctx); err != nil { // comes first, so that a crash loses no entry
+	if err := k.History.Save(ctx); err != nil { // save the history first, so that a crash loses none of its entries
 		return err
 	}
 	for chunk := range slices.Chunk(ids, saveMax) {
@@ -151,7 +151,7 @@ func (k *Keeper) Update(ctx context.Context) error {
 		case err == nil:
 		case ctx.Err() != nil, errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrStaleTerm):
 			return err
-		default: // a fault of this table must not keep the nodes from being saved
+		default: // a failure to store conditions must not keep the nodes from being saved
 			if !k.failing {
 				k.Log.Error("cannot store the conditions of clusters, so the views may be outdated; trying again until it works", "error", err)
 			}
@@ -174,7 +174,7 @@ func (k *Keeper) save(ctx context.Context, ids []string, unsaved map[string]*rec
 		return err
 	case len(ids) > 1:
 		return errors.Join(k.save(ctx, ids[:len(ids)/2], unsaved), k.save(ctx, ids[len(ids)/2:], unsaved))
-	default: // without a record, the views judge the stored nodes, and so show nothing outdated
+	default: // delete the outdated record, so that the views compute the condition from the stored nodes
 		k.Log.Error("cannot store the condition of a cluster", "cluster", ids[0], "error", err)
 		if err := store.SaveConditions(ctx, k.Store, k.Term, map[string]*record.ConditionRecord{ids[0]: nil}); err != nil {
 			return err

@@ -30,8 +30,8 @@ func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []o
 	for _, o := range previous.Outages {
 		alarmed[o.Shard] = o.Alarm
 	}
-	// If this leader lacks a hook, the next one may have it. It then resolves the hook's incidents, but opens none, because this leader
-	// stores no further end for that hook.
+	// A hook that this leader lacks may be configured on the next leader. Keep that hook's unsent events that resolve an incident. Drop
+	// those that open an incident, because this leader will not store the event that resolves it.
 	hooks := k.Notifier.OutageHooks(next.Cluster)
 	for _, unsent := range previous.Unsent[max(0, len(previous.Unsent)-maxUnsent):] {
 		if e := unsent.Event; slices.Contains(hooks, unsent.Hook) || e.Type == record.EventClusterWritesUp && k.Clock.Now().Sub(e.TS) < notify.GiveUpAfter {

@@ -68,7 +68,7 @@ func changesOf(before, now *record.Node) (changes []change) {
 	case now.Status == before.Status && !isSilent(before):
 	case now.Status == record.StatusHealthy:
 		add(record.HistoryUp, string(before.Status), "", "")
-	case before.Status == record.StatusHealthy || isSilent(before) || now.Status == record.StatusUnavailable: // not each step of a recovery
+	case before.Status == record.StatusHealthy || isSilent(before) || now.Status == record.StatusUnavailable: // skip the intermediate statuses of a recovery
 		add(record.HistoryDown, roleOf(before), string(now.Status), now.StatusCause())
 	}
 	return changes

@@ -41,7 +41,7 @@ func (r *Recorder) ObserveCondition(before, now *record.Condition) {
 		if f.Code != record.FindingShardSplit {
 			continue
 		}
-		for _, node := range f.Nodes { // whatever happens to these nodes now, it was no failover
+		for _, node := range f.Nodes { // the second primary came from a split brain, so its entry must not show a failover
 			for _, e := range r.entries.rivalries(record.NodeKey{Cluster: now.Cluster, Node: node}) {
 				e.From = ""
 			}

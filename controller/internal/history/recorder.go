@@ -149,7 +149,7 @@ func (r *Recorder) add(c change) {
 		runID = cmp.Or(ofFormer, runID)
 	case record.HistoryDown, record.HistorySilent, record.HistoryUp, record.HistoryRestart, record.HistoryReboot:
 		switch {
-		case c.kind == record.HistoryUp && r.failed[c.node]: // also if a run has repaired it
+		case c.kind == record.HistoryUp && r.failed[c.node]: // record the recovery even if a run has repaired the node
 			delete(r.failed, c.node)
 		case takesOut:
 			c.kind, c.HistoryDetails = record.HistoryInterrupted, record.HistoryDetails{}
@@ -182,7 +182,7 @@ func (r *Recorder) Run(ctx context.Context) error {
 	defer beating.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	beating.Go(func() { // apart from the writes, because the leader keeps watching while the store hangs
+	beating.Go(func() { // a separate goroutine, because the leader still observes the nodes while the store hangs
 		for retry.Sleep(ctx, beat) {
 			r.beat()
 		}

@@ -55,7 +55,7 @@ func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Pla
 	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, p.differences(ctx, &plan, d.Spec, known))
 	record.SortWarnings(plan.Warnings)
 	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
-	plan.Objections = slices.DeleteFunc(plan.Objections, func(e record.Error) bool { // WouldWait may say the same
+	plan.Objections = slices.DeleteFunc(plan.Objections, func(e record.Error) bool { // omit those that are overridden, or that repeat WouldWait
 		return create.Run.Overrides(record.RuleUnsafeToStop) ||
 			plan.WouldWait != nil && plan.WouldWait.Cause() == record.WaitCause(e.Code) && record.KeyNext.Get(plan.WouldWait.Data) == record.KeyNext.Get(e.Data)
 	})

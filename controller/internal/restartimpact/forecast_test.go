@@ -91,7 +91,7 @@ func TestAHarmRefusesOrWarns(t *testing.T) {
 	}
 }
 
-// This test tries every combination of values, nodes and order. Its judge restarts the nodes one by one.
+// This test tries every combination of values, nodes and order. It checks each result by simulating the restarts one by one.
 func TestARunIsRefusedExactlyIfAStandbyWouldFallBelowItsPrimary(t *testing.T) {
 	for values := range 3 * 3 * 3 * 3 * 3 * 3 {
 		reports, digits := answers{}, int64(values)

@@ -59,7 +59,7 @@ func judgeLimits(known []record.Node, reports map[string]*record.StartReport, re
 }
 
 func judgeShard(primary member, replicas []member, primaryFirst bool) []finding {
-	// The findings in mismatched apply in any order. The other two lists apply only if the run takes the wrong order.
+	// The findings in mismatched apply in any order. Those in raised and lowered apply only if the run takes the wrong order.
 	var mismatched, raised, lowered []finding
 	for _, p := range primary.limits {
 		harm := func(node, cause, advice string) finding {

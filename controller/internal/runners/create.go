@@ -63,7 +63,7 @@ func (p *Pool) ownAndAwaitDecision(ctx context.Context, r *run.Runner) record.Ru
 
 // enter adds a new run to the queue, unless the run needs an approval first. If ifFree is set and another run is in the way,
 // enter returns that run's ID instead.
-func (p *Pool) enter(r *record.Run, ifFree bool) (inTheWay string) {
+func (p *Pool) enter(r *record.Run, ifFree bool) (blockingRun string) {
 	if r.Campaign != nil { // a campaign is never queued, only its children are
 		return ""
 	}
@@ -91,7 +91,7 @@ func (p *Pool) storeNew(ctx context.Context, create *record.Commit) error {
 		defer cancel()
 		err := p.shared.Store.Create(ctx, p.shared.Term.Term, *create)
 		if errors.Is(err, store.ErrExists) && !first { // an earlier try may have been stored
-			if there, readErr := p.shared.Store.Run(ctx, create.Run.ID); readErr == nil && there.CommitID == create.ID {
+			if stored, readErr := p.shared.Store.Run(ctx, create.Run.ID); readErr == nil && stored.CommitID == create.ID {
 				return nil
 			} else if readErr != nil && !errors.Is(readErr, store.ErrNotFound) {
 				return readErr

@@ -36,8 +36,8 @@ func dueTimes(times calendar.Times, since, now time.Time, most int) []time.Time 
 // decide starts the run for a due time, or returns a result that says why not. The run starts once even if the leader changes.
 //
 // If the next due time has also passed, the argument later contains it. Only the latest missed due time starts a run. The result is
-// nil if the due time has to wait. Then inTheWay is the blocking run, or "" after an error.
-func (s *Scheduler) decide(ctx context.Context, schedule *record.Schedule, at time.Time, later *time.Time) (result *record.ScheduleResult, inTheWay string, err error) {
+// nil if the due time has to wait. Then blockingRun is the blocking run, or "" after an error.
+func (s *Scheduler) decide(ctx context.Context, schedule *record.Schedule, at time.Time, later *time.Time) (result *record.ScheduleResult, blockingRun string, err error) {
 	caller := record.Caller{Name: "schedule/" + schedule.Name, Kind: record.CallerSchedule}
 	request := record.Request{Actor: caller.Actor(), AlsoBy: schedule.RequestedBy(), Caller: caller, Operation: "start-run",
 		Key: scheduleKey(schedule.Name, at), Digest: "schedule"}
@@ -47,8 +47,8 @@ func (s *Scheduler) decide(ctx context.Context, schedule *record.Schedule, at ti
 		var rejected *record.RejectedError
 		switch {
 		case errors.As(err, &rejected): // the cluster is busy
-			inTheWay, _ := rejected.Data["run"].(string)
-			return nil, inTheWay, nil
+			blockingRun, _ := rejected.Data["run"].(string)
+			return nil, blockingRun, nil
 		case err == nil:
 			result.DueTS, result.TS = at, s.Wall()
 			return &result, "", nil

@@ -332,14 +332,14 @@ func (s *Scheduler) fire(ctx context.Context, entry *scheduled) error {
 		if i+1 < len(due) {
 			next = &due[i+1]
 		}
-		result, inTheWay, err := s.decide(ctx, &decided, at, next)
+		result, blockingRun, err := s.decide(ctx, &decided, at, next)
 		if err != nil || ctx.Err() != nil {
 			return err
 		}
 		if result == nil {
-			later = &waiting{until: tryAgain(&schedule.Spec, times, at, s.Wall(), inTheWay), left: left}
-			if inTheWay != "" {
-				decided.WaitFor(record.ScheduleWait{DueTS: at, RunID: inTheWay})
+			later = &waiting{until: tryAgain(&schedule.Spec, times, at, s.Wall(), blockingRun), left: left}
+			if blockingRun != "" {
+				decided.WaitFor(record.ScheduleWait{DueTS: at, RunID: blockingRun})
 			}
 			break
 		}
@@ -358,9 +358,9 @@ func (s *Scheduler) fire(ctx context.Context, entry *scheduled) error {
 
 // tryAgain returns the time at which to retry an undecided due time. If a run is in the way, that is the end of start_within or the
 // next due time, whichever comes first. After an error, the delay is clockCheck.
-func tryAgain(spec *record.ScheduleSpec, times calendar.Times, due, now time.Time, inTheWay string) time.Time {
+func tryAgain(spec *record.ScheduleSpec, times calendar.Times, due, now time.Time, blockingRun string) time.Time {
 	until := due.Add(spec.Within() + time.Millisecond)
-	if inTheWay == "" {
+	if blockingRun == "" {
 		return now.Add(clockCheck)
 	}
 	if next, found := times.Next(due); found && next.Before(until) {

@@ -108,7 +108,7 @@ func (f *Fleet) FirstWait(req record.RunRequest, spec *playbook.Spec, known []re
 		_, effects, _ = engine.Apply(now, inputs)
 		inputs = nil
 	}
-	// Waiting for an effect, a gate or a sleep is part of the run's own work, and does not count.
+	// Waiting for a step's wait_for, a health check or a sleep is part of the run's own work, and does not count.
 	if wait := engine.Run().Waiting; wait != nil && wait.For != record.WaitEffect && wait.For != record.WaitGate && wait.For != record.WaitSleep {
 		return wait
 	}

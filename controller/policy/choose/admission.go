@@ -216,7 +216,7 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 	}
 	data := record.WaitData(record.Document{"max_unavailable": int64(why.limit), "nodes": int64(len(v.Nodes)), "out": int64(len(out))},
 		record.KeyCause.Is(record.CauseMaxUnavailable), record.KeyDefaultLimit.Is(v.StageSpec().MaxUnavailable == nil || why.siblings != nil), record.KeyNamed.Is(named))
-	if stopsNode(v.StageSpec().Steps, &why.node.Fact) || record.IsBuiltin(v.Run.Playbook.Name) { // nobody is advised to edit such a stage
+	if stopsNode(v.StageSpec().Steps, &why.node.Fact) || record.IsBuiltin(v.Run.Playbook.Name) { // suppresses the advice to set "health: none"
 		data["restarts"] = true
 	}
 	if why.siblings != nil {

@@ -9,7 +9,7 @@ import (
 func Concerns(caveat *record.Caveat, step *playbook.Step, fact *record.Node) bool {
 	effect, _ := EffectOf(step, fact)
 	status := fact.Status
-	if caveat.Code == record.CodeDataLoss && fact.SplitSide != nil { // a silent side of a split may still have writes of its own
+	if caveat.Code == record.CodeDataLoss && fact.SplitSide != nil { // in a split brain, even an unreachable node may have writes that the others lack
 		status = record.StatusUnknown
 	}
 	return caveat.AppliesTo(step.CaveatKind(), effect, status)

@@ -131,8 +131,9 @@ func Unbroken(r *ledger.Records) bool {
 	if r.Ended() {
 		return false
 	}
-	// A rollback does not wait for maintenance, so a hold that got in before one of its batches would leave that batch without it.
-	// If a node is already held, nothing more is lost. The rollback may then wait for hours, and must not block the hold for a repair.
+	// A rollback does not wait for maintenance, so a hold that got in before one of its batches would make that batch run outside
+	// maintenance. If a node is already held, a second hold makes this no worse. The rollback may then wait for hours, and must not block
+	// the hold for a repair.
 	rollsBack := r.Pass.Kind == record.PassRollback || rollbackPending(r)
 	needsMaintenance := r.Spec.Maintenance != nil && (r.BatchOpen() || rollsBack && !anyHold(r))
 	together := r.Stage() != nil && r.Together() != nil && (r.LaterTogether() || r.Stage().Batch > 0)
@@ -223,7 +224,7 @@ func ElectionOfHold(v *View, n *ledger.Node) *record.Wait {
 	}
 	for _, h := range v.Holds {
 		held := v.Node(h.Node)
-		handsOver := held != nil && held.Fact.Role == record.RolePrimary && !held.Fact.HasDowntime() // with downtime, it stops in place
+		handsOver := held != nil && held.Fact.Role == record.RolePrimary && !held.Fact.HasDowntime() // a primary that announces downtime stops without a hand-over
 		if handsOver && h.Is(record.HoldWaiting) && !h.HandedOver {
 			return HeldWait(v.Records, v.Group(n.LastEntry().Group), []string{h.Node}, map[string]reservation.Holder{h.Node: {RunID: h.RunID}})
 		}

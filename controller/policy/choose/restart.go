@@ -128,8 +128,8 @@ func watchTime(r *ledger.Records, n *ledger.Node) time.Duration {
 	if !Changed(n) && !TraitsOf(r).ExternalWork {
 		return 0
 	}
-	learned := time.Duration(r.Stage().DelayMS) * time.Millisecond * 3 / 2
-	return max(Settle(r, n), min(learned, r.StageSpec().Health.Timeout*3/4))
+	expectedDelay := time.Duration(r.Stage().DelayMS) * time.Millisecond * 3 / 2
+	return max(Settle(r, n), min(expectedDelay, r.StageSpec().Health.Timeout*3/4))
 }
 
 // leastWatchTime returns how long a node must have been healthy to pass when the health check times out. A node with at most one

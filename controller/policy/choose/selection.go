@@ -277,7 +277,7 @@ func (s *selection) take(ordered []candidate) []candidate {
 		if skipped != nil && serves(c.node) && !c.node.Healthy() && !c.node.Fact.NeverHealthy {
 			continue // the node is not down, so it must not overtake the skipped node
 		}
-		if len(inBatch.otherCopies(s.view, c.node)) == 0 && a.admit(c.node) == nil { // no override lifts the first condition
+		if len(inBatch.otherCopies(s.view, c.node)) == 0 && a.admit(c.node) == nil { // no override lifts the check of otherCopies
 			taken = append(taken, c)
 			inBatch.add(s.view, c.node)
 		} else if skipped == nil {

@@ -203,7 +203,7 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 		wait = why.wait(v, g, s.locked)
 	case v.Step(n).HandsOver() && caveat == nil && obstacle == nil:
 		return nil
-	case v.Step(n).HandsOver() && caveat == nil, obstacle != nil && n.Fact.Status == record.StatusUnreachable: // silence must not hide other work
+	case v.Step(n).HandsOver() && caveat == nil, obstacle != nil && n.Fact.Status == record.StatusUnreachable: // show other work even if the agent is unreachable
 		wait = *obstacle
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)

@@ -256,7 +256,7 @@ func (l *Ledger) ReplaceEnd(n *Node, state record.NodeState, err *record.Error) 
 // AddNode makes the record of a node that has appeared. The caller gives it its first state.
 func (l *nodeWriter) AddNode(fact *record.Node) *Node {
 	n := &Node{Fact: *fact, index: len(l.Nodes), RunNode: record.RunNode{RunID: l.Run.ID, Cluster: l.Run.Cluster, Node: fact.NodeID}}
-	n.UnwellAtStart = l.Spec.FinalCheck > 0 && l.Run.StartTS != nil // the node was not there at the start
+	n.UnwellAtStart = l.Spec.FinalCheck > 0 && l.Run.StartTS != nil // the node has joined after the run began
 	at, _ := slices.BinarySearchFunc(l.Nodes, n, CompareNodes)
 	l.Nodes, l.byID[n.ID()] = slices.Insert(l.Nodes, at, n), n
 	l.SetMember(n, true)
