@@ -36,14 +36,14 @@ func withPID(health, file string, replacements ...string) string {
 	return "health:\n  start_id: pid.text\n" + strings.NewReplacer(append(replacements, "readings:", "readings:\n    pid: {file: "+file+"}")...).Replace(health)
 }
 
-// slowly is the time limit for servers that take long to start on a busy machine.
-const slowly = 15 * time.Minute
+// slowStartTimeout is the time limit for servers that take long to start on a busy machine.
+const slowStartTimeout = 15 * time.Minute
 
-// judgeReadings kills one of three servers, and demands that the others object to a stop. It then restarts the cluster with a batch
-// that is too large, and demands one node at a time and no lost write.
+// judgeReadings kills one of three servers, and checks that the others report unsafe_to_stop. It then restarts the cluster with a batch
+// that is too large, and checks that only one node stops at a time and that no write is lost.
 func judgeReadings(l *drivertest.Lab, c drivertest.Cluster, unsafeToStop string) {
 	f := l.Attach()
-	f.Timeout = wait.Within(slowly)
+	f.Timeout = wait.Within(slowStartTimeout)
 	defer f.ShowIfFailed()
 	f.AwaitHealthy()
 	writer := drivertest.StartWriter(c, 200*time.Millisecond)
@@ -83,7 +83,7 @@ func judgeReadings(l *drivertest.Lab, c drivertest.Cluster, unsafeToStop string)
 
 // awaitLog waits until a starting server has logged a text.
 func awaitLog(l *drivertest.Lab, s *drivertest.Server, text string) {
-	wait.Within(slowly).Until(l, s.Name+" has started", func() bool {
+	wait.Within(slowStartTimeout).Until(l, s.Name+" has started", func() bool {
 		if !s.Running() {
 			l.Fatalf("want %s to start; it has ended", s.Name)
 		}

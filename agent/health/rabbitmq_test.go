@@ -68,7 +68,7 @@ func TestRabbitMQIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 	l, b := drivertest.NewLab(t), &brokers{}
 	mapper := strconv.Itoa(l.Port())
 	l.Server(&drivertest.Server{Name: "epmd", Command: []string{home + "/bin/epmd", "-address", "127.0.0.1", "-port", mapper}})
-	l.Servers = nil // epmd is no member
+	l.Servers = nil // epmd is not a member of the cluster
 	for id := 1; id <= 3; id++ {
 		name, port := fmt.Sprint("rabbit-", id), l.Port()
 		b.addresses = append(b.addresses, fmt.Sprint("127.0.0.1:", port))

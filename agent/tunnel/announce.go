@@ -80,16 +80,16 @@ func (h *Hub) announceAll(due <-chan struct{}) {
 		tunnels := slices.Collect(maps.Values(h.tunnels))
 		h.mu.Unlock()
 		news := h.announcement()
-		var telling errgroup.Group
-		telling.SetLimit(maxConcurrentAnnouncements)
+		var senders errgroup.Group
+		senders.SetLimit(maxConcurrentAnnouncements)
 		for _, t := range tunnels {
-			telling.Go(func() error {
+			senders.Go(func() error {
 				ctx, cancel := context.WithTimeout(h.life, time.Second)
 				defer cancel()
 				t.exchange(ctx, &message{Method: http.MethodPost, Path: pathReplicas, body: news})
 				return nil
 			})
 		}
-		_ = telling.Wait() // the goroutines return no errors
+		_ = senders.Wait() // the goroutines return no errors
 	}
 }

@@ -46,7 +46,7 @@ func (h *Hub) Departed(instance string) (gone, overdue bool) {
 	d := &h.departures
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.movedBy[instance].IsZero() { // it left before this process started, so its agents may have had nowhere to go
+	if d.movedBy[instance].IsZero() { // the replica left before this process started, so its agents may have had no replica to reconnect to
 		d.movedBy[instance] = time.Now().Add(returnTime)
 	}
 	return true, time.Now().After(d.movedBy[instance])

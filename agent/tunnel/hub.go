@@ -143,13 +143,13 @@ func (h *Hub) Run(ctx context.Context) {
 	h.start(func() { h.announceAll(announce) })
 	ticker := time.NewTicker(h.config.CutOffTimeout / 10)
 	defer ticker.Stop()
-	var told lastAnnouncement
+	var announced lastAnnouncement
 	for ctx.Err() == nil {
 		replicas := h.config.Replicas()
 		h.noteMembers(replicas)
 		h.keepLinks(replicas)
 		h.checkLeaderPings(replicas)
-		outdated := told.outdated(h, replicas)
+		outdated := announced.outdated(h, replicas)
 		if outdated {
 			select {
 			case announce <- struct{}{}:

@@ -106,7 +106,7 @@ func (r *Reaper) Orphans() []Orphan {
 	defer r.mu.Unlock()
 	all, err := processes()
 	if err != nil {
-		return nil // the failures alone would suggest that nothing runs
+		return nil // returning only r.failed would suggest that no orphan is still running
 	}
 	orphans := slices.Clone(r.failed)
 	for _, s := range all {

@@ -76,7 +76,7 @@ func movesLonely(f driver.Facts) bool {
 	return len(f.OtherWork()) == 1 && f.OtherWork()[0].Cause == "a reassignment is moving lonely-0"
 }
 
-func objects(texts ...string) func(driver.Facts) bool {
+func isUnsafe(texts ...string) func(driver.Facts) bool {
 	return func(f driver.Facts) bool {
 		return !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(f.UnsafeToStop(), text) })
 	}
@@ -117,7 +117,7 @@ func TestABrokerIsJudgedByItsPartitionsAndTheQuorum(t *testing.T) {
 	t.Log("a node without an agent is down, and returns")
 	before := l.await(third, "it may stop", free)
 	l.Must(l.Servers[2].Stop())
-	l.await(first, "it objects", objects("waiting for node 3", "2 of 3 voters"))
+	l.await(first, "it objects", isUnsafe("waiting for node 3", "2 of 3 voters"))
 	for id, want := range map[int]string{1: `"status": "HEALTHY"`, 3: "its controller is down"} {
 		l.until("the script probe agrees", func(context.Context) error {
 			if printed := l.probe(id); !strings.Contains(printed, want) || !strings.Contains(printed, `"numbers-0"`) {

@@ -46,7 +46,7 @@ type lab struct {
 	*drivertest.Lab
 	version              string
 	brokers, controllers []string // the listener addresses by node; empty if the node lacks that role
-	tls                  bool     // off in most tests, because a young JVM encrypts slowly
+	tls                  bool     // off in most tests, because a JVM encrypts slowly until it has warmed up
 	spareDisk            bool     // gives each node a second log directory, NAME-spare
 	racks                []string // by node; may be nil
 	client               *kgo.Client

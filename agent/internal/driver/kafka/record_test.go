@@ -53,7 +53,7 @@ func TestRecordAnswers(t *testing.T) {
 	lift := l.Lag(l.Servers[2])
 	writer := drivertest.StartWriter(l, 500*time.Millisecond)
 	l.record("out-of-sync", third, func(f driver.Facts) bool { return strings.Contains(f.Reason, "not an in-sync replica") })
-	l.record("other-out-of-sync", first, objects("waiting for node 3"))
+	l.record("other-out-of-sync", first, isUnsafe("waiting for node 3"))
 	writer.Stop()
 
 	l.addTopic("lonely", 1, 1, 1)
@@ -63,14 +63,14 @@ func TestRecordAnswers(t *testing.T) {
 
 	l.Servers[2].Kill()
 	l.moveLonely(1, 3)
-	l.record("reassignment", first, func(f driver.Facts) bool { return objects("waiting for node 3")(f) && movesLonely(f) })
+	l.record("reassignment", first, func(f driver.Facts) bool { return isUnsafe("waiting for node 3")(f) && movesLonely(f) })
 	_, err := l.admin.DeleteTopic(t.Context(), "lonely")
 	l.Must(err)
 
 	l.Servers[3].Kill()
 	l.record("broker-and-voter-down", first, func(f driver.Facts) bool {
-		return objects("waiting for node 3", "node 4")(f) && f.Status == wire.StatusHealthy && f.Cause(driver.Offline) == ""
+		return isUnsafe("waiting for node 3", "node 4")(f) && f.Status == wire.StatusHealthy && f.Cause(driver.Offline) == ""
 	})
 	l.Servers[1].Kill()
-	l.record("no-quorum", first, objects("no active controller"))
+	l.record("no-quorum", first, isUnsafe("no active controller"))
 }

@@ -82,7 +82,7 @@ func free(f driver.Facts) bool { return f.Status == wire.StatusHealthy && f.Unsa
 
 func leading(f driver.Facts) bool { return free(f) && f.Role == record.RolePrimary }
 
-func objects(text string) func(driver.Facts) bool {
+func isUnsafe(text string) func(driver.Facts) bool {
 	return func(f driver.Facts) bool { return strings.Contains(f.UnsafeToStop(), text) }
 }
 
@@ -100,8 +100,8 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 
 	lift := l.Lag(sick)
 	l.Must(l.Write(t.Context(), 1))
-	l.await(d, "it objects while another lags", objects("majority writes need 2 members, and these members are not ready: "+l.address(sick)))
-	l.await(primary, "the primary objects too", objects(l.address(sick)))
+	l.await(d, "it objects while another lags", isUnsafe("majority writes need 2 members, and these members are not ready: "+l.address(sick)))
+	l.await(primary, "the primary objects too", isUnsafe(l.address(sick)))
 	if err := primary.HandOver(t.Context(), statustest.Notes{}); err == nil || !strings.Contains(err.Error(), l.address(sick)) {
 		t.Errorf("want no hand-over while the only electable member lags; got %v", err)
 	}
@@ -109,7 +109,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	l.await(d, "it may stop", free)
 
 	thaw := sick.Freeze()
-	if f := l.await(d, "it objects while another hangs", objects("needs 2 votes")); f.Status != wire.StatusHealthy {
+	if f := l.await(d, "it objects while another hangs", isUnsafe("needs 2 votes")); f.Status != wire.StatusHealthy {
 		t.Errorf("want it HEALTHY all the same; got %+v", f)
 	}
 	thaw()
@@ -122,7 +122,7 @@ func TestAMemberWithoutAnAgentCountsForTheMajority(t *testing.T) {
 	if _, err := ownOfSick.Status(ctx); err == nil || ctx.Err() != nil {
 		t.Errorf("want an error without waiting; got %v", err)
 	}
-	l.await(d, "it objects while another is down", objects("connection refused"))
+	l.await(d, "it objects while another is down", isUnsafe("connection refused"))
 	l.Must(sick.Start())
 	l.await(ownOfSick, "it is healthy", free)
 	l.await(d, "it may stop", free)
@@ -231,7 +231,7 @@ func TestAnInitialSyncHoldsBothSides(t *testing.T) {
 	}
 	reconfigure(100, bson.M{"_id": 0, "host": l.addresses[0]}, bson.M{"_id": 1, "host": l.addresses[1], "votes": 0, "priority": 0})
 	l.await(d, "it is joining", func(f driver.Facts) bool { return f.Status == wire.StatusJoining && f.UnsafeToStop() != "" })
-	l.await(source, "its source objects", objects("is copying its data from this member"))
+	l.await(source, "its source objects", isUnsafe("is copying its data from this member"))
 	l.do(joining, nil, "configureFailPoint", "initialSyncHangBeforeCopyingDatabases", bson.M{"mode": "off"})
 	l.await(d, "it has joined", free)
 	l.await(source, "its source may stop", free)

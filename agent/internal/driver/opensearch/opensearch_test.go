@@ -54,7 +54,7 @@ func TestOpenSearchFaultsAreSeenAndLoseNothing(t *testing.T) {
 			return (&lab{Lab: in, version: version, secured: version == two}).start(both, both, both)
 		}
 	}
-	everywhere := func(in *drivertest.Lab) drivertest.Direct { // the judge's clients cannot tell that only some shards are down
+	everywhere := func(in *drivertest.Lab) drivertest.Direct { // the test's clients cannot tell that only some shards are down
 		l := start(three)(in).(*lab)
 		l.do("PUT", "/numbers/_settings", `{"number_of_replicas": 2}`)
 		l.awaitGreen("numbers")
@@ -98,12 +98,12 @@ func restart(f *drivertest.Fleet, args ...string) (run record.Run) {
 	return run
 }
 
-func awaitObjection(f *drivertest.Fleet, s *drivertest.Server, text string) {
+func awaitUnsafe(f *drivertest.Fleet, s *drivertest.Server, text string) {
 	f.T.Helper()
 	f.AwaitNode(s, "objects with "+text, func(n record.Node) bool { return strings.Contains(n.UnsafeToStop, text) })
 }
 
-// followLasting follows the advice for a node's lasting obstacle, and waits for the obstacle's end.
+// followLasting follows the advice for an obstacle that needs an operator (Upkeep.Lasting), and waits until the obstacle is gone.
 func followLasting(f *drivertest.Fleet, s *drivertest.Server, pattern string, follow func(parts []string)) {
 	f.T.Helper()
 	advice := drivertest.Advice{Pattern: pattern, Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) { follow(parts) }}
@@ -132,7 +132,7 @@ func TestAllocationIsRestoredIfANodeNeverReturnsUnlessAPersonHasChangedIt(t *tes
 	}
 	l.set("persistent", enableKey, `"none"`)
 	f.Do("node", "release", "os-2")
-	awaitObjection(f, l.Servers[2], "somebody has set the persistent "+enableKey+" to none")
+	awaitUnsafe(f, l.Servers[2], "somebody has set the persistent "+enableKey+" to none")
 	f.Follow(drivertest.Advice{Pattern: `somebody has set the (\w+) (\S+) to none[;.]? [Ss]et it to (\w+)`,
 		Follow: func(_ *drivertest.Fleet, _ drivertest.Cluster, parts []string) { l.set(parts[0], parts[1], parts[2]) }}, nil, "node", "get", "os-3")
 	f.AwaitNode(l.Servers[2], "is safe to stop", func(n record.Node) bool { return n.UnsafeToStop == "" })
@@ -179,7 +179,7 @@ func TestAYellowClusterIsUpgradedInOrderButALastCopyIsKept(t *testing.T) {
 	f, first := l.Attach(), l.Servers[3]
 	defer f.ShowIfFailed()
 	f.AwaitHealthy()
-	awaitObjection(f, first, "last started copy of stuck[0]")
+	awaitUnsafe(f, first, "last started copy of stuck[0]")
 	manager, stopped := f.AwaitPrimaries(l)[0], make(chan string, 4)
 	for _, s := range l.Servers {
 		s.Command = l.command(s.Name, three)
@@ -293,7 +293,7 @@ func TestAPlanNamesAFullDiskAndAnArchivedSettingAndTheirCuresWork(t *testing.T) 
 
 			const disk = "cluster.routing.allocation.disk."
 			l.set("persistent", disk+"threshold_enabled", `true, "`+disk+`watermark.low": "1pb", "`+disk+`watermark.high": "2b", "`+disk+`watermark.flood_stage": "1b"`)
-			awaitObjection(f, s, "above the low watermark")
+			awaitUnsafe(f, s, "above the low watermark")
 			wait.ForText(t, "above the low watermark", plan)
 			l.awaitGreen("numbers")
 			l.Must(errors.Join(s.Stop(), s.Start()))

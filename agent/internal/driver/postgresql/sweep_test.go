@@ -121,7 +121,7 @@ func (s *sweep) ask() (record.StartReport, driver.Settings) {
 	return report.StartReport, snapshot.Settings
 }
 
-// onlyNewFiles matches the doubts about files that only a starting server reads.
+// onlyNewFiles matches the reasons in NotChecked about files that only a starting server reads.
 var onlyNewFiles = regexp.MustCompile(`^([^;]*(the files for the new|the new hba_file)[^;]*;?)*$`)
 
 // restartWith replaces the swept lines, and compares the prediction with a restart. It returns the names of the changed settings.

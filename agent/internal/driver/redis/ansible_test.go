@@ -131,9 +131,9 @@ func (p plays) wantHeld(want ...string) {
 // free runs the first release command in a play's output, and checks that no hold is left.
 func (p plays) free(printed string) {
 	p.T.Helper()
-	cure := exec.Command("sh", "-c", regexp.MustCompile(`(?m)repliagent release .*\.yaml$`).FindString(printed))
-	cure.Env = p.env
-	if printed, err := cure.CombinedOutput(); err != nil {
+	release := exec.Command("sh", "-c", regexp.MustCompile(`(?m)repliagent release .*\.yaml$`).FindString(printed))
+	release.Env = p.env
+	if printed, err := release.CombinedOutput(); err != nil {
 		p.T.Fatalf("want the printed command to free the node; got %v: %s", err, printed)
 	}
 	p.wantHeld()

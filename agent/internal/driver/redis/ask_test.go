@@ -12,7 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
-// justFailedOver answers for the server at its address, or for a Sentinel that has yet to learn the run IDs. The old primary hangs.
+// justFailedOver answers for the server at its address, or for a Sentinel that does not know the run IDs yet. The old primary hangs.
 type justFailedOver struct {
 	renames
 	address string

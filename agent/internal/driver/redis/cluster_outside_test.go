@@ -137,7 +137,7 @@ func TestAPrimaryThatMissesTheResultOfItsFailoverStaysPaused(t *testing.T) {
 	}
 	d := l.driver(0)
 	l.driver(3).Await("is healthy", statustest.Free)
-	// The successor asks for votes, and hangs before it gets them. Nobody can tell that from a successor that has won.
+	// The successor asks for votes, and hangs before it gets them. From outside, it looks like a successor that has won the election.
 	thawVoters := []func(){l.servers[1].Freeze(), l.servers[2].Freeze()}
 	ended := make(chan error, 1)
 	go func() { ended <- d.HandOver(ctx, notes) }()
@@ -163,7 +163,7 @@ func TestTheDriverNamesWhyAServerRefusesWrites(t *testing.T) {
 	for _, program := range []string{testenv.Redis(t), testenv.Program(t, "valkey", "valkey-server")} {
 		l := replicated(drivertest.NewLab(t), program, "", "", "")
 		d := l.driver(0)
-		expect := func(cause, cure string) {
+		expect := func(cause, fix string) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			wrote := make(chan error, 1)
@@ -174,7 +174,7 @@ func TestTheDriverNamesWhyAServerRefusesWrites(t *testing.T) {
 			if <-wrote == nil {
 				t.Errorf("want no write with the cause %s", cause)
 			}
-			l.do(0, cure)
+			l.do(0, fix)
 			d.Await("takes writes", func(f driver.Facts) bool { return f.Writes.Is(record.WritesUp) })
 			l.Must(l.Write(t.Context(), 1))
 		}

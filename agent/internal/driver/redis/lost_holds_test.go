@@ -92,16 +92,16 @@ func (b balanced) holder() (holder *programs.Process, work string) {
 
 var printedCure = regexp.MustCompile(`run: replictl (node release \S+ -c test|run resolve \S+ \S+ FAILED --reason WHY)`)
 
-// cure waits until three programs suggest the same recovery command, and returns the command's arguments. The programs are the
+// advisedFix waits until three programs suggest the same recovery command, and returns the command's arguments. The programs are the
 // holder, "replictl doctor", and a caller that wants to hold another node.
-func (b balanced) cure(holder *programs.Process) (cure string) {
+func (b balanced) advisedFix(holder *programs.Process) (fix string) {
 	b.T.Helper()
 	replictl := func(args ...string) string {
 		printed := b.Try("", nil, args...)
 		return printed.Stdout + printed.Stderr
 	}
 	b.Timeout.For(b.T, "everybody prints the same command", func() error {
-		cure = ""
+		fix = ""
 		for _, ask := range []func() string{
 			holder.LogTail,
 			func() string { return replictl("doctor") },
@@ -109,14 +109,14 @@ func (b balanced) cure(holder *programs.Process) (cure string) {
 		} {
 			printed := ask()
 			found := printedCure.FindStringSubmatch(strings.Join(strings.Fields(printed), " "))
-			if found == nil || cure != "" && found[1] != cure {
-				return fmt.Errorf("after %q comes: %s", cure, printed)
+			if found == nil || fix != "" && found[1] != fix {
+				return fmt.Errorf("after %q comes: %s", fix, printed)
 			}
-			cure = found[1]
+			fix = found[1]
 		}
 		return nil
 	})
-	return cure
+	return fix
 }
 
 // awaitReturn waits until no hold is open any more, and checks that redis-2 is back in the balancer and that another node may leave.
@@ -147,14 +147,14 @@ func TestAHoldThatALostJournalStrandsEndsByThePrintedCommand(t *testing.T) {
 		b.loseData()
 		b.Must(os.Remove(b.stall))
 		b.Must(os.Remove(work))
-		cure, calls := b.cure(holder), "out out in" // the holder continues, and before_stop runs again
+		fix, calls := b.advisedFix(holder), "out out in" // the holder continues, and before_stop runs again
 		if givesUp {
 			b.Must(holder.Cmd.Process.Signal(syscall.SIGINT))
 			b.awaitPrinted(holder, "interrupted")
-			says(b.Fleet, 1, "node release redis-2", cure)
-			cure, calls = b.cure(holder), "out in"
+			says(b.Fleet, 1, "node release redis-2", fix)
+			fix, calls = b.advisedFix(holder), "out in"
 		}
-		says(b.Fleet, 0, cure)
+		says(b.Fleet, 0, fix)
 		b.awaitReturn(calls)
 	}
 }
@@ -187,12 +187,12 @@ func TestAHoldThatTheStoreHasLostEndsByThePrintedCommand(t *testing.T) {
 		holder, work := b.holder()
 		b.awaitPrinted(holder, "working")
 		lose()
-		cure := b.cure(holder)
+		fix := b.advisedFix(holder)
 		b.Must(os.Remove(work))
 		b.awaitPrinted(holder, "may still be held")
-		says(b.Fleet, 1, "node release redis-2 --holder another", cure)
+		says(b.Fleet, 1, "node release redis-2 --holder another", fix)
 		b.wantCalls("out")
-		says(b.Fleet, 0, cure, "is healthy")
+		says(b.Fleet, 0, fix, "is healthy")
 		b.awaitReturn("out in")
 	}
 }

@@ -73,7 +73,7 @@ func TestAHandOverWaitsForAnUnannouncedReplica(t *testing.T) {
 	}
 }
 
-// advisedCommand returns the command that the driver's objection to a stop tells the operator to run in the given place.
+// advisedCommand returns the command that the driver's UnsafeToStop tells the operator to run in the given place.
 func advisedCommand(t *testing.T, d statustest.Watcher, where string) (command string) {
 	pattern := regexp.MustCompile(`run (.*?) ` + where)
 	d.Await("advises a command", func(f driver.Facts) bool {
@@ -128,7 +128,7 @@ func TestAHandOverWaitsForASuccessorThatWouldRefuseWrites(t *testing.T) {
 	l.Must(l.WriteOn(t.Context(), l.servers[1], 1))
 }
 
-// wantGoneLater checks that a dead member needs no person yet, and would need one if the servers' timers were an hour further.
+// wantGoneLater checks that a dead member needs no operator yet, but would need one after another hour.
 func wantGoneLater(t *testing.T, d statustest.Watcher, pattern string) {
 	t.Helper()
 	r := d.Driver.(*redis)

@@ -55,8 +55,8 @@ func (l *lab) moveSlots() (end func()) {
 	return cancel
 }
 
-// A run waits for each danger. The agent that reports it is restarted, and later stays dead for a while. That happens as soon as the
-// run waits, and once more when the danger is old.
+// A run waits for a split brain, a dump or a resharding to end. The agent that reports the problem is restarted, and later stays dead
+// for a while. Both faults happen as soon as the run waits, and again after the problem has lasted for some time.
 func TestADangerOutlastsItsAgent(t *testing.T) {
 	t.Parallel()
 	plain := func(in *drivertest.Lab) *lab {

@@ -76,7 +76,7 @@ func (s *single) removeSettings() {
 func (s *single) await() {
 	wait.For(s, "the server answers", func() error { return s.client.DBSize(s.Context()).Err() })
 	s.checkStatus()
-	// The kernel's times are coarse, so the driver takes an edit in the first moment of a process for one before its start.
+	// The kernel's timestamps are coarse, so the driver would treat an edit just after the server's start as older than that start.
 	own, err := readInfo(s.Context(), s.client)
 	s.Must(err)
 	time.Sleep(time.Until(machine.StartedExactly(own.pid()).Add(2 * clockStep)))
@@ -196,7 +196,7 @@ func (s *single) otherValue(name, now string) (value string, atRunTime bool) {
 
 func TestTheSweepOfSettings(t *testing.T) {
 	t.Parallel()
-	// These settings would take the server away from the test, or need more than a value. Whole runs cover replicaof.
+	// These settings would cut the test off from the server, or need further setup. Whole runs cover replicaof.
 	skipped := strings.Fields("daemonize unixsocket unixsocketgroup replicaof slaveof cluster-enabled aclfile tls-port tls-cluster tls-replication " +
 		"rdma-port rdma-bind mptcp repl-mptcp activedefrag watchdog-period")
 	eachProgram(t, func(t *testing.T, program string) {

@@ -218,7 +218,7 @@ func (p planner) excludeObsoleters(ctx context.Context, removal *removalError, a
 	}
 	for _, name := range names {
 		args = append(args, "--exclude="+name)
-		if p.Action != nil { // a count has no action
+		if p.Action != nil { // nil while the agent only counts the pending updates
 			p.Action.WarnOf(fmt.Errorf("the update of %s is left out, because it would remove %s; %w", name, removal.name,
 				advice.New("to accept that, install it by hand")))
 		}

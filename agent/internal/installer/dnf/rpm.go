@@ -151,7 +151,7 @@ func (d *Dnf) ownerOf(ctx context.Context, paths ...string) (string, error) {
 			return name, nil
 		}
 	}
-	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == len(paths) { // rpm counts the files without an owner
+	if exit := new(exec.ExitError); errors.As(err, &exit) && exit.ExitCode() == len(paths) { // rpm's exit code is the number of files that no package owns
 		return "", nil
 	}
 	return "", cmp.Or(ctx.Err(), err)
