@@ -94,6 +94,9 @@ func (p *Prediction) judgeConflicts() {
 	if most := p.next.number("max_connections"); most > 0 && most <= reserved {
 		conflict("max_connections", fmt.Sprintf("%d connections are reserved", reserved))
 	}
+	if value, changes := p.Next("huge_pages"); changes && value == "on" {
+		p.AddNotChecked("only a start shows whether the machine has enough huge pages for huge_pages on")
+	}
 	untested := []string{"shared_preload_libraries", "data_directory"}
 	if p.next["ssl"] == "on" {
 		untested = append(untested, "ssl", "ssl_cert_file", "ssl_key_file", "ssl_ca_file")
