@@ -23,7 +23,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
 // Config is the configuration of a Datastore.
@@ -100,19 +99,10 @@ func New(c Config) (*Datastore, error) {
 
 // kindOf returns the driver that the config file names, and validates the file for that driver.
 func kindOf(file *config.Datastore) (driver.Kind, error) {
-	var names []string
-	for _, kind := range kinds {
-		names = append(names, kind.Name)
+	kind, err := kindNamed(file.Driver)
+	if err != nil {
+		return kind, err
 	}
-	at := slices.Index(names, file.Driver)
-	if at < 0 {
-		hint := ""
-		if meant := spelling.Nearest(file.Driver, names); meant != "" {
-			hint = "; did you mean " + meant + "?"
-		}
-		return driver.Kind{}, fmt.Errorf("datastore.driver: must be one of %s, not %q%s", strings.Join(names, ", "), file.Driver, hint)
-	}
-	kind := kinds[at]
 	var problems []error
 	if kind.Address != "" && file.Address == "" {
 		problems = append(problems, fmt.Errorf("datastore.address: is required; write for example address: %s", kind.Address))

@@ -1,6 +1,10 @@
 package datastore
 
 import (
+	"fmt"
+	"slices"
+	"strings"
+
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/etcd"
 	"github.com/replicante-io/playbooks/agent/internal/driver/kafka"
@@ -11,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver/postgresql"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/driver/service"
+	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
 // kinds lists the drivers.
@@ -24,6 +29,28 @@ var kinds = []driver.Kind{
 	postgresql.Kind,
 	redis.Kind,
 	service.Kind,
+}
+
+func kindNamed(name string) (driver.Kind, error) {
+	var names []string
+	for _, kind := range kinds {
+		names = append(names, kind.Name)
+	}
+	at := slices.Index(names, name)
+	if at < 0 {
+		hint := ""
+		if meant := spelling.Nearest(name, names); meant != "" {
+			hint = "; did you mean " + meant + "?"
+		}
+		return driver.Kind{}, fmt.Errorf("datastore.driver: must be one of %s, not %q%s", strings.Join(names, ", "), name, hint)
+	}
+	return kinds[at], nil
+}
+
+// CheckDriver returns an error if no driver has this name.
+func CheckDriver(name string) error {
+	_, err := kindNamed(name)
+	return err
 }
 
 // Try returns these errors only for the Redis driver.

@@ -13,6 +13,8 @@ func TestInspectCannotTellAfterAWrongCommandLine(t *testing.T) {
 		"hunter2":            "takes no arguments",
 		"--password hunter2": "unknown flag",
 		"--driver redis --address /nowhere --tls-verify no": "--tls-verify: must be full or ca",
+		"--driver postgres":                         "did you mean postgresql",
+		"--address 6379":                            "must be HOST:PORT",
 		"-o yaml":                                   "text or json",
 		"--driver service":                          "UNKNOWN: --driver must name",
 		"--driver rediss --address /nowhere":        "did you mean redis",

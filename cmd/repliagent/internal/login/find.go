@@ -35,7 +35,13 @@ func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (socket
 	if filepath.IsAbs(store.Address) {
 		return "", errors.New("give --driver too, because --address names a socket")
 	}
-	_, port, _ := net.SplitHostPort(store.Address)
+	if err := datastore.CheckDriver(store.Driver); store.Driver != "" && err != nil {
+		return "", err
+	}
+	_, port, err := net.SplitHostPort(store.Address)
+	if store.Address != "" && err != nil {
+		return "", errors.New("--address must be HOST:PORT, such as 127.0.0.1:6379, or the path of a socket")
+	}
 	number, _ := strconv.ParseUint(port, 10, 16)
 	found = slices.DeleteFunc(found, func(f datastore.Found) bool {
 		return cmp.Or(store.Driver, f.Driver) != f.Driver || store.Address != "" && !slices.Contains(f.Ports, uint16(number))

@@ -92,7 +92,7 @@ func (d *Dialog) LogIn(ctx context.Context) (datastore.Trial, error) {
 			if errors.Is(err, datastore.ErrSentinel) {
 				flags = "--sentinel-user and --sentinel-password-file"
 			}
-			return trial, fmt.Errorf("%s\nGive a login that works, with %s. %s", withoutHint(err), flags, d.rightsText(rights))
+			return trial, fmt.Errorf("%s\nIf the login is the cause, give another with %s. %s", withoutHint(err), flags, d.rightsText(rights))
 		default:
 			d.Say("%s", withoutHint(err))
 			if logins == 0 {
