@@ -38,12 +38,12 @@ func (was savedState) withoutChanged(ctx context.Context, own *server, notes dri
 func (was savedState) dropClientChanges(own *server, all variables, stopped bool) (_ savedState, left []string) {
 	byClient := map[string]bool{}
 	for name, v := range all {
-		if v.origin == fromSQL && all["init_file"].value == "" { // the statements of that file look like a client's
+		if v.origin == fromSQL && all["init_file"].value == "" { // the statements in init_file look like a client's
 			byClient[newWords.Replace(name)] = true
 		}
 	}
 	fenced := was.plan(own) == restoreWrites && own.isReadOnly() && (byClient[readOnly] || byClient[superReadOnly])
-	opened := byClient[readOnly] && !own.isReadOnly() // turning superReadOnly on would undo that too
+	opened := byClient[readOnly] && !own.isReadOnly() // turning superReadOnly on would also turn readOnly on again
 	was.On = slices.DeleteFunc(slices.Clone(was.On), func(guard string) bool {
 		changed := was.valueToRestore(guard, own) != "" && (byClient[guard] || guard == superReadOnly && opened)
 		if changed {

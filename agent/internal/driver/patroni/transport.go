@@ -84,7 +84,7 @@ func (t *transport) exchange(conn net.Conn, address string, request *http.Reques
 		defer secure.Close()
 		err := secure.Handshake()
 		state := secure.ConnectionState()
-		earlier.classic.Store(err == nil && state.DidResume && slices.Contains(classicCurves, state.CurveID)) // a restarted member gets a new offer
+		earlier.classic.Store(err == nil && state.DidResume && slices.Contains(classicCurves, state.CurveID)) // a restarted member is offered all curves again
 		if err != nil {
 			return nil, err
 		}

@@ -190,7 +190,7 @@ func (c *cluster) externalClients() (names []string) {
 	members, streams := slices.Concat(c.Members, c.vanished), c.self.status.Streams
 	for _, to := range streams {
 		known := slices.ContainsFunc(members, func(m *member) bool { return m.Name == to.Name })
-		backup := slices.ContainsFunc(streams, func(s stream) bool { return s.Name == to.Name && s.State == "backup" }) // it has a second stream for WAL
+		backup := slices.ContainsFunc(streams, func(s stream) bool { return s.Name == to.Name && s.State == "backup" }) // a base backup has a second stream for WAL
 		if !known && !backup && to.State != "startup" {
 			names = append(names, cmp.Or(to.Name, "a client without a name")+" ("+cmp.Or(to.Host, "local")+")")
 		}

@@ -36,7 +36,7 @@ func (s *Server) files() (found []string) {
 		for _, path := range matches {
 			add(data, path)
 		}
-		text, _, _ := machine.ReadFile(found[i]) // the server judges its files, so the agent need not be able to read them
+		text, _, _ := machine.ReadFile(found[i]) // the server validates its own files, so the agent need not be able to read them
 		for _, include := range includeLine.FindAllStringSubmatch(string(text), maxFiles) {
 			path := cmp.Or(include[2:]...)
 			if strings.EqualFold(include[1], "_dir") {

@@ -128,7 +128,7 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 	}
 	if confirming := len(own.confirming()); confirming < needed {
 		f.Degrade(wire.StatusUnhealthy, "commits are blocked: %d of the %d required synchronous standbys are connected", confirming, needed)
-		if a.Rival != "" { // no standby will come, and the repair needs a stop
+		if a.Rival != "" { // no standby will reconnect, and repairing the split brain needs a stop
 			f.Degrade(wire.StatusUnhealthy, "%s is a primary too", a.Rival)
 		} else {
 			f.Mark(driver.Unsafe, "it has commits that no standby has confirmed")

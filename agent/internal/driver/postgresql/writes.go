@@ -54,7 +54,7 @@ func judgeWrites(a *answers, f *driver.Facts) {
 	case a.Own == nil:
 	case !a.Own.Standby:
 		judgeCommits(a, a.Own, f)
-	case len(a.Chain) == 1 && a.Own.Receiver != nil: // only such a standby has measured the primary's senders
+	case len(a.Chain) == 1 && a.Own.Receiver != nil: // only a standby that streams directly from the primary has measured the primary's senders
 		judgeCommits(a, a.Chain[0], f)
 	}
 }

@@ -28,7 +28,7 @@ var locations = []string{"dir", "dbfilename", "appenddirname", "appendfilename"}
 
 // applySeen assumes the values that other servers had after their restarts.
 func (p *prediction) applySeen(seen driver.Settings) {
-	if len(seen) > 0 && len(p.next) == 0 { // the files prove nothing, but most harms depend on several settings
+	if len(seen) > 0 && len(p.next) == 0 { // no value was predicted, so start from the running values: most harms depend on several settings
 		p.next = maps.Clone(p.now)
 	}
 	for name, value := range seen {

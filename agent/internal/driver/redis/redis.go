@@ -281,7 +281,7 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 		if errors.Is(err, twoPrimaries) {
 			r.promoted[addresses[i]] = time.Now()
 		} else if err == nil || errors.Is(err, syscall.ECONNREFUSED) || slices.Contains(own.replicaAddresses(), addresses[i]) {
-			delete(r.promoted, addresses[i]) // the replica is down or a replica
+			delete(r.promoted, addresses[i]) // the server is down, or is not a primary
 			continue
 		}
 		if time.Since(r.promoted[addresses[i]]) < promotedTTL {

@@ -18,7 +18,7 @@ import (
 func (r *redis) members(ctx context.Context, own *server) []string {
 	addresses := append(own.replicaAddresses(), r.config.Address)
 	if own.isPrimary() {
-		addresses = append(addresses, recall(r.config).Peers...) // a stray no longer knows its former primary
+		addresses = append(addresses, recall(r.config).Peers...) // a promoted replica no longer knows its former primary
 	} else {
 		primary, err := r.primaryOf(ctx, own)
 		if err != nil {

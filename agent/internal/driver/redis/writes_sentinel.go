@@ -68,7 +68,7 @@ func judgeSentinelWrites(a *answers, h *heartbeat, p *pause, why *stall, f *driv
 			"If a hand-over is under way, check the agent of that server, which ends the pause when that is safe. "+
 				"CLIENT UNPAUSE ends the pause too, but loses all later writes to that server if Sentinel promotes a replica.")
 	}
-	// A replica may see a pause only after some seconds, and must not refute the primary's agent meanwhile.
+	// A replica may see a pause only after some seconds, and must not overrule the report of the primary's agent meanwhile.
 	if !a.Own.isPrimary() && f.Writes.Is(record.WritesUp) {
 		f.Writes = nil
 	}

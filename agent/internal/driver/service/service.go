@@ -37,7 +37,7 @@ func (s *service) Status(ctx context.Context) (driver.Facts, error) {
 	return judge(s.config.Unit, unit), nil
 }
 
-// judge never sets RestartCures. A unit that a restart can cure is UNAVAILABLE, and runs take such a node first anyway.
+// judge never sets RestartCures. A unit that a restart can repair is UNAVAILABLE, and runs take such a node first anyway.
 func judge(name string, unit units.Unit) (f driver.Facts) {
 	switch {
 	case !unit.Loaded:

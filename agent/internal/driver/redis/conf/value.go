@@ -143,7 +143,7 @@ func (s setting) parseEvents(word string) (string, error) {
 	}
 	letters := []rune(word)
 	if strings.Contains(word, "A") || strings.Trim(inA, word) == "" {
-		// Beside A, some releases do not report the letters n, o, c and a.
+		// If A is set, some releases do not report the letters n, o, c and a.
 		letters = append(slices.DeleteFunc(letters, func(r rune) bool { return strings.ContainsRune(inA+"noca", r) }), 'A')
 	}
 	slices.Sort(letters)
