@@ -143,7 +143,7 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	}
 	t.MissesMembers = len(t.Warnings) > 0
 	for _, caveat := range d.caveats(ctx, &status) {
-		// A driver's caveat only warns, because its cure may be a key in the file that the join has yet to write.
+		// A driver's caveat only warns, because its remedy may be a key in the file that the join has yet to write.
 		byDriver := slices.ContainsFunc(status.Caveats(), func(c record.Obstacle) bool { return c.Cause == caveat.Cause })
 		if caveat.Kind == record.ObstacleUnsupported && !byDriver {
 			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat.Cause)

@@ -107,8 +107,8 @@ func noAnswer(status *serverStatus) error {
 	return errors.New("the server does not answer")
 }
 
-// refuseBadStart returns an error if the server is predicted to suffer a harm in a restart. It keeps the predicted settings for the
-// baseline.
+// refuseBadStart returns an error if a restart is predicted to cause a harm that the argument start_check refuses. It keeps the
+// predicted settings for the baseline.
 func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, ignored ...record.HarmKind) error {
 	if a.args.StartCheck == "" {
 		return nil

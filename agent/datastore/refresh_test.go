@@ -149,7 +149,7 @@ func TestTheseEventsRenewThePrediction(t *testing.T) {
 				event(n)
 				n.wantHarms(10*time.Second, 1)
 				n.wantHarms(settled, 1)
-				n.answer.Harms = nil // a cure at run time
+				n.answer.Harms = nil // a remedy at run time
 				n.wantHarms(35*time.Second, 0)
 			})
 		})

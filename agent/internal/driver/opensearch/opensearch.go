@@ -108,8 +108,8 @@ type refusal struct {
 
 func (r *refusal) Error() string {
 	text := fmt.Sprintf("OpenSearch answers %d (%.80s)", r.code, cmp.Or(r.kind, http.StatusText(r.code)))
-	if cure := r.Unwrap(); cure != nil {
-		text += "; " + cure.Error()
+	if remedy := r.Unwrap(); remedy != nil {
+		text += "; " + remedy.Error()
 	}
 	return text
 }

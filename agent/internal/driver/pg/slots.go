@@ -36,9 +36,9 @@ func LeftBehind(slots []Slot, kept func(Slot) bool) (names []string) {
 }
 
 // AddLostSlots adds the caveat for the result of LeftBehind, unless that result is empty.
-func AddLostSlots(f *driver.Facts, names []string, cure string) {
+func AddLostSlots(f *driver.Facts, names []string, remedy string) {
 	if len(names) > 0 {
-		f.Mark(record.ObstacleLostSlot, "consumers would miss changes, because the next primary lacks these logical slots: %s; %s", machine.Some(names), advice.New("%s", cure))
+		f.Mark(record.ObstacleLostSlot, "consumers would miss changes, because the next primary lacks these logical slots: %s; %s", machine.Some(names), advice.New("%s", remedy))
 	}
 }
 

@@ -14,9 +14,9 @@ import (
 // goneAfter is longer than a restart or an ordinary reboot.
 const goneAfter = 15 * time.Minute
 
-func reportGone(f *driver.Facts, lister, who, cure string) {
+func reportGone(f *driver.Facts, lister, who, remedy string) {
 	f.NeedsOperator(driver.Unsafe, fmt.Sprintf("%s still lists %s, which has been down for over %.0f minutes", lister, who, goneAfter.Minutes()),
-		"Bring it back. If it is gone for good, "+cure+".")
+		"Bring it back. If it is gone for good, "+remedy+".")
 }
 
 // judgeGone reports the dead members for which this server waits. The argument "needed" is true for a replica that its primary cannot spare.
