@@ -4,6 +4,7 @@ package quickstart
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,7 +35,7 @@ found Patroni 3.0 with PostgreSQL 15 on 127.0.0.1:8008, unit patroni, packages p
 }
 
 // restart follows the install guide on a control machine and its nodes, while a client writes. The guide shows the output for Redis.
-// The argument "differences" lists old/new string pairs that adapt this output to another datastore.
+// The argument "differences" lists old/new string pairs that adapt this output to another datastore. Finally, restart uninstalls Replicante.
 func restart(t *testing.T, machines []*lab.Machine, secrets string, differences ...string) {
 	core, nodes := machines[0], machines[1:]
 	for _, m := range nodes {
@@ -69,6 +70,41 @@ func restart(t *testing.T, machines []*lab.Machine, secrets string, differences 
 		t.Errorf("want all acknowledged writes; these are lost: %s", strings.Fields(lost))
 	}
 	t.Logf("writes: %s", run(t, core, "wc -l <acknowledged"))
+
+	uninstall(t, core, nodes)
+	if got := strings.Fields(run(t, core, "./script starts")); !slices.Equal(got, after) {
+		t.Errorf("want the servers to keep the starts %s after uninstalling; got %s", after, got)
+	}
+}
+
+// listTraces prints the files, links, accounts and processes that are named after Replicante, except for the lab's own files.
+const listTraces = `names='repli(cante|core|agent|ctl)'
+find /etc /home /opt /root /srv /tmp /usr /var -xdev -regextype posix-extended -name 'replicante-lab-*' -prune -o -regex ".*$names.*" -prune -print | sort
+grep -oE "^$names" /etc/passwd /etc/group
+grep -shE "^$names" /proc/[0-9]*/comm || true`
+
+// uninstall follows the uninstall guide, and checks that the machines keep only what the guide lists.
+func uninstall(t *testing.T, core *lab.Machine, nodes []*lab.Machine) {
+	machines := map[string][]*lab.Machine{"core-1": {core}, "db-1": nodes}
+	steps, err := walkthrough.Steps("tasks/uninstall.md")
+	must(t, err)
+	for _, step := range steps {
+		for _, name := range step.Machines {
+			for _, m := range machines[name] {
+				paste(t, m, step, "")
+			}
+		}
+	}
+	for name, want := range map[string][]string{
+		"core-1": {"/root/.config/replictl", "/srv/replicante", "/etc/passwd:replicore", "/etc/group:replicore"},
+		"db-1":   {"/srv/replicante"},
+	} {
+		for _, m := range machines[name] {
+			if got := strings.Fields(run(t, m, listTraces)); !slices.Equal(got, want) {
+				t.Errorf("want only %s left on %s; got %s", want, m.Name, got)
+			}
+		}
+	}
 }
 
 // TestInitAndJoinWorkInTheirUnits runs the control plane and the node on one machine.
