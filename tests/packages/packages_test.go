@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -96,6 +97,20 @@ func TestRPMInstallsAndErasesThePackages(t *testing.T) {
 	}
 	if _, err := os.Stat(filepath.Join(root, "usr/bin/replicore")); err == nil {
 		t.Error("the program stays")
+	}
+}
+
+func TestTheBareProgramsRunAndHaveChecksums(t *testing.T) {
+	dist := packages(t)
+	checked := run(t, "env", "-C", dist, "LC_ALL=C", "sha256sum", "--check", "SHA256SUMS")
+	for _, program := range []string{"replicore", "repliagent", "replictl"} {
+		file := program + "-linux-" + runtime.GOARCH
+		if !strings.Contains(checked, file+": OK\n") {
+			t.Errorf("want SHA256SUMS to cover %s; got:\n%s", file, checked)
+		}
+		if got := run(t, filepath.Join(dist, file), "--version"); !strings.HasPrefix(got, program+" ") {
+			t.Errorf("want %s to print the version of %s; got %q", file, program, got)
+		}
 	}
 }
 
