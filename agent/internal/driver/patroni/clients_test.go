@@ -5,6 +5,7 @@ package patroni
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -26,10 +27,14 @@ func (l *lab) Clients() []drivertest.Client {
 
 func (l *lab) ByHand() drivertest.ByHand {
 	return drivertest.ByHand{Name: "patronictl switchover", Servers: l.Primaries(l.Context()), Restart: func(leader *drivertest.Server) {
-		wait.Until(l, "the switchover is done", func() bool {
-			l.Command(l.patroni+"ctl", "-c", filepath.Join(l.Dir, leader.Name, "patroni.yml"), "switchover", l.scope, "--force")
-			_, err := l.node(leader).call(l.Context(), "GET", "/primary", "")
-			return err != nil
+		// patronictl can return before the switchover has begun, and fails during it. With --leader, a repeat cannot move the role twice.
+		wait.For(l, "the switchover has begun", func() error {
+			printed, _ := exec.Command(l.patroni+"ctl", "-c", filepath.Join(l.Dir, leader.Name, "patroni.yml"), "switchover", l.scope,
+				"--leader", leader.Name, "--force").CombinedOutput()
+			if _, err := l.node(leader).call(l.Context(), "GET", "/primary", ""); err == nil {
+				return fmt.Errorf("%s is still the primary after patronictl has printed:\n%s", leader.Name, printed)
+			}
+			return nil
 		})
 	}}
 }
