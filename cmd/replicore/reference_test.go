@@ -25,6 +25,7 @@ func TestCommandsOfTheDocumentsExist(t *testing.T) {
 		if cmd.HasSubCommands() && len(rest) > 0 && rest[0] != "…" && !strings.HasPrefix(rest[0], "-") {
 			t.Errorf("%s: there is no %s %s", place, cmd.CommandPath(), rest[0])
 		}
+		cmd.InitDefaultVersionFlag() // cobra adds this flag only when it runs the command
 		if err := cmd.ParseFlags(rest); err != nil {
 			t.Errorf("%s: %v", place, err)
 		}
