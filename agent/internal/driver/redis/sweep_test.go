@@ -124,6 +124,8 @@ func (s *single) settings() map[string]string {
 	return all
 }
 
+var newPasswordOnly = regexp.MustCompile(`^requirepass would change, [^;]*; [^;]*rotation\.md describes$`)
+
 // checkRestart restarts the server with its current file. It compares the prediction with the driver's snapshots, and with the
 // test's own CONFIG GET. It returns the names of the settings that have changed.
 func (s *single) checkRestart(what string) (changed []string) {
@@ -139,7 +141,12 @@ func (s *single) checkRestart(what string) (changed []string) {
 	report.Harms = slices.DeleteFunc(report.Harms, func(h record.Harm) bool { // this harm is right if the server now refuses a write
 		return h.Kind == record.HarmStopsWrites && isRefusal(s.client.Del(s.Context(), "no-key").Err())
 	})
-	if !slices.Equal(report.Changes, observed) || report.NotChecked != "" || len(report.Harms) > 0 {
+	// Only a new password is reported as not checked, because the driver cannot know whether clients have it.
+	checked := report.NotChecked == ""
+	if password := rawAfter["requirepass"]; password != "" && password != rawBefore["requirepass"] {
+		checked = newPasswordOnly.MatchString(report.NotChecked)
+	}
+	if !slices.Equal(report.Changes, observed) || !checked || len(report.Harms) > 0 {
 		s.Errorf("%s: want the changes %v; got %v", what, observed, report)
 	}
 	for name, value := range rawAfter {
