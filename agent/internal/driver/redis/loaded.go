@@ -40,7 +40,8 @@ func (l loaded) with(own *server, started *time.Time, parts []conf.Opaque) loade
 		if l.RunID == next.RunID {
 			known = l.Parts[part.Directive]
 		}
-		if started != nil && part.Changed.Before(started.Add(clockStep)) {
+		// The first digest stays. While an editor truncates a file, a reader can see it empty with its old time of change.
+		if known.AtStart == "" && started != nil && part.Changed.Before(started.Add(clockStep)) {
 			known.AtStart = part.Digest
 		}
 		syncs := own.successes(syncCommands[part.Directive]...)

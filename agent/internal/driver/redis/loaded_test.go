@@ -28,6 +28,7 @@ func TestOnlyLinesThatTheServerHasLoadedOrWrittenCountAsInEffect(t *testing.T) {
 		"rewritten, and put back":     {[]check{first, {"1", "b", true, true, 1}, {"1", "a", true, false, 1}}, false},
 		"edited after a rewrite":      {[]check{first, {"1", "b", true, true, 1}, {"1", "c", true, true, 1}}, true},
 		"an edit put back at once":    {[]check{first, {"1", "c", true, false, 1}}, true},
+		"read while being truncated":  {[]check{first, {"1", "empty", false, false, 0}, {"1", "a", true, false, 0}}, false},
 		"loaded by an earlier server": {[]check{first, {"2", "a", true, false, 0}}, true},
 	} {
 		var known loaded
