@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -31,6 +32,15 @@ const (
 	// observed is how long a test waits to confirm that nothing happens.
 	observed = time.Second
 )
+
+// shortLease is for tests that wait for a lease to expire. Until then it must outlast any stall of the test's own etcd, which can
+// take seconds on a busy machine under the race detector.
+var shortLease = func() time.Duration {
+	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		return 12 * time.Second
+	}
+	return 3 * time.Second
+}()
 
 // TestElection runs the cases that kill no etcd member. They share one cluster, and each has its own prefix.
 func TestElection(t *testing.T) {
@@ -315,10 +325,9 @@ func neverTwoLeaders(t *testing.T, e *elections) {
 }
 
 func cutOff(t *testing.T, e *elections) {
-	const ttl = 3 * time.Second
-	e.candidate("one", ttl, nil)
+	e.candidate("one", shortLease, nil)
 	first := e.winner()
-	e.candidate("two", ttl, nil)
+	e.candidate("two", shortLease, nil)
 	atDeletion := e.atDeletion(e.queued(2)[0], first)
 
 	first.by.link.Cut()
@@ -397,7 +406,7 @@ func slowWork(t *testing.T, e *elections) {
 	release := make(chan struct{})
 	began := make(chan struct{}, 1)
 	var returned atomic.Bool
-	one := e.candidate("one", time.Second, func(ctx context.Context, _ *election.Leadership) error {
+	one := e.candidate("one", shortLease, func(ctx context.Context, _ *election.Leadership) error {
 		began <- struct{}{}
 		<-ctx.Done()
 		<-release
@@ -406,7 +415,7 @@ func slowWork(t *testing.T, e *elections) {
 	})
 	<-began
 	var early atomic.Bool
-	e.candidate("two", time.Second, func(ctx context.Context, l *election.Leadership) error {
+	e.candidate("two", shortLease, func(ctx context.Context, l *election.Leadership) error {
 		early.Store(!returned.Load())
 		return e.lead(ctx, &candidate{name: "two"}, l)
 	})
@@ -415,7 +424,7 @@ func slowWork(t *testing.T, e *elections) {
 	select {
 	case <-e.won:
 		t.Error("another leads while the work of the first has not returned")
-	case <-time.After(2500 * time.Millisecond): // longer than two lease TTLs
+	case <-time.After(shortLease + 2*observed): // a lease that is not renewed has expired by now
 	}
 	close(release)
 	e.wins("two")

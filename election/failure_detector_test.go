@@ -238,10 +238,9 @@ func falseAlarm(t *testing.T, e *elections) {
 }
 
 func leaderHangs(t *testing.T, e *elections) {
-	const ttl = 3 * time.Second
-	one, port := e.reachable("one", ttl)
+	one, port := e.reachable("one", shortLease)
 	first := e.winner()
-	two := e.candidate("two", ttl, nil)
+	two := e.candidate("two", shortLease, nil)
 	e.queued(2)
 	port.held(1)
 	port.drop(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
@@ -257,7 +256,7 @@ func leaderHangs(t *testing.T, e *elections) {
 // leaderVanishes tests a silent leader in two phases. First the leader sends no pulses but still renews its lease, so it must stay
 // the leader. Then it also loses etcd, as after a power loss, and the other replica must declare it dead before the lease expires.
 func leaderVanishes(t *testing.T, e *elections) {
-	const ttl = 5 * time.Second
+	ttl := shortLease + 2*time.Second
 	port := newPort(t, "one-1")
 	port.drop(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = w.Write([]byte(`{"instance": "one-1", "pulses": true}` + "\n"))

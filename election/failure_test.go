@@ -15,17 +15,16 @@ import (
 func TestALeaderSurvivesTheLossOfAnEtcdMemberAndIsReplacedWithoutThatMember(t *testing.T) {
 	cluster := etcdtest.Start(t, 3)
 	e := newElections(t, cluster, "/member")
-	const ttl = 3 * time.Second
-	e.candidate("one", ttl, nil)
+	e.candidate("one", shortLease, nil)
 	first := e.winner()
-	e.candidate("two", ttl, nil)
+	e.candidate("two", shortLease, nil)
 	e.queued(2)
 
 	cluster.Members[cluster.WaitLeader(t)].Stop(t)
 	select {
 	case <-first.ctx.Done():
 		t.Errorf("the leader lost its leadership with one etcd member: %v", context.Cause(first.ctx))
-	case <-time.After(ttl + time.Second):
+	case <-time.After(shortLease + observed):
 	}
 
 	first.by.link.Cut()
