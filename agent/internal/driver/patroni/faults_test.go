@@ -65,7 +65,8 @@ func TestPatroniFaultsAreSeenAndLoseNoWrite(t *testing.T) {
 const (
 	// longLock outlasts a fault. Without a watchdog, Patroni itself allows two primaries once the lock of a frozen leader expires.
 	longLock = ", ttl: 90"
-	logical  = ", postgresql: {parameters: {wal_level: logical}}"
+	// By default, PostgreSQL drops a stuck consumer after a minute, which may be before the test has ended the fault.
+	logical = ", postgresql: {parameters: {wal_level: logical, wal_sender_timeout: 10min}}"
 )
 
 // two starts a leader and a replica.
