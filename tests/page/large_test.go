@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // large is a fake control plane with one run of many nodes, whose states change constantly.
@@ -179,7 +180,6 @@ func TestManyTabsLeaveConnectionsForEachOther(t *testing.T) {
 	for _, tab := range tabs {
 		tab.await("the nodes are drawn", "document.querySelector('canvas')?.width > 300")
 	}
-	if open := plane.streams.Load(); open > 4 {
-		t.Errorf("%d streams are open", open)
-	}
+	// A tab without a slot polls, and opens a stream for a moment each time.
+	wait.Within(*pageTimeout).Until(t, "at most three streams stay open", func() bool { return plane.streams.Load() <= 3 })
 }

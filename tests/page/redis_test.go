@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -98,6 +99,10 @@ func (c *redisCluster) waitForASlot(tab *tab) {
 	c.Do("run", "cancel", id)
 	c.AwaitState(id, record.RunCancelled)
 	c.cli(0, "CLUSTER", "SETSLOT", "7", "STABLE")
+	// The page makes a plan only once, so the next task must not begin while an agent still reports the slot.
+	wait.Until(tab.t, "no node moves a slot", func() bool {
+		return !slices.ContainsFunc(c.Nodes(), func(n record.Node) bool { return len(n.Upkeep.AllOtherWork()) > 0 })
+	})
 }
 
 func planASwitchover(tab *tab) {

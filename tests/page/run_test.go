@@ -16,6 +16,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 // TestARunIsFollowedApprovedAndRetried does three tasks on a cluster of 40 nodes.
@@ -69,7 +71,13 @@ func (tab *tab) checkRunScreen(screen string) {
 // awaitIn waits until the element that matches a selector contains a text. It ignores case and collapses white space.
 func (tab *tab) awaitIn(selector, text string) {
 	tab.t.Helper()
-	tab.await(selector+" has "+quote(text), fmt.Sprintf(`document.querySelector(%s).innerText.replace(/\s+/g, ' ').toLowerCase().includes(%s)`, quote(selector), quote(strings.ToLower(text))))
+	wait.Within(*pageTimeout).For(tab.t, selector+" has "+quote(text), func() error {
+		shown := eval[string](tab, `(document.querySelector(`+quote(selector)+`)?.innerText ?? '').replace(/\s+/g, ' ')`)
+		if !strings.Contains(strings.ToLower(shown), strings.ToLower(text)) {
+			return fmt.Errorf("it has %q", shown)
+		}
+		return nil
+	})
 }
 
 // shiftClick shift-clicks an element. The JavaScript expression point computes the position from the element e and its rectangle r.
