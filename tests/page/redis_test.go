@@ -144,6 +144,8 @@ func (c *redisCluster) killAHolder(t *testing.T) (pid string) {
 func (c *redisCluster) compare(tab *tab) {
 	c.cli(4, "CONFIG", "SET", "maxmemory", "50mb", "replica-priority", "0", "save", "")
 	c.cli(1, "CONFIG", "SET", "masterauth", "hunter2")
+	// The page reads the differences only once, and takes the attributes from the newest status, which may be a moment old.
+	c.AwaitNode(c.Server("r4"), "reports no persistence", func(n record.Node) bool { return n.Attributes["persistence"] == "none" })
 	marks := `[...document.querySelectorAll('.compared mark')].map((m) => m.closest('tr').innerText.slice(0, 2) + ' ' +
 		m.closest('table').rows[0].cells[m.parentNode.cellIndex].lastChild.innerText + '=' + m.innerText).join()`
 	tab.move("/clusters/test")
