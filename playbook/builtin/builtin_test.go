@@ -11,14 +11,19 @@ import (
 )
 
 func TestAReleasedRevisionNeverChanges(t *testing.T) {
-	digest := sha256.New()
-	for _, p := range builtin.All() {
-		if p.Revision == 1 {
-			digest.Write([]byte(p.Text))
+	for revision, want := range map[int64]string{
+		1: "7eb2fafec00e0721961273d710e1f58bb00aa2493848a25d3de368894da82179",
+		2: "13ae244f858e010ab828c1abc5af2944265e9b9fcbdb8d05ec847be5c43edda2",
+	} {
+		digest := sha256.New()
+		for _, p := range builtin.All() {
+			if p.Revision == revision {
+				digest.Write([]byte(p.Text))
+			}
 		}
-	}
-	if got := hex.EncodeToString(digest.Sum(nil)); got != "7eb2fafec00e0721961273d710e1f58bb00aa2493848a25d3de368894da82179" {
-		t.Errorf("want the files of revision 1 as released; got the digest %s. Change a copy in the next folder", got)
+		if got := hex.EncodeToString(digest.Sum(nil)); got != want {
+			t.Errorf("want the files of revision %d as released; got the digest %s. Change a copy in the next folder", revision, got)
+		}
 	}
 }
 

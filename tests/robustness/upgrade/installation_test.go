@@ -45,7 +45,7 @@ type installation struct {
 // released returns the oldest and the newest release, and in the full matrix also those in between. Set $PREVIOUS to test other tags
 // or commits.
 func released() []string {
-	releases := append(testenv.Versions("23920b0", "6ba8d61", "bfc36b1", "0630310"), "8dc415c")
+	releases := append(testenv.Versions("23920b0", "6ba8d61", "bfc36b1", "0630310", "8dc415c"), "1f2129f")
 	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), strings.Join(releases, " ")))
 }
 
