@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/internal/output"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -37,21 +36,32 @@ type Call struct {
 	action wire.Action
 	files  *output.Files
 
-	warning     string
+	warnings    []error
 	startReport json.RawMessage
 
-	mu      sync.Mutex // guards the fields below; take it before the agent's locks
-	waiting string
-	clauses []string // see Advise
+	mu      sync.Mutex     // guards the fields below; take it before the agent's locks
+	waiting *reason.Reason // nil unless the action waits
+	clauses []string       // see Advise
 }
 
 // CodedError makes a built-in action fail with a specific error code.
 type CodedError struct {
 	Code, Message string
 	ExitCode      *int // of the command that has caused the error; may be nil
+	// Err, which may be nil, has Message as its text, and keeps the parts of that message.
+	Err error
+	// LogCommand is the command that reads the log of a server that has not started.
+	LogCommand string
+}
+
+// Coded returns an error with a code.
+func Coded(code string, err error) *CodedError {
+	return &CodedError{Code: code, Message: err.Error(), Err: err}
 }
 
 func (e *CodedError) Error() string { return e.Message }
+
+func (e *CodedError) Unwrap() error { return e.Err }
 
 // ExitError is the error of a command that has ended by itself, with an exit status other than 0.
 type ExitError struct {
@@ -68,25 +78,38 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 		return a.withFiles(ctx, t, nil, func(action wire.Action, f *output.Files) wire.State {
 			call := &Call{agent: a, task: t, action: action, files: f}
 			err := builtin.Run(ctx, call)
-			clauses := append(advice.In(err), call.clauses...)
-			state := wire.State{Phase: wire.PhaseFailed, StartReport: call.startReport}
-			switch coded, hasCode := errors.AsType[*CodedError](err); {
-			case err == nil:
-				state.Phase = wire.PhaseDone
-				state.Warning, state.WarningReason = actionReason(call.warning, clauses)
-			case ctx.Err() != nil:
-				state.Error = failure(errorOf(stopped(ctx)).Code, context.Cause(ctx).Error()+": "+err.Error(), clauses...)
-			case hasCode:
-				state.Error, state.ExitCode = failure(coded.Code, err.Error(), clauses...), coded.ExitCode
-			default:
-				state.Error = failure(wire.CodeFailed, err.Error(), clauses...)
-			}
-			return state
+			return call.result(ctx, err)
 		})
 	}
 	return func(ctx context.Context, t *task) wire.State {
 		return withTimeout(ctx, limit, func(ctx context.Context) wire.State { return run(ctx, t) })
 	}, nil
+}
+
+// result returns the state of an action that has ended with an error, which may be nil.
+func (c *Call) result(ctx context.Context, err error) wire.State {
+	state := wire.State{Phase: wire.PhaseDone, StartReport: c.startReport}
+	if err == nil {
+		state.Warning, state.WarningReason, state.Details = actionReason(c.advised(reason.Join(c.warnings, "; ")))
+		return state
+	}
+	code, why := wire.CodeFailed, c.advised(reason.Of(err))
+	state.Phase, state.Details = wire.PhaseFailed, detailsOf(why)
+	switch coded, hasCode := errors.AsType[*CodedError](err); {
+	case ctx.Err() != nil:
+		code, why = errorOf(stopped(ctx)).Code, reason.Errorf("%s: %w", context.Cause(ctx).Error(), why)
+	case hasCode:
+		code, state.ExitCode = coded.Code, coded.ExitCode
+	}
+	if coded, _ := errors.AsType[*CodedError](err); code == record.CodeServerDown {
+		proof := why.Value().Storable()
+		state.Details.Logged, state.Details.Proof, state.Details.LogCommand = proof.Logged, record.Reason{Cause: proof.Cause, Advice: proof.Advice}.String(), coded.LogCommand
+		if coded.LogCommand != "" {
+			why = why.Advise("see %s", coded.LogCommand) // released control planes look for "; see "
+		}
+	}
+	state.Error = failureOf(code, why)
+	return state
 }
 
 func validReason(err error) string { return record.CleanText(err.Error(), record.MaxReason) }
@@ -150,19 +173,24 @@ func (c *Call) Say(format string, args ...any) { fmt.Fprintf(c, format+"\n", arg
 
 // Wait prints why the action is waiting, and reports that reason to the run. An empty reason ends the wait. Any goroutine may call
 // Wait. If a running Command has a reason of its own, such as processes that it has left behind, the run sees that reason instead.
-func (c *Call) Wait(why string) {
+func (c *Call) Wait(why string) { c.WaitFor(reason.Text(why)) }
+
+// WaitFor works like Wait, and keeps the advice and the members of a reason.
+func (c *Call) WaitFor(cause error) {
+	why := c.advised(reason.Of(cause))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	why, parts := actionReason(why, c.clauses)
-	if why == c.waiting {
+	before, _, _ := actionReason(c.waiting)
+	message, parts, details := actionReason(why)
+	if message == before {
 		return
 	}
-	if why != "" {
-		c.Say("waiting: %s", why)
+	if message != "" {
+		c.Say("waiting: %s", message)
 	}
 	_ = c.agent.update(c.task, false, func(e *journal.Entry) { // only a durable update can fail
-		if e.Action.State.Waiting == c.waiting {
-			e.Action.State.Waiting, e.Action.State.WaitingReason = why, parts
+		if state := &e.Action.State; state.Waiting == before {
+			state.Waiting, state.WaitingReason, state.Details = message, parts, details
 		}
 	})
 	c.waiting = why
@@ -170,14 +198,23 @@ func (c *Call) Wait(why string) {
 
 // Advise declares clauses that tell the operator what to do. If the action's error, warning or wait has one of them after "; ", that clause
 // is sent as advice. Any goroutine may call Advise until Builtin.Run returns.
+//
+// Deprecated: The agent's own actions keep their advice in their errors.
 func (c *Call) Advise(clauses ...string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, clause := range clauses {
-		if !slices.Contains(c.clauses, clause) {
-			c.clauses = append(c.clauses, clause)
-		}
+	c.clauses = append(c.clauses, clauses...)
+}
+
+// advised applies the clauses of Advise to a reason.
+func (c *Call) advised(why *reason.Reason) *reason.Reason {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.clauses) == 0 {
+		return why
 	}
+	parts := record.SplitAdvice(why.Error(), c.clauses)
+	return reason.Text(parts.Cause).Advise("%s", parts.Advice)
 }
 
 // Hide masks the agent's secrets and the datastore's passwords in a text.
@@ -190,15 +227,12 @@ func (c *Call) Stderr() io.Writer { return c.files.Stderr.File }
 
 // Warn prints a warning about something that the action skipped or could not check. If the action succeeds, its run shows the
 // warning.
-func (c *Call) Warn(message string) {
-	c.Say("warning: %s", message)
-	c.warning = JoinReasons(c.warning, message)
-}
+func (c *Call) Warn(message string) { c.WarnOf(reason.Text(message)) }
 
-// WarnOf works like Warn, and keeps the advice that the problem wraps.
+// WarnOf works like Warn, and keeps the advice and the members of a reason.
 func (c *Call) WarnOf(problem error) {
-	c.Advise(advice.In(problem)...)
-	c.Warn(problem.Error())
+	c.Say("warning: %s", problem)
+	c.warnings = append(c.warnings, problem)
 }
 
 // SetStartReport attaches a report to the action's result.
@@ -233,7 +267,7 @@ func (c *Call) Command(ctx context.Context, name string) error {
 	c.Say("running action %s", name)
 	state := withTimeout(ctx, command.Timeout, func(ctx context.Context) wire.State { return c.agent.execute(ctx, c.task, c.action, c.files, command) })
 	c.mu.Lock()
-	c.agent.showWait(c.task, c.waiting, c.clauses...) // ends the command's own wait
+	c.agent.showWait(c.task, c.waiting) // ends the command's own wait
 	c.mu.Unlock()
 	if state.Phase == wire.PhaseDone {
 		return nil

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -12,11 +13,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/internal/process"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -47,7 +48,7 @@ func (a *Agent) withFiles(ctx context.Context, t *task, refs []wire.SecretRef, r
 	before := readSecrets(t.setup.Secrets)
 	var err error
 	if action.Args, err = fill(action.Args, refs, before.value); err != nil {
-		return wire.State{Phase: wire.PhaseFailed, Error: failure(wire.CodeSecret, err.Error(), advice.In(err)...)}
+		return wire.State{Phase: wire.PhaseFailed, Error: failureOf(wire.CodeSecret, err)}
 	}
 	f, err := output.CreateFiles(a.cfg.DataDir, action)
 	if err != nil {
@@ -100,9 +101,10 @@ func withoutPayload(state wire.State, reason error) wire.State {
 }
 
 // alsoFailed returns the error of a failed action with one more reason.
-func alsoFailed(state wire.State, reason error) json.RawMessage {
+func alsoFailed(state wire.State, err error) json.RawMessage {
 	first := errorOf(state)
-	return failure(first.Code, first.Message+"; "+reason.Error(), append(advice.In(reason), first.Reason.Advice)...)
+	why := reason.Text(cmp.Or(first.Reason.Cause, first.Message)).Advise("%s", first.Reason.Advice)
+	return failureOf(first.Code, reason.Join([]error{why, err}, "; "))
 }
 
 // startCommand starts the command in its own session and, if possible, its own cgroup. t is nil for a read-only command, which runs
@@ -197,7 +199,7 @@ func (a *Agent) waitForRest(ctx context.Context, t *task, e *runningCommand) boo
 	return e.processes.Wait(ctx, func(text string) {
 		if e.left == "" {
 			a.log.Info("command of an action has exited, but processes that it started are still running", "action", t.id, "processes", text)
-			a.showWait(t, "the command has exited, but processes that it started are still running: "+text)
+			a.showWait(t, reason.Text("the command has exited, but processes that it started are still running: "+text))
 		}
 		e.left = text
 	})
@@ -210,7 +212,7 @@ func (a *Agent) stop(ctx context.Context, id string, t *task, p *process.Action)
 		a.log.Warn("an action's processes have not exited; the action cannot finish until they exit", "action", id,
 			"processes", left, "error", err)
 		if t != nil {
-			a.showWait(t, "its processes were killed, but are still running: "+left)
+			a.showWait(t, reason.Text("its processes were killed, but are still running: "+left))
 		}
 	})
 }

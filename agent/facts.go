@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -83,7 +82,7 @@ func (f *facts) continueCheck(ctx context.Context) (Info, error) {
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.Setup().Probe == nil {
 		now := time.Now()
-		return Info{Status: wire.StatusHealthy}.normalized(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine).withReasons(), now, nil
+		return Info{Status: wire.StatusHealthy}.normalized(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine), now, nil
 	}
 	return f.probed(ctx)
 }
@@ -147,12 +146,12 @@ func (f *facts) startProbe() bool {
 			err = info.checkSize()
 		}
 		if err != nil {
-			info = Info{Status: wire.StatusUnknown, Reason: err.Error(), UnsafeToStop: info.UnsafeToStop, Upkeep: info.Upkeep,
-				Advice: append(advice.In(err), info.Advice...)}
+			info = Info{UnsafeToStop: info.UnsafeToStop, Upkeep: info.Upkeep, Reasons: info.Reasons}
+			info.setUnknown(err)
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
-		info = info.normalized(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine).withReasons()
+		info = info.normalized(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine)
 		if ctx.Err() == nil { // the result of a cancelled probe is meaningless
 			f.publish(info)
 		}

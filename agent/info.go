@@ -2,6 +2,7 @@ package agent
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -39,7 +40,11 @@ type Info struct {
 	Hangs bool
 	// Warnings lists problems in the probe's output that did not prevent its use.
 	Warnings []string
-	// Advice lists the clauses of the messages above that tell the operator what to do. A user's probe has none.
+	// Reasons has the values from which SetReasons has made the messages above. A message without a value is the text of a user's probe.
+	Reasons []record.NodeReason
+	// Advice lists the clauses of the messages above that tell the operator what to do.
+	//
+	// Deprecated: Use SetReasons.
 	Advice []string
 }
 
@@ -59,7 +64,7 @@ type Lag struct {
 }
 
 // StatusReason returns Reason and Warnings as one text, which ends with their advice.
-func (i Info) StatusReason() string { return i.statusParts().String() }
+func (i Info) StatusReason() string { return i.Report().StatusReason }
 
 // JoinReasons joins the non-empty reasons into one status_reason.
 func JoinReasons(reasons ...string) string {
@@ -73,15 +78,15 @@ func (i Info) normalized(own map[string]any) Info {
 	case wire.StatusHealthy, wire.StatusUnhealthy, wire.StatusUnavailable, wire.StatusJoining, wire.StatusLeaving,
 		wire.StatusNotInCluster, wire.StatusUnknown:
 	case "":
-		i.Status, i.Reason = wire.StatusUnknown, "the probe printed no status"
+		i.setUnknown(errors.New("the probe printed no status"))
 	default:
-		i.Status, i.Reason = wire.StatusUnknown, "the probe printed an unknown status: "+firstLine(i.Status)
+		i.setUnknown(errors.New("the probe printed an unknown status: " + firstLine(i.Status)))
 	}
 	if i.Role == "" && len(i.Shards) > 0 && !slices.ContainsFunc(i.Shards, func(s Shard) bool { return s.Role != i.Shards[0].Role }) {
 		i.Role = i.Shards[0].Role
 	}
 	if !i.Upkeep.KnowsDatastore() {
-		i.UnsafeToStop = firstLine(i.UnsafeToStop)
+		i.shortenObjections()
 	}
 	attributes := maps.Clone(own)
 	if attributes == nil {
@@ -112,16 +117,20 @@ func (a *Agent) nodeInfo(i Info) wire.NodeInfo {
 	if a.cfg.Warning != nil {
 		warning = a.cfg.Warning()
 	}
-	var upkeep json.RawMessage
-	if i.Upkeep != nil {
-		upkeep, _ = json.Marshal(i.Upkeep) // cannot fail: Upkeep has only strings, integers and times
+	n := i.Report(warning)
+	var upkeep, reasons json.RawMessage
+	if n.Upkeep != nil {
+		upkeep, _ = json.Marshal(n.Upkeep) // cannot fail: Upkeep and the reasons have only strings, integers and times
+	}
+	if n.Reasons != nil {
+		reasons, _ = json.Marshal(n.Reasons)
 	}
 	return wire.NodeInfo{
 		AgentVersion: a.cfg.Version, Attributes: i.Attributes, NodeID: a.cfg.NodeID,
 		NodeStatus: wire.FormatStatus(i.Status, i.Reason), StoreID: i.StoreID, StoreVersion: wire.StoreVersion{Number: i.StoreVersion},
-		ClusterID: a.cfg.ClusterID, JournalID: a.JournalID(), Role: i.Role, StatusReason: JoinReasons(warning, i.StatusReason()), OneProbe: true,
+		ClusterID: a.cfg.ClusterID, JournalID: a.JournalID(), Role: i.Role, StatusReason: n.StatusReason, OneProbe: true,
 		Shards: shards(i), StartID: i.StartID, BootID: a.cfg.BootID, NoProbe: a.Setup().Probe == nil,
-		UnsafeToStop: i.UnsafeToStop, MinHealthyCopies: i.MinHealthyCopies, Hangs: i.Hangs, Upkeep: upkeep,
+		UnsafeToStop: n.UnsafeToStop, Reasons: reasons, MinHealthyCopies: i.MinHealthyCopies, Hangs: i.Hangs, Upkeep: upkeep,
 	}
 }
 

@@ -43,7 +43,8 @@ func (i Info) onMachine(shutdownFile string) Info {
 		return i
 	}
 	if reason := scheduledShutdown(shutdownFile); reason != "" {
-		i.Status, i.Reason = wire.StatusUnhealthy, JoinReasons(reason, i.Reason)
+		i.Status = wire.StatusUnhealthy
+		i.SetReasons(append([]record.NodeReason{{Kind: record.ReasonUnhealthy, Key: record.ReasonStopOrdered, Cause: reason}}, i.AllReasons()...))
 	}
 	return i
 }

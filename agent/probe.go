@@ -10,11 +10,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/mask"
 	"github.com/replicante-io/playbooks/agent/internal/output"
 	"github.com/replicante-io/playbooks/agent/internal/process"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const (
@@ -69,7 +70,7 @@ func (p ProbeCommand) Probe(ctx context.Context) (Info, error) {
 	printed, err := p.run(ctx, environment)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return Info{}, probeTimeoutError{p.Timeout}
+		return Info{}, reason.New(record.ReasonNoAnswer, "%w", probeTimeoutError{p.Timeout}).Advise("see probe.timeout")
 	case err != nil:
 		return Info{}, fmt.Errorf("run the probe: %w", err)
 	case printed.Exit != nil:
@@ -126,15 +127,14 @@ func (p ProbeCommand) run(ctx context.Context, environment []string) (Printed, e
 	return Printed{stdout.buffer.String(), stdout.over, stderr.String(), exit}, nil
 }
 
+// probeTimeoutError is context.DeadlineExceeded, with the time that the probe had.
 type probeTimeoutError struct{ limit time.Duration }
 
 func (e probeTimeoutError) Error() string {
-	return fmt.Sprintf("the probe did not end within %s; %s", e.limit, errSeeTimeout)
+	return fmt.Sprintf("the probe did not end within %s", e.limit)
 }
 
-var errSeeTimeout = advice.New("see probe.timeout")
-
-func (probeTimeoutError) Unwrap() []error { return []error{context.DeadlineExceeded, errSeeTimeout} }
+func (probeTimeoutError) Unwrap() error { return context.DeadlineExceeded }
 
 // limitedBuffer is a writer that buffers up to MaxProbeOutput bytes and discards the rest.
 type limitedBuffer struct {

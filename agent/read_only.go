@@ -1,13 +1,12 @@
 package agent
 
 import (
-	"fmt"
 	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // protections lists the directories that a systemd unit can make read-only, with the setting that lifts each protection. The first
@@ -31,8 +30,8 @@ func readOnlyHint(output string, isReadOnly func(directory string) bool) error {
 		for _, p := range protections {
 			for _, directory := range p.directories {
 				if strings.Contains(line, directory+"/") && isReadOnly(p.directories[0]) {
-					return fmt.Errorf("the systemd unit of the agent makes %s read-only for commands; %w", directory,
-						advice.New("to change that, run `systemctl edit repliagent`, write the lines \"[Service]\" and \"%s\", and restart the agent", p.setting))
+					return reason.Errorf("the systemd unit of the agent makes %s read-only for commands", directory).
+						Advise("to change that, run `systemctl edit repliagent`, write the lines \"[Service]\" and \"%s\", and restart the agent", p.setting)
 				}
 			}
 		}

@@ -10,9 +10,18 @@ import (
 func TestTheAdviceOfADriverSurvivesEveryLimit(t *testing.T) {
 	const forget = "run CLUSTER FORGET bd0a on all members within a minute"
 	for _, size := range []int{10, 90, 500, 5000} {
-		message := strings.Repeat("é", size) + "; " + forget + "; it is slow"
-		info := Info{Status: "UNHEALTHY", Reason: message, UnsafeToStop: message, Advice: []string{forget},
-			Upkeep: &record.Upkeep{Driver: "redis", HandOverBlocked: message, Caveats: []record.Caveat{{Message: message}}}}.normalized(nil).withReasons()
+		info := Info{Status: "UNHEALTHY", Upkeep: &record.Upkeep{Driver: "redis"}}
+		var all []record.NodeReason
+		for _, r := range []record.NodeReason{{Kind: record.ReasonUnhealthy}, {Kind: record.ReasonMustNotStop, Obstacle: record.ObstacleUnsafe},
+			{Kind: record.ReasonMustNotStop, Obstacle: record.ObstacleUnsafe, Actions: []string{record.ActionHandOver}}, {Kind: record.ReasonMustNotStop, Obstacle: record.ObstacleRisk}} {
+			slow := r
+			r.Key, r.Cause, r.Advice, slow.Key, slow.Cause = record.ReasonStaleMember, strings.Repeat("é", size), forget, record.ReasonLag, "it is slow"
+			all = append(all, r)
+			if r.Obstacle != record.ObstacleRisk {
+				all = append(all, slow)
+			}
+		}
+		info.SetReasons(all)
 		n := record.Node{StatusReason: record.CleanText(info.StatusReason(), record.MaxReason),
 			UnsafeToStop: record.CleanText(info.UnsafeToStop, record.MaxName), Upkeep: info.Upkeep.Storable()}
 		for _, whole := range []string{n.StatusReason, n.UnsafeToStop, n.Upkeep.HandOverBlocked, n.Upkeep.Caveats[0].Message} {
@@ -30,8 +39,18 @@ func TestTheAdviceOfADriverSurvivesEveryLimit(t *testing.T) {
 
 func TestTheReasonOfAProbeIsAllCause(t *testing.T) {
 	const printed = "run 3 has failed; run 4 follows"
-	info := Info{Status: "UNHEALTHY", Reason: printed, Upkeep: &record.Upkeep{}}.withReasons()
-	if got := info.Upkeep.Parts(info.StatusReason()); got == nil || *got != (record.Reason{Cause: printed}) {
-		t.Errorf("want the cause %q; got %#v", printed, got)
+	n := Info{Status: "UNHEALTHY", Reason: printed, Upkeep: &record.Upkeep{}}.Report()
+	if got := n.Upkeep.Parts(n.StatusReason); got == nil || *got != (record.Reason{Cause: printed}) {
+		t.Errorf("want the cause %q for older control planes; got %#v", printed, got)
+	}
+	if got := n.Reasons; len(got) != 1 || got[0].Key != record.ReasonProbe || got[0].Cause != printed || got[0].Advice != "" {
+		t.Errorf("want a probe's reason with the cause %q; got %#v", printed, got)
+	}
+}
+
+func TestAdviceThatIsGivenInTheReleasedWayStaysApart(t *testing.T) {
+	n := Info{Status: "UNHEALTHY", Reason: "it is full; make room; it is slow", Advice: []string{"make room"}}.Report()
+	if got := n.Reasons[0]; got.Cause != "it is full; it is slow" || got.Advice != "make room" {
+		t.Errorf("want the advice apart from the cause; got %#v", got)
 	}
 }

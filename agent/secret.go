@@ -12,8 +12,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/mask"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
 
@@ -141,8 +141,8 @@ func readSecretRefs(request wire.ActionRequest) ([]wire.SecretRef, error) {
 func (s secrets) value(name string) (string, error) {
 	found, known := s[name]
 	if !known {
-		return "", fmt.Errorf("this agent has no secret %q; %w", name,
-			advice.New("add it to secrets in the agent's configuration, and reload the agent"))
+		return "", reason.Errorf("this agent has no secret %q", name).
+			Advise("add it to secrets in the agent's configuration, and reload the agent")
 	}
 	if found.err != nil {
 		return "", fmt.Errorf("the agent's secret %q cannot be used: %w", name, found.err)

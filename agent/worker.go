@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/journal"
 	"github.com/replicante-io/playbooks/agent/internal/output"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
@@ -106,9 +106,10 @@ func (a *Agent) update(t *task, durable bool, modify func(*journal.Entry)) error
 }
 
 // showWait sets the reason why an action is waiting. The reason is not written to the journal.
-func (a *Agent) showWait(t *task, why string, clauses ...string) {
+func (a *Agent) showWait(t *task, why *reason.Reason) {
 	_ = a.update(t, false, func(e *journal.Entry) { // only a durable update can fail
-		e.Action.State.Waiting, e.Action.State.WaitingReason = actionReason(why, clauses)
+		state := &e.Action.State
+		state.Waiting, state.WaitingReason, state.Details = actionReason(why)
 	})
 }
 
@@ -162,7 +163,7 @@ func (a *Agent) conclude(t *task, e *journal.Entry) {
 // waitForJournal reports a failed journal write as the action's wait reason, and sleeps until the next retry. It returns false if
 // the agent is closed.
 func (a *Agent) waitForJournal(t *task, failed error) bool {
-	a.showWait(t, "the agent cannot "+validReason(failed))
+	a.showWait(t, reason.Text("the agent cannot "+validReason(failed)))
 	timer := time.NewTimer(journalInterval)
 	defer timer.Stop()
 	select {
@@ -173,8 +174,11 @@ func (a *Agent) waitForJournal(t *task, failed error) bool {
 	}
 }
 
-func failure(code, message string, clauses ...string) json.RawMessage {
-	parts := advice.Split(message, clauses).Within(record.MaxReason)
+func failure(code, message string) json.RawMessage { return failureOf(code, reason.Text(message)) }
+
+// failureOf is like failure, and keeps the advice of an error apart from its cause.
+func failureOf(code string, err error) json.RawMessage {
+	parts := reason.Of(err).Value().Parts().Within(record.MaxReason)
 	raw, _ := json.Marshal(wire.Error{Code: code, Message: parts.String(), Reason: wire.Reason(parts)})
 	return raw
 }

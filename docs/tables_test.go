@@ -60,6 +60,8 @@ func TestGeneratedTablesOfConstants(t *testing.T) {
 		{"states", "nodes in stages", "state", declared(t, "../record/run_node.go", "NodeStageState")},
 		{"states", "actions", "state", declared(t, "../record/run_node.go", "ActionState")},
 		{"states", "waits", "reason", byValue(declared(t, "../record/wait.go", "WaitReason"))},
+		{"reasons", "kinds", "kind", declared(t, "../record/node_reason.go", "ReasonKind")},
+		{"reasons", "keys", "key", byValue(declared(t, "../record/reason_key.go", "ReasonKey"))},
 		{"events", "events", "type", byValue(declared(t, "../record/event.go", "EventType"))},
 		{"metrics", "reasons", "reason", declared(t, "../cmd/internal/replica/leadership_log.go", "reason")},
 		{"commands", "exit codes", "code", declared(t, "../cmd/replictl/internal/exit/exit.go", "")},

@@ -39,7 +39,9 @@ func encodeWithin(n Node, limit int) ([]byte, error) {
 	return value, nil
 }
 
+// cutReason leaves only the messages of the reasons, which the later steps may change.
 func cutReason(n *Node, _ int) {
+	n.Reasons = nil
 	if len(n.StatusReason) > shortReason {
 		n.StatusReason = strings.ToValidUTF8(n.StatusReason[:shortReason], "") + "…"
 	}

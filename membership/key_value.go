@@ -30,11 +30,16 @@ type keyValue struct {
 }
 
 // urgent reports whether the new value n differs from the key's value in a way that must be written immediately. Setting or clearing
-// UnsafeToStop is urgent. A change of its text can wait, because the text may be a progress report.
+// UnsafeToStop is urgent, and so is another cause. A change of a text can wait, because the text may be a progress report.
 func urgent(n, key *Node) bool {
 	return n.Status != key.Status || n.Role != key.Role || n.StartID != key.StartID || n.BootID != key.BootID ||
 		n.Hangs != key.Hangs || (n.UnsafeToStop == "") != (key.UnsafeToStop == "") || n.Upkeep.Urgency() != key.Upkeep.Urgency() ||
-		!slices.Equal(n.Upkeep.AllMarks(), key.Upkeep.AllMarks())
+		!slices.Equal(n.Upkeep.AllMarks(), key.Upkeep.AllMarks()) || !slices.EqualFunc(n.Reasons, key.Reasons, sameCause)
+}
+
+// sameCause ignores subjects, because some are made from an error that changes with each try.
+func sameCause(a, b record.NodeReason) bool {
+	return a.Key == b.Key && a.Logged == b.Logged && slices.Equal(a.Members, b.Members)
 }
 
 // quiet returns the minimum delay between the last change and the pending update v.next. The caller holds mu.

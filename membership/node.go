@@ -45,6 +45,8 @@ type Node struct {
 	Effects map[string]string `json:"effects,omitempty"`
 	// UnsafeToStop is the reason why the node must not be stopped now. It is empty if the probe has no objection.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
+	// Reasons has the values from which StatusReason, UnsafeToStop and the messages in Upkeep are made. An older agent sends none.
+	Reasons []record.NodeReason `json:"reasons,omitempty"`
 	// MinHealthyCopies is how many healthy nodes the cluster needs, or 0 if unspecified. It applies to nodes without shards.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true if the last two probes have timed out.

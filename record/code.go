@@ -32,7 +32,8 @@ const (
 	// although persistence is on.
 	// Data: node, harm (the kind of problem), setting, cause, advice.
 	CodeStartedBadly = "started_badly"
-	// The server was stopped, and is known not to have started again. For example, its unit has failed. Data: message.
+	// The server was stopped, and is known not to have started again. For example, its unit has failed.
+	// Data: message, proof, log_command.
 	CodeServerDown = "server_down"
 	// A hand-over has failed after it may have [stopped writes](../datastores/writes.md). The agent does not repeat the hand-over until
 	// a person retries the run. Data: message.

@@ -25,6 +25,29 @@ const (
 	StatusUnreachable  Status = "UNREACHABLE" // the agent does not answer, or has no key in etcd
 )
 
+// ServerSilent reports whether a status means that the datastore does not report its state.
+func (s Status) ServerSilent() bool {
+	return s == StatusUnavailable || s == StatusUnknown || s == StatusUnreachable || s == ""
+}
+
+// AgentSilent reports whether the node's agent says nothing about its server: it is unreachable, or has yet to make a status check.
+func (n *Node) AgentSilent() bool {
+	return n.Status == StatusUnreachable || n.Status == StatusUnknown && len(n.StatusReasons()) == 0
+}
+
+// ReasonKind returns the kind of the reasons for this status.
+func (s Status) ReasonKind() ReasonKind {
+	if s == StatusUnknown || s == StatusUnreachable {
+		return ReasonNotChecked
+	}
+	return ReasonUnhealthy
+}
+
+// Because returns a reason for this status. Its cause is free text, such as an error, so only equal texts count as the same cause.
+func (s Status) Because(key ReasonKey, cause string) NodeReason {
+	return NodeReason{Kind: s.ReasonKind(), Key: key, Subject: SubjectOf(cause), Cause: cause}
+}
+
 // LogReports begins a status reason, or the message of CodeServerDown, if the agent has found a known cause in the server's log. The
 // cause follows, up to the first semicolon.
 const LogReports = "its log reports "
@@ -99,6 +122,9 @@ type Node struct {
 	Shards       []Shard  `json:"shards,omitzero"`         // nil when unknown
 	ProbeTimeout string   `json:"probe_timeout,omitempty"` // how long the agent's probe may take, such as 30s
 	Kinds        []string `json:"kinds,omitempty"`         // the action kinds that the agent supports; nil when unknown
+	// Reasons has the values from which StatusReason, UnsafeToStop and the messages in Upkeep are made. Read them with AllReasons or its
+	// siblings, because the record of an older version has none.
+	Reasons []NodeReason `json:"reasons,omitempty"`
 	// Effects maps action kinds to the effects that the agent declares for them.
 	Effects map[string]Effect `json:"effects,omitempty"`
 	// UnsafeToStop is the probe's reason why the node must not be stopped now. It is empty if the probe reports no such reason.

@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Obstacle is a reason not to stop a node's server. An agent makes Node.UnsafeToStop, Upkeep.OtherWork and Upkeep.Caveats from its
-// obstacles, and Node.Obstacles reads those fields back.
+// Obstacle is the released form of a NodeReason of the kind ReasonMustNotStop.
 type Obstacle struct {
 	Kind ObstacleKind `json:"kind"`
 	// Cause is a clause, such as "it is the only copy".
@@ -44,35 +43,13 @@ const (
 )
 
 // Obstacles returns the reasons not to stop the node, from the report of an agent of any version.
+//
+// Deprecated: Use StopReasons.
 func (n *Node) Obstacles() (all []Obstacle) {
-	if cause := n.Objection(); cause != "" {
-		all = append(all, Obstacle{Kind: ObstacleUnsafe, Cause: cause}.split(n.Upkeep.Parts(cause)))
-	}
-	if n.Upkeep == nil {
-		return all
-	}
-	if cause := n.Upkeep.HandOverBlocked; cause != "" {
-		all = append(all, Obstacle{Kind: ObstacleUnsafe, Cause: cause, Actions: []string{ActionHandOver}}.split(n.Upkeep.Parts(cause)))
-	}
-	for _, w := range n.Upkeep.OtherWork {
-		all = append(all, Obstacle{Kind: ObstacleWork, Cause: w.What, Advice: w.Advice, Since: w.Since, Work: w.Kind})
-	}
-	for _, c := range n.Upkeep.Caveats {
-		kind := ObstacleKind(c.Code)
-		if c.Offline {
-			kind = ObstacleOffline
-		}
-		all = append(all, Obstacle{Kind: kind, Cause: c.Message, Actions: c.Actions}.split(c.Reason))
+	for _, r := range n.StopReasons() {
+		all = append(all, r.obstacle())
 	}
 	return all
-}
-
-// split moves the advice out of the cause, if the agent has sent the parts.
-func (o Obstacle) split(sent *Reason) Obstacle {
-	if parts := sent.Of(o.Cause); parts != nil {
-		o.Cause, o.Advice = parts.Cause, parts.AdviceSentence()
-	}
-	return o
 }
 
 // Concerns reports whether the obstacle applies to an action that takes the node out of service.

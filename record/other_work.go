@@ -45,15 +45,6 @@ func (u *Upkeep) AllOtherWork() []OtherWork {
 	return u.OtherWork
 }
 
-// Objection returns UnsafeToStop, unless that field only repeats the node's other work. An agent repeats the work there for control
-// planes and programs that do not know Upkeep.OtherWork.
-func (n *Node) Objection() string {
-	if work := n.Upkeep.AllOtherWork(); len(work) > 0 && work[0].What == n.UnsafeToStop {
-		return ""
-	}
-	return n.UnsafeToStop
-}
-
 // OtherWorkOverdue reports whether a wait for other work has lasted long enough to notify a person. The receiver may be nil.
 func (w *Wait) OtherWorkOverdue() bool {
 	return w.Cause() == CauseOtherWork && KeyOverdue.Get(w.Data)

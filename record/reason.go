@@ -10,7 +10,7 @@ import (
 // MaxAdvice limits an agent's advice, in bytes. Advice within this limit is never shortened.
 const MaxAdvice = maxSentences
 
-// Reason has the parts of an agent's message. The agent sends it beside the whole message, which is Reason.String.
+// Reason has the parts of an agent's message. The agent sends it beside the whole message, which is Reason.String. See also NodeReason.
 type Reason struct {
 	// Cause is a clause, such as "there is no unit redis". The text of a user's probe or command is all cause.
 	Cause string `json:"cause"`
@@ -55,28 +55,6 @@ func (r Reason) Within(most int) Reason {
 	return r
 }
 
-// Of returns the parts of a message that ends with this reason. It returns nil for any other message, and for a nil receiver.
-func (r *Reason) Of(message string) *Reason {
-	if r == nil || r.Cause == "" || !strings.HasSuffix(message, r.String()) {
-		return nil
-	}
-	return &Reason{strings.TrimSuffix(message, r.String()) + r.Cause, r.Advice}
-}
-
-// Parts returns the parts of the node's StatusReason, UnsafeToStop or HandOverBlocked. It returns nil if the agent has sent none. The
-// receiver may be nil.
-func (u *Upkeep) Parts(message string) *Reason {
-	for i := 0; u != nil && i < len(u.Reasons); i++ {
-		if parts := u.Reasons[i].Of(message); parts != nil {
-			return parts
-		}
-	}
-	return nil
-}
-
-// AdviceSuffix turns the data key of an agent's message into the key of its advice, such as why_advice.
-const AdviceSuffix = "_advice"
-
 // WithReason stores an agent's message and its advice in place, and returns d. The parts are nil if the agent has sent none. Empty
 // advice is stored only if the message could be mistaken for "cause; advice".
 func (d Document) WithReason(key, message string, parts *Reason) Document {
@@ -87,20 +65,14 @@ func (d Document) WithReason(key, message string, parts *Reason) Document {
 	return d
 }
 
-// StatusCause returns the node's StatusReason without the advice that its agent has marked.
-func (n *Node) StatusCause() string {
-	if parts := n.Upkeep.Parts(n.StatusReason); parts != nil {
-		return parts.Cause
-	}
-	return n.StatusReason
-}
-
 // ShortReason returns the node's StatusReason, with its cause cut to the given number of bytes. The parts may be nil.
+//
+// Deprecated: Use StatusReasons.
 func (n *Node) ShortReason(most int) (message string, parts *Reason) {
-	parts = n.Upkeep.Parts(n.StatusReason)
-	if parts == nil {
-		return CleanText(n.StatusReason, most), nil
+	r := JoinReasons(n.StatusReasons()...)
+	parts = &Reason{CleanText(r.Parts().Cause, most), r.Advice}
+	if r.Key == ReasonOlderAgentMessage || r.Cause == "" {
+		return parts.String(), nil
 	}
-	parts.Cause = CleanText(parts.Cause, most)
 	return parts.String(), parts
 }

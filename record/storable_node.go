@@ -53,14 +53,15 @@ func (s *Shard) check(size *int) error {
 
 // DropFacts clears the node's facts because they are invalid, and sets its status to UNKNOWN with the given reason.
 func (n *Node) DropFacts(reason string) {
-	n.Status, n.StatusReason = StatusUnknown, CleanText(reason, MaxReason)
+	n.Reasons = nil
+	n.SetStatus(StatusUnknown, StatusUnknown.Because(ReasonBadReport, reason))
 	n.Role, n.Shards, n.StoreID, n.StoreVersion, n.AgentVersion, n.Attributes = "", nil, "", "", "", nil
 	n.UnsafeToStop, n.Hangs, n.Upkeep = "", false, nil
 }
 
 // Size estimates the size of the node's facts in bytes.
 func (n *Node) Size() int {
-	return len(n.StatusReason) + 64*len(n.Shards) + Size(n.Attributes)
+	return 2*len(n.StatusReason) + 64*len(n.Shards) + Size(n.Attributes)
 }
 
 // checkNames checks that values can be stored. The arguments alternate between field name and value.

@@ -105,6 +105,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })
 	stored.Caveats = storableList(u.Caveats, maxCaveats, func(c Caveat) Caveat {
 		c.Code, c.Message, c.Actions = storableName(c.Code), storableName(c.Message), storableList(c.Actions, maxCaveats, storableName)
+		c.Key, c.Subject = ReasonKey(storableID(string(c.Key))), storableID(c.Subject)
 		if c.Reason != nil {
 			c.Reason = new(c.Reason.Within(MaxName))
 		}

@@ -2,7 +2,6 @@ package text
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -92,8 +91,8 @@ func (v values) statuses(key string) (lines []string) {
 	for len(nodes) > 0 {
 		first, same := nodes[0], []string{}
 		nodes = slices.DeleteFunc(nodes[1:], func(other values) bool {
-			why := queryError(other.text("status_reason"))
-			if why == "" || why != queryError(first.text("status_reason")) || other.text("status") != first.text("status") {
+			why := other.reason("status_reason")
+			if why.Key != record.ReasonQueryFailed || why.CauseID() != first.reason("status_reason").CauseID() || other.text("status") != first.text("status") {
 				return false
 			}
 			same = append(same, other.text("node"))
@@ -102,10 +101,4 @@ func (v values) statuses(key string) (lines []string) {
 		lines = slices.Concat(lines, statusLines(first), values{"Same": List(same)}.sentences("The error is the same on {Same}."))
 	}
 	return lines
-}
-
-// queryError returns a server's error from the message of an agent that cannot query it, or "". The rest of the message is the server's address.
-func queryError(message string) string {
-	_, why, _ := strings.Cut(message, " cannot be queried: ")
-	return why
 }

@@ -1,13 +1,16 @@
 package text
 
-import "strings"
+import "github.com/replicante-io/playbooks/record"
 
 // explainServerDown gives the command that reads the log a line of its own, so that the command can be copied.
 func explainServerDown(v values) draft {
-	proof, command, known := strings.Cut(v.text("message"), "; see ")
-	logged, proof := cutLogCause(proof)
-	d := v.headline("the server did not start").causeLines(values{"Logged": logged, "Proof": proof}.sentences("Its log reports {Logged}.", "The agent reports: {Proof}.")...)
-	if known {
+	proof, command := v.reason("proof"), v.text("log_command")
+	if v["proof"] == nil {
+		proof, command = record.ReleasedLogCommand(v.text("message"))
+	}
+	d := v.headline("the server did not start").
+		causeLines(values{"Logged": proof.Logged, "Proof": proof.Cause}.sentences("Its log reports {Logged}.", "The agent reports: {Proof}.")...)
+	if command != "" {
 		d = d.causeLines("Read its log on the node: " + command)
 	} else {
 		d = d.advice("Read its log on the node. The agent does not know where that log is, because datastore.log_file is not set.")

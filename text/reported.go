@@ -1,44 +1,38 @@
 package text
 
-import (
-	"regexp"
-	"strings"
-
-	"github.com/replicante-io/playbooks/record"
-)
+import "github.com/replicante-io/playbooks/record"
 
 // NodeStatus explains why a node has its status. The headline is the cause. It returns nil if the node reports no reason.
 func NodeStatus(n *record.Node) *record.Explanation {
-	if n.StatusReason == "" {
+	reasons := n.StatusReasons()
+	if len(reasons) == 0 {
 		return nil
 	}
-	return values(record.Document{}.WithReason("reason", n.StatusReason, n.Upkeep.Parts(n.StatusReason))).report("reason")
+	return values(record.Document{}.WithNodeReason("reason", record.JoinReasons(reasons...))).report("reason")
 }
 
-// report returns the cause of an agent's message, v[key], as a headline with the agent's advice. Only the message of an older agent,
-// which sends no parts, is searched for advice.
-func (v values) report(key string) *record.Explanation {
-	message := v.text(key)
-	advice, sent := v[key+record.AdviceSuffix].(string)
-	if !sent {
-		return ExplainLine(message)
-	}
-	return &record.Explanation{Headline: strings.TrimSuffix(message, optional("; ", advice)), Advice: record.Reason{Advice: advice}.AdviceSentence()}
+// reason returns the reason that v has under a key.
+func (v values) reason(key string) record.NodeReason { return record.Document(v).NodeReason(key) }
+
+// report returns the cause of an agent's message, v[key], as a headline with the agent's advice.
+func (v values) report(key string) *record.Explanation { return explainParts(v.reason(key).Parts()) }
+
+func explainParts(parts record.Reason) *record.Explanation {
+	return &record.Explanation{Headline: parts.Cause, Advice: parts.AdviceSentence()}
 }
 
 // shortReport returns an agent's message, v[key], with a shortened cause and all of its advice.
 func (v values) shortReport(key string) string {
-	advice := optional("; ", v.text(key+record.AdviceSuffix))
-	return Shorten(strings.TrimSuffix(v.text(key), advice)) + advice
+	parts := v.reason(key).Parts()
+	return Shorten(parts.Cause) + optional("; ", parts.Advice)
 }
 
 // reported appends an agent's message, d.data[key], to the cause. The agent's advice becomes the draft's advice.
 // A cause from the server's log gets a line of its own.
 func (d draft) reported(key string) draft {
-	report := d.data.report(key)
-	logged, cause := cutLogCause(report.Headline)
-	return d.causeLines(values{"Logged": logged, "Report": cause}.sentences("The server's log reports {Logged}.", "The agent reports: {Report}.")...).
-		adviceText(report.Advice)
+	r := d.data.reason(key)
+	return d.causeLines(values{"Logged": r.Logged, "Report": r.Cause}.sentences("The server's log reports {Logged}.", "The agent reports: {Report}.")...).
+		adviceText(r.Parts().AdviceSentence())
 }
 
 // statusReason appends why a node has its status, with advice.
@@ -64,28 +58,6 @@ func (d draft) quoted(key string) draft {
 	return d.causeLines(report.Details()...)
 }
 
-// cutLogCause separates the cause that a server's log reports from the rest of an agent's message. The cause may be empty.
-func cutLogCause(message string) (cause, rest string) {
-	logged, found := strings.CutPrefix(message, record.LogReports)
-	if !found {
-		return "", message
-	}
-	cause, rest, _ = strings.Cut(logged, "; ")
-	return cause, rest
-}
-
-// instruction matches the start of the advice in an older agent's message, such as "; restart ".
-var instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
-
 // ExplainLine splits an older agent's message of the form "problem; instruction" into a headline and advice. Text in any other form
 // becomes the headline unchanged.
-func ExplainLine(line string) *record.Explanation {
-	for _, at := range instruction.FindAllStringIndex(line, -1) {
-		problem, advice := line[:at[0]], line[at[0]+len("; "):]
-		enclosed := strings.Count(problem, `"`)%2 == 1 || strings.Count(problem, "(") > strings.Count(problem, ")")
-		if !enclosed && problem != "" && !strings.Contains(line, "\n") {
-			return &record.Explanation{Headline: problem, Advice: record.Reason{Advice: advice}.AdviceSentence()}
-		}
-	}
-	return &record.Explanation{Headline: line}
-}
+func ExplainLine(line string) *record.Explanation { return explainParts(record.GuessParts(line)) }

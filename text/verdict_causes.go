@@ -141,3 +141,8 @@ func SomeNodes(some record.SomeNodes, total int) string {
 	}
 	return listOf(some.Nodes, some.Count)
 }
+
+func queryError(message string) string {
+	_, why, _ := strings.Cut(message, " cannot be queried: ")
+	return why
+}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -134,24 +134,13 @@ func (d *Datastore) asBuiltin(kind string, run func(*attempt, context.Context) e
 		defer d.acting.Unlock()
 		d.actions.Add(1)
 		defer d.actions.Add(1)
-		defer a.progress.publish(ctx, func(line string) {
-			a.noteStatusAdvice()
-			call.Wait(line)
-		})()
+		defer a.progress.publish(ctx, call.WaitFor)()
 		began := time.Now()
 		err := run(a, ctx)
-		a.noteStatusAdvice()
 		if err == nil && !a.closing() {
 			a.passOnWarnings(began)
 		}
 		return err
-	}
-}
-
-// noteStatusAdvice declares the advice of the latest status, because the action's messages may quote that status.
-func (a *attempt) noteStatusAdvice() {
-	if status := a.server.latest.Load(); status != nil {
-		a.call.Advise(status.Advice...)
 	}
 }
 
@@ -186,10 +175,10 @@ func (a *attempt) handOver(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case status.Cause(driver.Unsupported) != "":
-		return errors.New(status.Cause(driver.Unsupported))
+	case status.Has(driver.Unsupported):
+		return status.Why(driver.Unsupported)
 	case status.Status == wire.StatusUnknown:
-		return fmt.Errorf("the agent cannot tell whether this node is the primary: %s", status.Reason)
+		return fmt.Errorf("the agent cannot tell whether this node is the primary: %w", status.WhyStatus())
 	case a.args.Switchover:
 		return a.switchOver(ctx, &status)
 	case a.handsOver(&status):
@@ -230,7 +219,7 @@ func (a *attempt) restart(ctx context.Context) error {
 	case todo.Runtime.RunID == a.call.RunID() && a.allows(record.ActionPatch):
 		return a.restartWithRuntime(ctx, todo.Runtime)
 	default:
-		a.call.WarnOf(fmt.Errorf("%s, so an earlier patch has left it out; %w", todo.Runtime.reason(), advice.New("run builtin.patch to install it")))
+		a.call.WarnOf(reason.Errorf("%s, so an earlier patch has left it out", todo.Runtime.reason()).Advise("run builtin.patch to install it"))
 		if err := a.saveRuntimeUpdate(nil); err != nil {
 			return err
 		}
@@ -250,11 +239,11 @@ func (a *attempt) restartServer(ctx context.Context) error {
 		return err
 	}
 	if _, notStarted := errors.AsType[*units.NotStartedError](err); notStarted {
-		return a.serverDown(ctx, err.Error())
+		return a.serverDown(ctx, reason.Of(err))
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	if a.watch.observe(ctx, &status).nothingRuns() {
-		return a.serverDown(ctx, agent.JoinReasons(err.Error(), status.Reason))
+		return a.serverDown(ctx, reason.Then(err.Error(), status.WhyStatus()))
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -33,7 +34,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 		}
 	}
 	status, err := d.server.check(ctx)
-	status.Reason = d.server.log.reason(ctx, &status)
+	d.server.log.explain(ctx, &status)
 	problems := []error{err, status.files.Invalid}
 	line("Driver", d.kind.Name)
 	describe(&status, line)
@@ -42,10 +43,10 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	}
 	line("Allowed", cmp.Or(strings.Join(d.file.Allow, ", "), "nothing; datastore.allow turns the built-in actions on"))
 	for _, caveat := range d.caveats(ctx, &status) {
-		if caveat.Kind == record.ObstacleUnsupported {
-			problems = append(problems, errors.New(caveat.Cause))
+		if caveat.Obstacle == record.ObstacleUnsupported {
+			problems = append(problems, reason.Wrap(caveat))
 		} else {
-			line("Caveat", asCaveat(caveat).Code+": "+caveat.Cause)
+			line("Caveat", caveat.Caveat().Code+": "+caveat.String())
 		}
 	}
 	// If one of these actions is allowed, the caveats above already report a wrong unit.
@@ -61,7 +62,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	}
 	if status.answers() {
 		problems = append(problems, d.checkPeers(ctx, line))
-	} else if err == nil && status.Cause(driver.Unsupported) == "" {
+	} else if err == nil && !status.Has(driver.Unsupported) {
 		problems = append(problems, errors.New("the datastore does not answer: "+status.Reason))
 	}
 	if err := table.Flush(); err != nil {
@@ -81,7 +82,7 @@ func (d *Datastore) CheckReboot(ctx context.Context) error {
 	file.Allow = []string{"reboot"}
 	var problems []error
 	for _, caveat := range (&machineCheck{file: &file, systemd: d.systemd}).fresh(ctx, &status) {
-		problems = append(problems, errors.New(caveat.Cause))
+		problems = append(problems, reason.Wrap(caveat))
 	}
 	return errors.Join(problems...)
 }

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -174,7 +174,7 @@ func (a *attempt) unchanged(before *baseline, after driver.Settings) (names []st
 func (a *attempt) awaitSnapshot(ctx context.Context, needed bool) (last serverStatus, taken *driver.Snapshot, missing string, err error) {
 	startingAt := time.Now() // when the server was last seen starting
 	silentAt := startingAt   // when the server was last seen starting or rejecting the driver
-	_, err = a.awaitServer(ctx, func(status *serverStatus) (string, error) {
+	_, err = a.awaitServer(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		last = *status
 		// Finish may restore settings. Status checks cannot call it during an action, but they report its error later.
 		if todo, _ := a.pending.read(); todo.Finish && status.answers() && !todo.Stop.pending(status.StartID) {
@@ -183,24 +183,25 @@ func (a *attempt) awaitSnapshot(ctx context.Context, needed bool) (last serverSt
 		var unread error
 		taken, unread = a.snapshot(ctx, status)
 		if unread == nil {
-			return "", nil
+			return nil, nil
 		}
-		missing = unread.Error()
+		why := reason.Of(unread)
 		if !status.answers() {
-			missing = agent.JoinReasons(missing, status.Reason)
+			why = reason.Join([]error{why, status.WhyStatus()}, "; ")
 		}
+		missing = why.Error()
 		switch now := time.Now(); {
 		case status.rejectsDriver():
 			silentAt = now
 			if now.Sub(startingAt) > loginRetries {
-				return "", nil
+				return nil, nil
 			}
 		case !status.answers() || errors.Is(unread, driver.ErrLoading):
 			startingAt, silentAt = now, now
 		case !needed || now.Sub(silentAt) > snapshotRetries:
-			return "", nil
+			return nil, nil
 		}
-		return missing, nil
+		return why, nil
 	})
 	return last, taken, missing, err
 }

@@ -2,13 +2,13 @@ package datastore
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // An update of a container runtime can restart its containers, but a run does not treat the action patch as a stop. So patch leaves the
@@ -58,7 +58,7 @@ func (a *attempt) withoutRuntime(ctx context.Context, plan installer.Plan) (inst
 	case machine.Find(status.PID).Runs() && !machine.InContainer(status.PID):
 		return plan, a.saveRuntimeUpdate(nil)
 	case !a.file.Allows("restart"):
-		a.call.WarnOf(fmt.Errorf("%s, so the patch has left it out; %w", update.reason(), advice.New("add restart to datastore.allow")))
+		a.call.WarnOf(reason.Errorf("%s, so the patch has left it out", update.reason()).Advise("add restart to datastore.allow"))
 	default:
 		a.call.Say("%s, so it is left for the restart", update.reason())
 		if err := a.saveRuntimeUpdate(update); err != nil {
@@ -83,7 +83,7 @@ func (a *attempt) restartWithRuntime(ctx context.Context, update *runtimeUpdate)
 		if err := a.forgetStop(); err != nil {
 			return err
 		}
-		if _, err := a.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil { // the download may have waited for minutes
+		if _, err := a.awaitSafe(ctx, before.Has(driver.Unsafe)); err != nil { // the download may have waited for minutes
 			return err
 		}
 	}

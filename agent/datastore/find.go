@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
@@ -125,17 +124,17 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	switch {
 	case err != nil:
 		return Trial{}, err
-	case status.Cause(driver.Unsupported) == redis.NoSentinel: // the operator can fix this on the spot
+	case redis.LacksSentinel(status.Facts): // the operator can fix this on the spot
 		return Trial{}, ErrNoSentinel
-	case status.Cause(driver.Unsupported) != "":
-		return Trial{}, fmt.Errorf("%w: %s", ErrUnsupported, status.Cause(driver.Unsupported))
+	case status.Has(driver.Unsupported):
+		return Trial{}, fmt.Errorf("%w: %w", ErrUnsupported, status.Why(driver.Unsupported))
 	case status.Status == wire.StatusUnavailable:
 		return Trial{}, fmt.Errorf("%w: %s", ErrDown, status.Reason)
 	case !status.answers():
 		return Trial{}, errors.New(status.Reason)
 	}
 	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts,
-		Status: record.Status(status.Status), Reason: advice.Split(status.Reason, status.Advice),
+		Status: record.Status(status.Status), Reason: status.WhyStatus().Value().Parts(),
 		InPlace: status.HandOverMode == driver.CannotHandOver || status.PlainReplication && status.HandOverMode == driver.NoHandOverNeeded,
 		Alone:   status.HandOverMode == driver.Alone && d.file.Options["shard"] == ""}
 	if t.Warnings, err = d.tryPeers(ctx); err != nil {
@@ -144,11 +143,11 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	t.MissesMembers = len(t.Warnings) > 0
 	for _, caveat := range d.caveats(ctx, &status) {
 		// A driver's caveat only warns, because its remedy may be a key in the file that the join has yet to write.
-		byDriver := slices.ContainsFunc(status.Caveats(), func(c record.Obstacle) bool { return c.Cause == caveat.Cause })
-		if caveat.Kind == record.ObstacleUnsupported && !byDriver {
-			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat.Cause)
+		byDriver := slices.ContainsFunc(status.Caveats(), func(c record.NodeReason) bool { return c.CauseID() == caveat.CauseID() })
+		if caveat.Obstacle == record.ObstacleUnsupported && !byDriver {
+			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat)
 		}
-		t.Warnings = append(t.Warnings, caveat.Cause)
+		t.Warnings = append(t.Warnings, caveat.String())
 	}
 	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
 	own, _ := machine.Listener(d.file.Address)

@@ -7,18 +7,18 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // handOverRecord remembers the hand-overs of a run that may have stopped writes, and have not succeeded.
 type handOverRecord struct {
-	RunID      string   `json:"run_id"`
-	RunRetries int      `json:"run_retries,omitempty"` // how often a person had retried the run
-	Begun      int      `json:"begun,omitempty"`
-	Failure    string   `json:"failure,omitempty"` // empty if the agent was stopped or killed before the hand-over ended
-	Advice     []string `json:"advice,omitempty"`  // the clauses of Failure that are advice
+	RunID      string `json:"run_id"`
+	RunRetries int    `json:"run_retries,omitempty"` // how often a person had retried the run
+	Begun      int    `json:"begun,omitempty"`
+	Failure    string `json:"failure,omitempty"` // empty if the agent was stopped or killed before the hand-over ended
+	savedParts        // of Failure
 }
 
 // maxInterrupted is how many hand-overs may be interrupted by a stop or a crash of the agent. One crash says nothing about the
@@ -39,17 +39,16 @@ func (a *attempt) earlierHandOvers() (handOverRecord, error) {
 		earlier.Failure = fmt.Sprintf("the agent was stopped or killed during %d hand-overs", earlier.Begun)
 	}
 	if earlier.Failure != "" {
-		a.call.Advise(earlier.Advice...)
-		return earlier, a.handOverFailed(earlier.Failure)
+		return earlier, a.handOverFailed(earlier.restore(earlier.Failure))
 	}
 	return earlier, err
 }
 
-func (a *attempt) handOverFailed(why string) error {
+func (a *attempt) handOverFailed(why *reason.Reason) error {
 	if a.args.RunRetries == nil { // an older control plane does not say when a person retries the run
-		return fmt.Errorf("%s%s; %w", failedPrefix, why, advice.New("to repeat the hand-over, start a new run"))
+		return reason.Errorf("%s%s", failedPrefix, why).Advise("to repeat the hand-over, start a new run")
 	}
-	return &agent.CodedError{Code: record.CodeHandOverFailed, Message: why}
+	return agent.Coded(record.CodeHandOverFailed, why)
 }
 
 const failedPrefix = "the hand-over has failed, and nothing was stopped: "
@@ -75,9 +74,8 @@ func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
 		if a.args.Switchover { // after a long wait, the role would move when nobody expects it
 			return errors.Join(fmt.Errorf("the switchover has not begun: %w", failed), remember(&earlier))
 		}
-		a.call.Advise(advice.In(failed)...)
 		a.blockage.set(failed, time.Now())
-		return errors.Join(a.postpone(failed.Error()), remember(&earlier))
+		return errors.Join(a.postpone(failed), remember(&earlier))
 	}
 	a.blockage = blockage{}
 	if err = errors.Join(failed, unfinished); err == nil {
@@ -97,9 +95,8 @@ func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
 	case byCommand && after.writesDownAt.Before(began): // the step's attempts apply to a command that was not seen to stop writes
 		this = earlier
 	case !a.closing():
-		this.Failure, this.Advice = err.Error(), advice.In(err)
-		a.call.Advise(this.Advice...)
-		return errors.Join(a.handOverFailed(this.Failure), remember(&this))
+		this.Failure, this.savedParts = save(err)
+		return errors.Join(a.handOverFailed(this.restore(this.Failure)), remember(&this))
 	}
 	if failed != nil || unfinished != nil {
 		err = fmt.Errorf("%s%w", failedPrefix, err)
@@ -119,8 +116,8 @@ func (a *attempt) closing() bool {
 // prepareHandOver makes the checks that precede a hand-over. It checks for other work last, because such work can begin at any time.
 func (a *attempt) prepareHandOver(ctx context.Context, status *serverStatus) error {
 	for _, caveat := range status.Caveats() {
-		if caveat.Kind == record.ObstacleUnsupported {
-			return errors.New(caveat.Cause)
+		if caveat.Obstacle == record.ObstacleUnsupported {
+			return reason.Wrap(caveat)
 		}
 	}
 	if err := a.refuseBadStart(ctx, status); err != nil {
@@ -131,9 +128,9 @@ func (a *attempt) prepareHandOver(ctx context.Context, status *serverStatus) err
 	}
 	switch latest, _ := a.server.check(ctx); { // if the check fails, the status is UNKNOWN
 	case !a.handsOver(&latest): // a command would otherwise take the role from another primary
-		return a.postpone(agent.JoinReasons("the server no longer reports that it is the primary", latest.Reason))
+		return a.postpone(reason.Then("the server no longer reports that it is the primary", latest.WhyStatus()))
 	case len(latest.OtherWork()) > 0 && !a.args.IgnoreOtherWork:
-		return a.postpone(latest.OtherWork()[0].Cause)
+		return a.postpone(workName(latest.OtherWork()[0]))
 	}
 	return nil
 }

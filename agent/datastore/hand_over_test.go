@@ -20,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
@@ -59,7 +60,7 @@ func (p *primary) Status(context.Context) (f driver.Facts, err error) {
 			f.WritesUp()
 		}
 		if p.works {
-			f.AddWork(record.WorkBackup, time.Time{}, strings.Repeat("a backup is running ", 20), "")
+			f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("%s", strings.Repeat("a backup is running ", 20)))
 		}
 		if p.adjust != nil {
 			p.adjust(&f)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -32,6 +33,8 @@ type history struct {
 	WorkAges workAges `json:"work_ages,omitempty"`
 	// Outage is set once writes have been down for stallDetectionTime.
 	Outage *record.WritesReport `json:"outage,omitempty"`
+	// OutageReason is the value of Outage. An older agent has saved none.
+	OutageReason record.NodeReason `json:"outage_reason,omitzero"`
 }
 
 // describes reports whether the facts come from the same process, in the same role.
@@ -84,15 +87,15 @@ func (s *server) applyHistory(status *serverStatus, lagUnknown bool, now time.Ti
 	switch unsure := watched < status.WatchFor && len(status.OtherWork()) == 0; {
 	case unsure && len(s.workAges) > 0:
 		for _, kind := range slices.Sorted(maps.Keys(s.workAges)) {
-			status.AddWork(kind, time.Time{}, "its agent has just started, and has not seen the end of the "+string(kind)+" yet", "")
+			status.AddWork(kind, time.Time{}, reason.Errorf("%s", "its agent has just started, and has not seen the end of the "+string(kind)+" yet"))
 		}
 	case unsure:
-		status.Mark(warmingUp, "its agent has just started, and needs %s to rule out other work", status.WatchFor)
+		status.Mark(warmingUp, reason.New(record.ReasonWarmingUp, "its agent has just started, and needs %s to rule out other work", status.WatchFor))
 	case lagUnknown:
-		status.Mark(warmingUp, "its agent has just started, and is still measuring the replication lag")
+		status.Mark(warmingUp, reason.New(record.ReasonWarmingUp, "its agent has just started, and is still measuring the replication lag"))
 	}
 	if watched < stallDetectionTime && same && before.Outage != nil && !status.Writes.Is(record.WritesDown) {
-		status.Writes, status.Side = before.Outage, nil
+		status.Writes, status.NoWrites, status.Side = before.Outage, before.OutageReason, nil
 	}
 	s.side.complete(&status.Facts, s.config.Options["shard"], now)
 	s.workAges.complete(&status.Facts, s.watchedSince, now)
@@ -105,11 +108,11 @@ func (s *server) applyHistory(status *serverStatus, lagUnknown bool, now time.Ti
 	case !status.Writes.Is(record.WritesDown):
 		s.outageSince = time.Time{}
 	case same && before.Outage != nil:
-		s.history.Outage = before.Outage
+		s.history.Outage, s.history.OutageReason = before.Outage, before.OutageReason
 	case s.outageSince.IsZero():
 		s.outageSince = now
 	case now.Sub(s.outageSince) >= stallDetectionTime:
-		s.history.Outage = status.Writes
+		s.history.Outage, s.history.OutageReason = status.Writes, status.NoWrites
 	}
 }
 
@@ -125,10 +128,10 @@ func (d *Datastore) saveHistory() {
 // may have been meant for the previous agent.
 func (a *attempt) awaitWarmUp(ctx context.Context) (serverStatus, error) {
 	defer a.progress.say("the agent has just started, and watches the server first")()
-	return a.await(ctx, func(status *serverStatus) (string, error) {
+	return a.await(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		if a.args.IgnoreOtherWork {
-			return "", nil
+			return nil, nil
 		}
-		return status.Cause(warmingUp), nil
+		return status.Why(warmingUp), nil
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -68,7 +69,7 @@ func TestANewAgentKnowsThatItsDeadServerWasThePrimary(t *testing.T) {
 }
 
 func TestANewAgentEndsNoOutageBeforeItCanSeeAStall(t *testing.T) {
-	p := &primary{adjust: func(f *driver.Facts) { f.WritesDown("Commits hang.", "") }}
+	p := &primary{adjust: func(f *driver.Facts) { f.WritesDown(reason.New(record.ReasonTooFewReplicas, "Commits hang.")) }}
 	p.withClock(t, func(t *testing.T, restart func()) {
 		p.facts()
 		time.Sleep(10 * time.Second)
@@ -137,7 +138,7 @@ func TestAnUnknownLagIsExcusedOnlyAfterARestartOfTheAgent(t *testing.T) {
 				_, behind, _ := tracker.Measure(t.Context(), 10*time.Second, driver.Measurement[time.Time]{Position: time.Now(), Asked: time.Now(), Grace: p.store.LagGrace(),
 					Applied: func(context.Context) (func(time.Time) bool, error) { return time.Now().Add(-c.lag).After, nil }})
 				if behind != "" {
-					f.Degrade(wire.StatusUnhealthy, "%s", behind)
+					f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLag, "%s", behind))
 				}
 			}
 			var got []string

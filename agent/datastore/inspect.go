@@ -55,8 +55,8 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 	}
 	status.Remove(warmingUp)
 	obstacles := d.obstacles(ctx, &status)
-	if loss := status.Cause(driver.Loss); loss != "" && !d.stopsInPlace(&status) { // a run would hand the role over, but a crash does not
-		obstacles = append(obstacles, record.Obstacle{Kind: record.ObstacleDataLoss, Cause: loss})
+	if status.Has(driver.Loss) && !d.stopsInPlace(&status) { // a run would hand the role over, but a crash does not
+		obstacles = append(obstacles, driver.Obstacle(record.ObstacleDataLoss, status.Why(driver.Loss)))
 	}
 	info, upkeep := status.Info, status.Reported
 	upkeep.Driver = d.kind.Name
@@ -64,8 +64,8 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 	if upkeep.NextStart != nil {
 		upkeep.NextStart.Pending = false // no later prediction follows, and NotChecked names what is in doubt
 	}
-	info.Upkeep, info.Advice = &upkeep, status.Advice
-	reportObstacles(&info, obstacles)
+	info.Upkeep = &upkeep
+	info.SetReasons(status.reasons(obstacles))
 	found.Node = info.AsNode(d.file.Address)
 	return found, ctx.Err()
 }
@@ -74,7 +74,8 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 func refusedByMember(status *serverStatus, peers map[string]error) error {
 	for _, address := range slices.Sorted(maps.Keys(peers)) {
 		err := peers[address]
-		if err == nil || status.rejoined() || !strings.Contains(status.Reason, address) {
+		named := slices.ContainsFunc(status.WhyStatus().Value().Members, func(m record.NamedMember) bool { return status.isAt(m.Name, address) })
+		if err == nil || status.rejoined() || !named {
 			continue
 		}
 		// Some clients, such as gRPC, keep only the text of a failed TLS handshake.
@@ -83,6 +84,11 @@ func refusedByMember(status *serverStatus, peers map[string]error) error {
 		}
 	}
 	return nil
+}
+
+// isAt reports whether the member that a reason names has an address.
+func (s *serverStatus) isAt(name, address string) bool {
+	return name == address || slices.Contains(s.Members, record.Member{ID: name, Address: address})
 }
 
 // predictInPlace fills the prediction cache, as the refresher of a running agent does.

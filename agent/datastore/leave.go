@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
@@ -78,7 +78,7 @@ func (d *stopPreparation) checkAllowed(ctx context.Context) (err error) {
 }
 
 func (d *stopPreparation) yieldToOtherWork(context.Context) error {
-	if what := d.blockingWork(&d.status); what != "" {
+	if what := d.blockingWork(&d.status); what != nil {
 		return d.postpone(what)
 	}
 	return nil
@@ -100,17 +100,21 @@ func (d *stopPreparation) runBeforeStop(ctx context.Context) (err error) {
 		}
 		return fmt.Errorf("before_stop has failed, and nothing was stopped: %w", err)
 	}
-	d.status, err = d.awaitSafe(ctx, d.status.UnsafeToStop() != "")
+	d.status, err = d.awaitSafe(ctx, d.status.Has(driver.Unsafe))
 	return err
 }
 
 // awaitSettledPrimary gives a server whose role has just changed some time to become ready for its hand-over.
 func (d *stopPreparation) awaitSettledPrimary(ctx context.Context) error {
 	_ = driver.Await(ctx, settleTimeout, func(ctx context.Context) error {
-		if !d.handsOver(&d.status) || d.status.Status == wire.StatusHealthy && d.status.UnsafeToStop() == "" {
+		if !d.handsOver(&d.status) || d.status.Status == wire.StatusHealthy && !d.status.Has(driver.Unsafe) {
 			return nil
 		}
-		d.progress.say(agent.JoinReasons("the primary is not ready for its hand-over", cmp.Or(d.status.Reason, d.status.UnsafeToStop())))
+		why := d.status.WhyStatus()
+		if why.Empty() {
+			why = d.status.Why(driver.Unsafe)
+		}
+		d.progress.tell(reason.Then("the primary is not ready for its hand-over", why))
 		d.status, _ = d.server.check(ctx)
 		return errors.New("the node is unhealthy or unsafe to stop")
 	})
@@ -127,10 +131,10 @@ func (d *stopPreparation) giveUpRole(ctx context.Context) error {
 		return err
 	}
 	d.handedOver = true
-	known := d.status.Cause(record.ObstacleDataLoss) != ""
+	known := d.status.Has(record.ObstacleDataLoss)
 	d.status, _ = d.server.check(ctx)
-	if loss := d.status.Cause(record.ObstacleDataLoss); loss != "" && !known { // only the run knows of an override
-		return d.postpone(loss)
+	if d.status.Has(record.ObstacleDataLoss) && !known { // only the run knows of an override
+		return d.postpone(d.status.Why(record.ObstacleDataLoss))
 	}
 	return nil
 }

@@ -5,13 +5,14 @@ import (
 	"context"
 	"io/fs"
 	"os"
-	"strings"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/logcause"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
@@ -26,7 +27,7 @@ const (
 // logSearch searches the server's logs for the reason why the server is not healthy. It reads the journal of the unit,
 // datastore.log_file, and the file that receives the server's standard error. Only a logcause.Cause comes out of it.
 //
-// The cause is added to texts for people, and never to a serverStatus, so it decides nothing.
+// The cause is added only to what people see, so it decides nothing.
 type logSearch struct {
 	file    *config.Datastore
 	reaper  *agent.Reaper
@@ -101,12 +102,29 @@ func (l *logSearch) paths() (paths []string) {
 	return paths
 }
 
-// reason returns the reason of a status, preceded by the cause that the logs report. It waits only briefly for a search, so that a
-// slow journal cannot make a status check time out. A later call then has the result.
-func (l *logSearch) reason(ctx context.Context, status *serverStatus) string {
+// explain adds the cause that the logs report to the reasons of a status.
+func (l *logSearch) explain(ctx context.Context, status *serverStatus) {
+	if cause := l.cause(ctx, status); cause != "" {
+		status.Reasons, status.Explained = withCause(cause, status.Reasons), true
+		status.Reason = status.WhyStatus().Error()
+	}
+}
+
+// reason returns the reasons of a status for a progress line, preceded by the cause that the logs report.
+func (l *logSearch) reason(ctx context.Context, status *serverStatus) *reason.Reason {
+	explained := *status
+	l.explain(ctx, &explained)
+	why := explained.WhyStatus().Value()
+	why.Cause, why.Logged = why.Parts().Cause, "" // it stays in the middle of the line
+	return reason.Wrap(why)
+}
+
+// cause returns what the logs report about a status, or "". It waits only briefly for a search, so that a slow journal cannot make a
+// status check time out. A later call then has the result.
+func (l *logSearch) cause(ctx context.Context, status *serverStatus) logcause.Cause {
 	// A server that rejects the driver has already given the reason in its error.
 	if status.Status == wire.StatusHealthy || status.Explained || status.ClusterFault || status.rejectsDriver() {
-		return status.Reason
+		return ""
 	}
 	if done := l.refresh(); done != nil {
 		select {
@@ -118,17 +136,22 @@ func (l *logSearch) reason(ctx context.Context, status *serverStatus) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if status.answers() {
-		return withCause(l.found.Running, status.Reason)
+		return l.found.Running
 	}
-	return withCause(l.found.Down, status.Reason)
+	return l.found.Down
 }
 
-// withCause puts a cause, which may be empty, before a reason. It drops the advice to raise the timeout, which would mislead.
-func withCause(cause logcause.Cause, reason string) string {
-	if cause == "" {
-		return reason
+// withCause returns a copy of reasons whose first has a cause from the log. It drops the advice to raise the timeout, which would mislead.
+func withCause(cause logcause.Cause, reasons []record.NodeReason) []record.NodeReason {
+	if len(reasons) == 0 {
+		reasons = []record.NodeReason{{Kind: record.ReasonUnhealthy, Key: record.ReasonProbe}}
 	}
-	return agent.JoinReasons(record.LogReports+string(cause), strings.Replace(reason, "; "+errSeeTimeout.Error(), "", 1))
+	reasons = slices.Clone(reasons)
+	reasons[0].Logged = string(cause)
+	if cause != "" && reasons[0].Key == record.ReasonNoAnswer {
+		reasons[0].Advice = ""
+	}
+	return reasons
 }
 
 // refresh starts a search in the background, if one is due. It returns a channel that is closed at the end of that search, or nil.

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/config"
 )
@@ -42,9 +44,12 @@ func (s loggedServer) logs(lines ...string) {
 	}
 }
 
-func withStatus(status, reason string) *serverStatus {
+func withStatus(status, cause string) *serverStatus {
 	s := new(serverStatus)
-	s.Status, s.Reason = status, reason
+	s.Status = status
+	if cause != "" {
+		s.Degrade(status, reason.Text(cause))
+	}
 	return s
 }
 
@@ -54,7 +59,7 @@ func (s loggedServer) wantReason(status *serverStatus, want string) {
 	s.search.observe(status)
 	s.search.searched = time.Time{}
 	<-s.search.refresh()
-	if got := s.search.reason(s.Context(), status); got != want {
+	if got := s.search.reason(s.Context(), status).Error(); got != want {
 		s.Errorf("want %q; got %q", want, got)
 	}
 }
@@ -96,7 +101,7 @@ func TestTheLogIsNotQuotedAgainstWhatTheServerTells(t *testing.T) {
 }
 
 func TestACauseReplacesTheAdviceToRaiseTheTimeout(t *testing.T) {
-	s, hung := newLoggedServer(t), withStatus(wire.StatusUnknown, timeoutError{time.Second}.Error())
+	s, hung := newLoggedServer(t), &serverStatus{Facts: driver.Degraded(wire.StatusUnknown, noAnswerWithin(time.Second))}
 	hung.hangs, hung.err = true, context.DeadlineExceeded
 	s.wantReason(hung, "no answer within 1s; see datastore.timeout")
 	s.logs(startAgain, fullDisk)
@@ -123,7 +128,7 @@ func TestAJournalThatHangsDoesNotHoldUpAStatusCheck(t *testing.T) {
 	defer search.close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if got := search.reason(ctx, withStatus(wire.StatusUnavailable, "down")); got != "down" {
+	if got := search.reason(ctx, withStatus(wire.StatusUnavailable, "down")).Error(); got != "down" {
 		t.Errorf("want the reason unchanged; got %q", got)
 	}
 }

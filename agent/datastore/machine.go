@@ -9,8 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -28,15 +29,14 @@ type machineCheck struct {
 	file    *config.Datastore
 	systemd *units.Manager
 
-	mu     sync.Mutex // no other lock of this package is taken while mu is held
-	pid    int
-	until  time.Time
-	found  []record.Obstacle
-	advice []string
+	mu    sync.Mutex // no other lock of this package is taken while mu is held
+	pid   int
+	until time.Time
+	found []record.NodeReason
 }
 
 // caveats returns the problems on the machine. It caches them for a short time, or until the server's PID changes.
-func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []record.Obstacle {
+func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []record.NodeReason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if status.PID != s.pid || time.Now().After(s.until) {
@@ -47,15 +47,12 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 			s.until = time.Now().Add(caveatTTL)
 		}
 		s.found = append(s.found, s.risks(ctx, status)...)
-		s.advice = status.Advice
-	} else {
-		status.Advice = slices.Concat(status.Advice, s.advice)
 	}
 	return slices.Clone(s.found)
 }
 
-// fresh returns the problems that refuse an action, without using the cache. It notes their advice in the status.
-func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.Obstacle) {
+// fresh returns the problems that refuse an action, without using the cache.
+func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
 	var byUnit []string
 	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
 		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade)
@@ -66,19 +63,17 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 	}
 	if len(byUnit) > 0 {
 		if why := s.wrongUnit(ctx, status); why != nil {
-			status.NoteAdvice(why)
-			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why.Error(), Actions: byUnit})
+			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, reason.From(record.ReasonUnit, why), byUnit...))
 		}
 	}
 	if reboots && len(caveats) == 0 {
 		if why := s.staysDown(ctx); why != nil {
-			status.NoteAdvice(why)
-			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleUnsupported, Cause: why.Error(), Actions: []string{record.ActionReboot}})
+			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, reason.From(record.ReasonUnit, why), record.ActionReboot))
 		}
 	}
 	if s.file.Allows("upgrade", "patch", "reboot") {
 		if why := otherInstances(status); why != "" {
-			caveats = append(caveats, record.Obstacle{Kind: record.ObstacleSharedMachine, Cause: why, Actions: record.MachineActions})
+			caveats = append(caveats, driver.Obstacle(record.ObstacleSharedMachine, reason.New(record.ReasonSharedMachine, "%s", why), record.MachineActions...))
 		}
 	}
 	return caveats
@@ -93,11 +88,11 @@ func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) erro
 	unit, err := s.systemd.Unit(ctx, name)
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w; %w", err, advice.New("without systemd, name commands in datastore.replace"))
+		return reason.Errorf("%w", err).Advise("without systemd, name commands in datastore.replace")
 	case !unit.Loaded:
-		return fmt.Errorf("there is no unit %s, or it is masked; %w", name, advice.New("correct datastore.unit"))
+		return reason.Errorf("there is no unit %s, or it is masked", name).Advise("correct datastore.unit")
 	case status.remote:
-		return fmt.Errorf("the server at %s is not on this machine; %w", s.file.Address, advice.New("correct datastore.address"))
+		return reason.Errorf("the server at %s is not on this machine", s.file.Address).Advise("correct datastore.address")
 	case status.PID == 0 || status.Status == wire.StatusUnavailable || machine.InGroup(status.PID, unit.Group) || machine.Started(status.PID) == nil:
 		return nil
 	}
@@ -105,11 +100,11 @@ func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) erro
 		if machine.InGroup(proxy, unit.Group) { // the unit is Docker's own
 			return nil
 		}
-		return fmt.Errorf("unit %s does not contain the server, which runs in a container; %w", name,
-			advice.New("name commands in datastore.replace"))
+		return reason.Errorf("unit %s does not contain the server, which runs in a container", name).
+			Advise("name commands in datastore.replace")
 	}
 	if right := machine.Service(status.PID); right != "" {
-		return fmt.Errorf("unit %s does not contain the server, which runs in %s; %w", name, right, advice.New("correct datastore.unit"))
+		return reason.Errorf("unit %s does not contain the server, which runs in %s", name, right).Advise("correct datastore.unit")
 	}
 	return fmt.Errorf("unit %s does not contain the server (process %d), which was not started by a service", name, status.PID)
 }
@@ -121,7 +116,7 @@ func (s *machineCheck) staysDown(ctx context.Context) error {
 	case err != nil:
 		return err
 	case !starts:
-		return fmt.Errorf("unit %s would not start at boot; %w", s.file.Unit, advice.New("run systemctl enable %s", s.file.Unit))
+		return reason.Errorf("unit %s would not start at boot", s.file.Unit).Advise("run systemctl enable %s", s.file.Unit)
 	}
 	return nil
 }

@@ -2,29 +2,27 @@ package datastore
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // risks returns the problems on the machine that only cause a warning. Their texts contain no PIDs or measurements, so that a run can
 // merge the warnings of its nodes.
-func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats []record.Obstacle) {
+func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
 	var unit units.Unit
 	if s.file.Unit != "" && len(s.file.Allow) > 0 {
 		unit, _ = s.systemd.Unit(ctx, s.file.Unit) // wrongUnit reports the error
 	}
 	// MariaDB asks systemd for more time when it needs more.
-	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); why != "" && machine.Name(status.PID) != "mariadbd" {
-		caveats = append(caveats, record.Obstacle{Kind: record.ObstacleRisk, Cause: why, Actions: record.StopActions})
+	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))
 	}
 	if !s.file.Allows("patch", "reboot") {
 		return caveats
@@ -37,9 +35,10 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 	}
 	slices.Sort(services)
 	if len(services) > 0 {
-		caveats = append(caveats, record.Obstacle{Kind: record.ObstacleRisk, Actions: []string{record.ActionPatch, record.ActionReboot},
-			Cause: "the machine also runs " + strings.Join(slices.Compact(services), " and ") + ", whose quorum the run does not check; " +
-				"a reboot or a package update stops that member, so make sure that all other members are healthy"})
+		names := strings.Join(slices.Compact(services), " and ")
+		why := reason.New(record.ReasonSharedMachine, "the machine also runs %s, whose quorum the run does not check; "+
+			"a reboot or a package update stops that member, so make sure that all other members are healthy", names)
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(names), record.ActionPatch, record.ActionReboot))
 	}
 	return caveats
 }
@@ -47,15 +46,14 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 // bytesPerSecond is a cautious guess of how fast a server loads or saves its data.
 const bytesPerSecond = 50 << 20
 
-// timeoutRisk says why systemd may kill the server during its next stop or start, or returns "".
-func timeoutRisk(name string, unit units.Unit, f *driver.Facts) (why string) {
+// timeoutRisk says why systemd may kill the server during its next stop or start, or returns an empty reason.
+func timeoutRisk(name string, unit units.Unit, f *driver.Facts) *reason.Reason {
+	why := reason.Text("")
 	exceeds := func(bytes int64, timeout time.Duration) bool {
 		return float64(bytes)/bytesPerSecond > timeout.Seconds()
 	}
 	if unit.StopTimeout > 0 && exceeds(f.SaveBytes, unit.StopTimeout) {
-		raise := advice.New("raise TimeoutStopSec")
-		f.NoteAdvice(raise)
-		why = fmt.Sprintf("systemd kills %s if its stop takes %s, and saving its data may take longer; %s", name, unit.StopTimeout, raise)
+		why = reason.New(record.ReasonUnit, "systemd kills %s if its stop takes %s, and saving its data may take longer", name, unit.StopTimeout).Advise("raise TimeoutStopSec")
 	}
 	var cause string
 	switch {
@@ -68,7 +66,6 @@ func timeoutRisk(name string, unit units.Unit, f *driver.Facts) (why string) {
 	default:
 		return why
 	}
-	raise := advice.New("raise TimeoutStartSec")
-	f.NoteAdvice(raise)
-	return agent.JoinReasons(why, fmt.Sprintf("systemd kills %s if its start takes %s, and %s; %s", name, unit.StartTimeout, cause, raise))
+	atStart := reason.New(record.ReasonUnit, "systemd kills %s if its start takes %s, and %s", name, unit.StartTimeout, cause).Advise("raise TimeoutStartSec")
+	return reason.Join([]error{why, atStart}, "; ")
 }

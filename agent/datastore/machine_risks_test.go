@@ -23,7 +23,7 @@ func TestAUnitsTimeoutIsARiskOnlyIfTheServerMayExceedIt(t *testing.T) {
 		{units.Unit{Type: "simple", StartTimeout: limit}, 1 << 40, ""},
 		{units.Unit{Type: "simple", StopTimeout: limit}, 5 << 30, "raise TimeoutStopSec"},
 	} {
-		got := timeoutRisk("db", c.unit, &driver.Facts{LoadBytes: c.bytes, SaveBytes: c.bytes})
+		got := timeoutRisk("db", c.unit, &driver.Facts{LoadBytes: c.bytes, SaveBytes: c.bytes}).Error()
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("want %+v; got %q", c, got)
 		}

@@ -1,93 +1,68 @@
 package datastore
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
-	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// reportObstacles sets the fields that carry the obstacles to the control plane. record.Node.Obstacles reads them back.
-func reportObstacles(info *agent.Info, obstacles []record.Obstacle) {
-	var unsafe string
-	var work []record.OtherWork
-	var caveats []record.Caveat
-	for _, o := range obstacles {
-		switch o.Kind {
-		case record.ObstacleUnsafe:
-			unsafe = agent.JoinReasons(unsafe, o.Cause)
-		case record.ObstacleWork:
-			work = append(work, record.OtherWork{Kind: o.Work, What: o.Cause, Since: o.Since, Advice: o.Advice})
-		default:
-			caveats = append(caveats, asCaveat(o))
-		}
+// reasons returns all reasons that the node reports, given its obstacles.
+func (s *serverStatus) reasons(obstacles []record.NodeReason) []record.NodeReason {
+	all := slices.Concat(s.Reasons, obstacles, s.Lasting)
+	if s.Writes.Is(record.WritesDown) && s.NoWrites.Kind != "" {
+		all = append(all, s.NoWrites)
 	}
-	if len(work) > 0 { // see record.Node.Objection
-		unsafe = cmp.Or(unsafe, work[0].What)
-	}
-	info.UnsafeToStop, info.Upkeep.OtherWork, info.Upkeep.Caveats = unsafe, work, caveats
-}
-
-func asCaveat(o record.Obstacle) record.Caveat {
-	caveat := record.Caveat{Code: string(o.Kind), Message: o.Cause, Actions: o.Actions}
-	if o.Kind == record.ObstacleOffline {
-		caveat.Code, caveat.Offline = record.CodeDowntime, true
-	}
-	return caveat
+	return all
 }
 
 // obstacles returns all reasons not to stop the node. They have only the kinds of package record.
-func (d *Datastore) obstacles(ctx context.Context, status *serverStatus) []record.Obstacle {
+func (d *Datastore) obstacles(ctx context.Context, status *serverStatus) []record.NodeReason {
 	unsafe := slices.Concat(status.All(driver.Unsafe), status.All(warmingUp))
 	if !d.stopsInPlace(status) { // a stop before the hand-over could lose data
 		unsafe = append(unsafe, status.All(driver.Loss)...)
 	}
 	for i := range unsafe {
-		unsafe[i].Kind = record.ObstacleUnsafe
+		unsafe[i].Obstacle = record.ObstacleUnsafe
 	}
 	return slices.Concat(unsafe, status.OtherWork(), d.caveats(ctx, status))
 }
 
-var errNoHandOver = fmt.Errorf("it is a primary with replicas, and cannot hand its role over; %w",
-	advice.New("if the cluster has no automatic failover, set primary: in_place in the agent's configuration, or else name an action in replace.hand_over"))
-
-var errAllowHandOver = advice.New("add hand_over to datastore.allow")
+var errNoHandOver = reason.New(record.ReasonNoHandOver, "it is a primary with replicas, and cannot hand its role over").
+	Advise("if the cluster has no automatic failover, set primary: in_place in the agent's configuration, or else name an action in replace.hand_over")
 
 // caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
-func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.Obstacle {
-	caveats := slices.Concat(d.machineCheck.caveats(ctx, status), status.Caveats())
-	status.NoteAdvice(errNoHandOver, errAllowHandOver)
-	add := func(kind record.ObstacleKind, cause string, actions ...string) {
-		if cause != "" {
-			caveats = append(caveats, record.Obstacle{Kind: kind, Cause: cause, Actions: actions})
-		}
+func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.NodeReason {
+	f := driver.Facts{Obstacles: slices.Concat(d.machineCheck.caveats(ctx, status), status.Caveats())}
+	notAllowed := func(cause string) *reason.Reason {
+		return reason.New(record.ReasonNoHandOver, "%s", cause).On("allow").Advise("add hand_over to datastore.allow")
 	}
-	add(record.ObstacleUnsupported, status.Cause(driver.Unsupported), append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
+	f.Mark(record.ObstacleUnsupported, status.Why(driver.Unsupported), append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
 	if d.file.BeforeStop+d.file.AfterStart != "" && !d.allows(record.ActionLeave) {
-		add(record.ObstacleRisk, "a hold runs neither before_stop nor after_start; "+errAllowHandOver.Error(), record.ActionLeave)
+		f.Mark(record.ObstacleRisk, notAllowed("a hold runs neither before_stop nor after_start"), record.ActionLeave)
 	}
-	downtime, offline := status.Cause(driver.Downtime), status.Cause(driver.Offline)
+	downtime, offline := status.Why(driver.Downtime), status.Why(driver.Offline)
 	switch {
 	case d.handsOver(status) && !d.allows(record.ActionHandOver):
-		add(record.ObstacleKeepsRole, "it is the primary, and its agent is not allowed to hand the role over; "+errAllowHandOver.Error(), record.ActionLeave)
+		f.Mark(record.ObstacleKeepsRole, notAllowed("it is the primary, and its agent is not allowed to hand the role over"), record.ActionLeave)
 	case d.handsOver(status):
 	case !d.stopsInPlace(status):
-		add(record.ObstacleNoHandOver, agent.JoinReasons(status.Cause(driver.NoSuccessor), errNoHandOver.Error()), record.StopActions...)
-		return caveats
+		f.Mark(record.ObstacleNoHandOver, reason.Join([]error{status.Why(driver.NoSuccessor), errNoHandOver}, "; "), record.StopActions...)
+		return f.Obstacles
 	case status.HandOverMode == driver.Alone:
-		downtime, offline = "", cmp.Or(agent.JoinReasons(offline, downtime), "no other member can become the primary")
-	case status.HandOverMode == driver.CannotHandOver:
-		downtime = cmp.Or(downtime, "this primary stops without a hand-over, so writes fail until it is back")
+		downtime, offline = nil, reason.Join([]error{offline, downtime}, "; ")
+		if offline.Empty() {
+			offline = reason.New(record.ReasonNoSpare, "no other member can become the primary")
+		}
+	case status.HandOverMode == driver.CannotHandOver && downtime.Empty():
+		downtime = reason.New(record.ReasonNoHandOver, "this primary stops without a hand-over, so writes fail until it is back")
 	}
 	if d.stopsInPlace(status) {
-		add(record.ObstacleDataLoss, status.Cause(driver.Loss))
+		f.Mark(record.ObstacleDataLoss, status.Why(driver.Loss))
 	}
-	add(record.ObstacleOffline, offline, record.StopActions...)
-	add(record.ObstacleDowntime, downtime, record.StopActions...)
-	return caveats
+	f.Mark(record.ObstacleOffline, offline, record.StopActions...)
+	f.Mark(record.ObstacleDowntime, downtime, record.StopActions...)
+	return f.Obstacles
 }

@@ -3,6 +3,7 @@ package datastore_test
 import (
 	"context"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
@@ -44,18 +46,32 @@ func TestTheControlPlaneReadsADriversObstaclesBack(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			facts := (&primary{adjust: func(f *driver.Facts) {
 				f.HandOverMode = row.handOverMode
-				f.Add(row.added...)
+				for _, o := range row.added {
+					f.Add(record.NodeReason{Kind: record.ReasonMustNotStop, Key: "any", Obstacle: o.Kind, Cause: o.Cause, Advice: o.Advice, Actions: o.Actions, Work: o.Work, Since: o.Since})
+				}
 			}}).start(t).facts()
 			node := record.Node{UnsafeToStop: facts.UnsafeToStop, Upkeep: facts.Upkeep.Storable()}
 			if got := node.Obstacles(); !reflect.DeepEqual(got, row.want) {
-				t.Errorf("want %+v; got %+v", row.want, got)
+				t.Errorf("want %+v from the released fields; got %+v", row.want, got)
+			}
+			var causes, want []string
+			for _, r := range (&record.Node{Reasons: facts.Reasons}).StopReasons() {
+				causes = append(causes, r.Cause)
+			}
+			for _, o := range row.want {
+				want = append(want, o.Cause)
+			}
+			if strings.Join(causes, "; ") != strings.Join(want, "; ") {
+				t.Errorf("want %q from the values alone; got %q", want, causes)
 			}
 		})
 	}
 }
 
 func TestALastingObstacleTravelsWithItsAdviceAndDecidesNothing(t *testing.T) {
-	facts := (&primary{adjust: func(f *driver.Facts) { f.NeedsOperator(driver.Unsafe, "it is paused", "Resume it.") }}).start(t).facts()
+	facts := (&primary{adjust: func(f *driver.Facts) {
+		f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonFailoverPaused, "it is paused").Advise("Resume it."))
+	}}).start(t).facts()
 	want := []record.Obstacle{{Kind: record.ObstacleUnsafe, Cause: "it is paused", Advice: "Resume it."}}
 	if got := facts.Upkeep.Storable().Lasting; !reflect.DeepEqual(got, want) || facts.UnsafeToStop != "" {
 		t.Errorf("want only %+v; got %+v and %q", want, got, facts.UnsafeToStop)

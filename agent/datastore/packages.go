@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/installer/apt"
 	"github.com/replicante-io/playbooks/agent/internal/installer/dnf"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -145,11 +146,11 @@ func (a *attempt) upgradeByCommand(ctx context.Context, name string) error {
 // installation has stopped it, because the installer reports its own waits.
 func (a *attempt) installAndRestart(ctx context.Context, before *serverStatus, install func() error) error {
 	watch := a.watch
-	a.progress.show(func(ctx context.Context) string {
+	a.progress.show(func(ctx context.Context) *reason.Reason {
 		if a.server.latest.Load().Status == before.Status {
-			return ""
+			return nil
 		}
-		return "the packages are being installed; " + watch.describe(ctx)
+		return reason.Then("the packages are being installed", watch.describe(ctx))
 	})
 	if err := install(); err != nil {
 		return err
@@ -159,19 +160,19 @@ func (a *attempt) installAndRestart(ctx context.Context, before *serverStatus, i
 
 // restartOnce restarts the datastore after an installation, unless the installation has already restarted it with the new program.
 func (a *attempt) restartOnce(ctx context.Context, before *serverStatus) error {
-	status, err := a.awaitServer(ctx, func(status *serverStatus) (string, error) {
+	status, err := a.awaitServer(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		if status.StartID != "" && status.StartID == before.last.startID { // a backup may have begun during the installation
-			a.progress.say(a.blockingWork(status))
+			a.progress.tell(a.blockingWork(status))
 			return a.blockingWork(status), nil
 		}
 		a.progress.show(a.watch.describe)
 		if status.StartID != "" || a.file.Unit == "" {
-			return "", nil
+			return nil, nil
 		}
 		if unit, err := a.systemd.Unit(ctx, a.file.Unit); err != nil || unit.Stopped() || before.StartID == "" {
-			return "", nil
+			return nil, nil
 		}
-		return "the packages have restarted the datastore, and it does not answer yet", nil
+		return reason.Text("the packages have restarted the datastore, and it does not answer yet"), nil
 	})
 	if err != nil || status.StartID != "" && status.StartID != before.last.startID && !runsOldProgram(&status) {
 		return err

@@ -13,9 +13,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 )
 
@@ -99,8 +99,8 @@ func (f *pendingFile) load() (pendingWork, error) {
 	var stored pendingWork
 	text, err := os.ReadFile(f.path)
 	if err == nil && json.Unmarshal(text, &stored) != nil {
-		return pendingWork{}, fmt.Errorf("%s is damaged; %w", f.path,
-			advice.New("check that no hand-over has left writes or failover paused, then remove the file"))
+		return pendingWork{}, reason.Errorf("%s is damaged", f.path).
+			Advise("check that no hand-over has left writes or failover paused, then remove the file")
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return pendingWork{}, fmt.Errorf("read pending work from %s: %w", f.path, err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -16,11 +17,11 @@ import (
 
 // postpone returns the error of an action that has to wait. The error is an ordinary failure if the control plane is too old to
 // wait, or if the action has changed the node already.
-func (a *attempt) postpone(why string) error {
+func (a *attempt) postpone(why error) error {
 	if a.args.RunRetries == nil || a.underWay {
-		return errors.New(failedPrefix + why)
+		return reason.Errorf("%s%s", failedPrefix, why)
 	}
-	return &agent.CodedError{Code: record.CodePostponed, Message: why}
+	return agent.Coded(record.CodePostponed, reason.Errorf("%s", why))
 }
 
 // exitTryLater is EX_TEMPFAIL of sysexits.h. With this status, a replace.restart command says that it has stopped nothing yet.
@@ -41,20 +42,26 @@ func (a *attempt) postponeIfDeclined(ctx context.Context, before *serverStatus, 
 
 // refuseWithoutHandOver returns the error for a primary that may neither hand its role over nor stop in place.
 func (a *attempt) refuseWithoutHandOver(status *serverStatus) error {
-	if status.Cause(driver.NoSuccessor) == "" {
+	if !status.Has(driver.NoSuccessor) {
 		return errNoHandOver
 	}
-	a.blockage.set(errors.New(status.Cause(driver.NoSuccessor)), time.Now())
-	return a.postpone(status.Cause(driver.NoSuccessor))
+	a.blockage.set(status.Why(driver.NoSuccessor), time.Now())
+	return a.postpone(status.Why(driver.NoSuccessor))
 }
 
-// blockingWork names the other work that the stop has to wait for, or returns "". An older control plane makes this check alone,
+// blockingWork names the other work that the stop has to wait for, or returns nil. An older control plane makes this check alone,
 // because it cannot tell the agent of an override.
-func (a *attempt) blockingWork(status *serverStatus) string {
+func (a *attempt) blockingWork(status *serverStatus) *reason.Reason {
 	if len(status.OtherWork()) == 0 || a.args.IgnoreOtherWork || a.args.RunRetries == nil {
-		return ""
+		return nil
 	}
-	return status.OtherWork()[0].Cause
+	return workName(status.OtherWork()[0])
+}
+
+// workName returns other work without its advice, which the run's wait shows.
+func workName(work record.NodeReason) *reason.Reason {
+	work.Advice = ""
+	return reason.Wrap(work)
 }
 
 // blockage says why the last hand-over could not begin.
@@ -73,31 +80,30 @@ func (b *blockage) set(why error, now time.Time) {
 	b.why, b.since, b.delay = why, now, min(max(2*b.delay, time.Second/2), longestDelay)
 }
 
-// handOverBlocked returns why a hand-over still cannot begin, or "". It asks the driver only after a hand-over could not begin, so
+// handOverBlocked returns why a hand-over still cannot begin, or nil. It asks the driver only after a hand-over could not begin, so
 // that ordinary status checks stay cheap.
-func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) string {
+func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) *reason.Reason {
 	const forgetAfter = 2 * time.Hour // longer than a run waits by default
 	if !d.acting.TryLock() {
-		return ""
+		return nil
 	}
 	defer d.acting.Unlock()
 	b := &d.blockage
 	switch age := time.Since(b.since); {
 	case b.why == nil:
-	case age <= forgetAfter && status.Cause(driver.NoSuccessor) != "" && !d.handsOver(status) && !d.stopsInPlace(status):
-		b.why = errors.New(status.Cause(driver.NoSuccessor))
+	case age <= forgetAfter && status.Has(driver.NoSuccessor) && !d.handsOver(status) && !d.stopsInPlace(status):
+		b.why = status.Why(driver.NoSuccessor)
 	case age > forgetAfter || status.answers() && !d.handsOver(status):
 		*b = blockage{}
 	case !status.answers():
-		return ""
+		return nil
 	case age >= b.delay:
 		b.why = d.checkHandOver(ctx)
 	}
 	if b.why == nil {
-		return ""
+		return nil
 	}
-	status.NoteAdvice(b.why)
-	return b.why.Error()
+	return reason.From(record.ReasonHandOverRefused, b.why)
 }
 
 func (d *Datastore) checkHandOver(ctx context.Context) error {

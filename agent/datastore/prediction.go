@@ -137,7 +137,7 @@ func (a *attempt) checkBeforeStop(ctx context.Context, status serverStatus) (ser
 	if err != nil || !status.answers() || time.Since(began) < wire.MaxFactAge {
 		return status, err
 	}
-	return a.awaitSafe(ctx, status.UnsafeToStop() != "")
+	return a.awaitSafe(ctx, status.Has(driver.Unsafe))
 }
 
 // failFor returns an error for the first harm that blocks the run, or nil. It moves that harm to the front of the report, and

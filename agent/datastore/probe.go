@@ -1,8 +1,8 @@
 package datastore
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -21,8 +22,7 @@ const afterStartPause = 15 * time.Second
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
 	status, err := d.server.check(ctx)
-	reason := d.server.log.reason(ctx, &status)
-	status.Reason, status.Explained = reason, status.Explained || reason != status.Reason
+	d.server.log.explain(ctx, &status)
 	if status.answers() {
 		status = d.completePending(ctx, status, began)
 	}
@@ -31,10 +31,12 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	}
 	info := status.Info
 	info.Upkeep = d.upkeep(ctx, &status)
-	reportObstacles(&info, d.obstacles(ctx, &status))
-	info.Upkeep.HandOverBlocked = d.handOverBlocked(ctx, &status)
-	if d.handsOver(&status) {
-		info.Upkeep.HandOverBlocked = cmp.Or(info.Upkeep.HandOverBlocked, status.Cause(warmingUp))
+	obstacles, blocked := d.obstacles(ctx, &status), d.handOverBlocked(ctx, &status)
+	if blocked == nil && d.handsOver(&status) {
+		blocked = status.Why(warmingUp)
+	}
+	if !blocked.Empty() {
+		obstacles = append(obstacles, driver.Obstacle(record.ObstacleUnsafe, blocked, record.ActionHandOver))
 	}
 	d.saveHistory()
 	// Ignore a read error here, because completePending() reports it.
@@ -44,17 +46,13 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	if todo.Stop.pending(status.StartID) {
 		info.Upkeep.LeftFor = todo.Stop.RunID
 	}
-	info.Warnings = append(slices.Clip(info.Warnings), unreported(todo.Warnings, time.Now())...)
-	info.Advice = status.Advice
-	for _, w := range todo.Warnings {
-		info.Advice = slices.Concat(info.Advice, w.Advice)
-	}
+	info.SetReasons(append(status.reasons(obstacles), unreported(todo.Warnings, time.Now())...))
 	select {
 	case d.probed <- struct{}{}:
 	default:
 	}
 	if status.hangs {
-		return info, rewordedError{err, status.Reason}
+		return info, rewordedError{err, status.WhyStatus()}
 	}
 	return info, nil
 }
@@ -72,15 +70,17 @@ func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Up
 	return &u
 }
 
-// rewordedError is an error with another text.
+// rewordedError is an error with the text and the parts of a reason.
 type rewordedError struct {
-	error
-	text string
+	original error
+	why      *reason.Reason
 }
 
-func (e rewordedError) Error() string { return e.text }
+func (e rewordedError) Error() string { return e.why.Error() }
 
-func (e rewordedError) Unwrap() error { return e.error }
+func (e rewordedError) Is(target error) bool { return errors.Is(e.original, target) }
+
+func (e rewordedError) Unwrap() error { return e.why }
 
 // marks returns the values that identify the datastore. It returns nil if the "shard" option is set, because each shard of such a
 // cluster is a separate datastore with different marks.
@@ -99,14 +99,14 @@ func (d *Datastore) completePending(ctx context.Context, status serverStatus, be
 		d.recheckUnpredicted(ctx, &status)
 		switch todo, err := d.pending.read(); {
 		case err != nil:
-			status.Degrade(wire.StatusUnhealthy, "%s", err)
+			status.Degrade(wire.StatusUnhealthy, reason.From(record.ReasonUnfinished, err))
 		case todo.Stop.pending(status.StartID) && todo.Stop.Held:
-			status.Degrade(wire.StatusUnhealthy, "the node is out of service because of a hold")
+			status.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonHeld, "the node is out of service because of a hold"))
 		case todo.Stop.pending(status.StartID):
-			status.Degrade(wire.StatusUnhealthy, "a restart or reboot has been ordered, and has not happened yet")
+			status.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonStopOrdered, "a restart or reboot has been ordered, and has not happened yet"))
 		case todo.Finish:
 			if err := d.finish(ctx); err != nil {
-				status.Degrade(wire.StatusUnhealthy, "%s", err)
+				status.Degrade(wire.StatusUnhealthy, reason.From(record.ReasonUnfinished, err))
 			} else {
 				status, _ = d.server.check(ctx) // if the check fails, the status is UNKNOWN
 			}
@@ -117,9 +117,9 @@ func (d *Datastore) completePending(ctx context.Context, status serverStatus, be
 	if todo, _ := d.pending.read(); todo.AfterStart && d.file.AfterStart != "" && status.rejoined() {
 		last := d.failure.Load()
 		if last == nil {
-			status.Degrade(wire.StatusUnhealthy, "action %s (after_start) has not run yet", d.file.AfterStart)
+			status.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonUnfinished, "action %s (after_start) has not run yet", d.file.AfterStart).On("after_start"))
 		} else {
-			status.Degrade(wire.StatusUnhealthy, "the after_start action has failed, and will be retried: %s", last.err)
+			status.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonUnfinished, "the after_start action has failed, and will be retried: %s", last.err).On("after_start"))
 		}
 		if last == nil || began.Sub(last.at) > afterStartPause {
 			status.Owed = record.ActionAfterStart
@@ -135,7 +135,7 @@ func (d *Datastore) cleanUp(ctx context.Context, status *serverStatus) {
 			ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 			defer cancel()
 			if err := cleaner.CleanUp(ctx); err != nil {
-				status.Mark(driver.Unsafe, "%s", err)
+				status.Mark(driver.Unsafe, reason.From(record.ReasonUnfinished, err))
 			}
 		}
 		return nil
@@ -150,12 +150,15 @@ func (d *Datastore) finish(ctx context.Context) error {
 		return err
 	}
 	text := d.pending.Get(driver.NoteWarning)
-	clauses := strings.FieldsFunc(d.pending.Get(driver.NoteAdvice), func(r rune) bool { return r == '\n' })
+	lines := func(key string) []string {
+		return strings.FieldsFunc(d.pending.Get(key), func(r rune) bool { return r == '\n' })
+	}
+	parts := savedParts{Advice: lines(driver.NoteAdvice), Members: lines(driver.NoteMembers)}
 	if text != "" {
 		d.log.Warn(text)
 	}
 	return d.pending.change(func(p *pendingWork) {
-		p.Finish, p.Warnings = false, withWarning(p.Warnings, warning{Text: text, Advice: clauses, At: time.Now()})
+		p.Finish, p.Warnings = false, withWarning(p.Warnings, warning{Text: text, savedParts: parts, At: time.Now()})
 		maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.PersistentPrefix) })
 	})
 }

@@ -1,15 +1,16 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
@@ -20,19 +21,22 @@ var progressDelay, progressInterval = 3 * time.Second, time.Second
 // progress is the one line in which a slow action says what it sees. A goroutine of its own writes the line, because the action may
 // be blocked in systemd, a command or the driver.
 type progress struct {
-	describe atomic.Pointer[func(context.Context) string]
+	describe atomic.Pointer[func(context.Context) *reason.Reason]
 }
 
 // show makes describe() the source of the line, and returns a function that restores the previous source. describe() runs beside the
 // action. It should read server.latest, because a status check of its own would delay the action's checks of a hung server.
-func (p *progress) show(describe func(context.Context) string) (restore func()) {
+func (p *progress) show(describe func(context.Context) *reason.Reason) (restore func()) {
 	previous := p.describe.Swap(&describe)
 	return func() { p.describe.Store(previous) }
 }
 
 // say shows a fixed line, and returns a function that restores the previous source.
-func (p *progress) say(line string) (restore func()) {
-	return p.show(func(context.Context) string { return line })
+func (p *progress) say(line string) (restore func()) { return p.tell(reason.Text(line)) }
+
+// tell is like say. The line may be nil.
+func (p *progress) tell(line *reason.Reason) (restore func()) {
+	return p.show(func(context.Context) *reason.Reason { return line })
 }
 
 // number also matches a whole duration such as 1m5s.
@@ -40,20 +44,21 @@ var number = regexp.MustCompile(`\d[\w.]*`)
 
 // publish passes each new line to report() until stop() is called. Each line costs the run a commit, so a change of numbers alone,
 // such as a lag in a driver's reason, is passed on only once a minute.
-func (p *progress) publish(ctx context.Context, report func(string)) (stop func()) {
+func (p *progress) publish(ctx context.Context, report func(error)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx)) // a cancelled action may still have to finish its hand-over
 	var running sync.WaitGroup
 	running.Go(func() {
 		shown, shownAt := "", time.Now()
 		for pause := progressDelay; retry.Sleep(ctx, pause); pause = progressInterval {
-			line := ""
+			why := reason.Text("")
 			if describe := p.describe.Load(); describe != nil {
-				line = (*describe)(ctx)
+				why = cmp.Or((*describe)(ctx), why)
 			}
+			line := why.Error()
 			reworded := number.ReplaceAllString(line, "") != number.ReplaceAllString(shown, "")
 			if ctx.Err() == nil && (reworded || line != shown && time.Since(shownAt) >= time.Minute) {
 				shown, shownAt = line, time.Now()
-				report(line)
+				report(why)
 			}
 		}
 	})
@@ -67,17 +72,17 @@ func (p *progress) publish(ctx context.Context, report func(string)) (stop func(
 func (a *attempt) moveRoleWithProgress(ctx context.Context, status *serverStatus) error {
 	const line = "the primary is handing its role over"
 	old := machine.Find(status.PID)
-	defer a.progress.show(func(ctx context.Context) string {
+	defer a.progress.show(func(ctx context.Context) *reason.Reason {
 		if whom := a.stopWaitsFor(ctx, old); whom != "" {
-			return line + ", and its shutdown is waiting for " + whom
+			return reason.Text(line + ", and its shutdown is waiting for " + whom)
 		}
 		switch latest := a.server.latest.Load(); {
 		case latest.Status == wire.StatusUnavailable, latest.answers() && latest.HandOverMode == driver.NoHandOverNeeded:
-			return agent.JoinReasons("the server no longer serves as the primary, and has to rejoin", latest.Reason)
+			return reason.Then("the server no longer serves as the primary, and has to rejoin", latest.WhyStatus())
 		case !latest.answers() || latest.Status == wire.StatusJoining:
-			return agent.JoinReasons(line, latest.Reason)
+			return reason.Then(line, latest.WhyStatus())
 		}
-		return line
+		return reason.Text(line)
 	})()
 	return a.moveRole(ctx, status)
 }

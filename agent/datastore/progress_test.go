@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -29,7 +30,7 @@ func (d slowDriver) Status(ctx context.Context) (driver.Facts, error) {
 	f, err := d.fileDriver.Status(ctx)
 	if d.n.read("loading") != "" && d.n.read("state") == "" {
 		f.PID, _ = strconv.Atoi(d.n.read("loading"))
-		f.Degrade(wire.StatusJoining, "it is loading")
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "it is loading"))
 	}
 	return f, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/internal/retry"
@@ -61,7 +62,7 @@ func (a *attempt) leaveForReboot(ctx context.Context) error {
 			return err
 		}
 		if time.Since(began) >= time.Second { // the run's own check is outdated
-			if _, err := a.awaitSafe(ctx, before.UnsafeToStop() != ""); err != nil {
+			if _, err := a.awaitSafe(ctx, before.Has(driver.Unsafe)); err != nil {
 				return err
 			}
 		}

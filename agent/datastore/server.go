@@ -8,15 +8,16 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/internal/watched"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -183,14 +184,15 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	status.Facts, lagUnknown, err = s.askWithLagGrace(ctx)
 	switch {
 	case err != nil:
-		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: err.Error(), Advice: advice.In(err)}}
-	case status.Cause(driver.Unsupported) != "":
-		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Cause(driver.Unsupported), Advice: status.Advice},
-			Obstacles: status.All(driver.Unsupported)}
+		status.Facts = driver.Degraded(wire.StatusUnknown, reason.From(s.failureKey(), err))
+	case status.Has(driver.Unsupported):
+		obstacles := status.All(driver.Unsupported)
+		status.Facts = driver.Degraded(wire.StatusUnknown, reason.Wrap(obstacles...))
+		status.Add(obstacles...)
 	case status.Unknown != "":
 		s.rememberPrimary(status.HandOverMode)
 		err = errors.New(status.Unknown)
-		status.Facts = driver.Facts{Info: agent.Info{Status: wire.StatusUnknown, Reason: status.Unknown}}
+		status.Facts = driver.Degraded(wire.StatusUnknown, reason.From(record.ReasonUnknownValue, err))
 	case status.answers():
 		if status.Role != "" || status.Status != wire.StatusJoining { // a recovering server does not report its role yet
 			s.primaryAt, s.primaryMode = time.Time{}, driver.NoHandOverNeeded
@@ -218,6 +220,14 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	s.log.observe(&status)
 	s.latest.Store(new(status))
 	return status, err
+}
+
+// failureKey returns the key of a status check that has failed for no known cause.
+func (s *server) failureKey() record.ReasonKey {
+	if s.probe != nil {
+		return record.ReasonProbe
+	}
+	return record.ReasonQueryFailed
 }
 
 func (s *server) rememberPrimary(handOverMode driver.HandOverMode) {
@@ -248,9 +258,11 @@ func (s *server) checkJoining(ctx context.Context, status *serverStatus) {
 	defer cancel()
 	_ = s.with(func(d driver.Driver) error {
 		if doing := d.Joining(ctx); doing != "" {
-			status.notListening, status.Status, status.Reason = true, wire.StatusJoining, doing
+			why := reason.New(record.ReasonSyncing, "%s", doing)
+			status.notListening, status.Status, status.Reasons = true, wire.StatusJoining, nil
+			status.Degrade(wire.StatusJoining, why)
 			status.Remove(driver.Unsafe)
-			status.Mark(driver.Unsafe, "%s", doing)
+			status.Mark(driver.Unsafe, why)
 		}
 		return nil
 	})
@@ -279,14 +291,19 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 			return f, nil
 		}
 		if time.Until(deadline) < s.timeout/20 {
-			err = timeoutError{s.timeout}
+			err = noAnswerWithin(s.timeout)
 			break
 		}
 	}
 	if s.refusesConnections(context.WithoutCancel(ctx)) {
 		return s.unavailable(), nil
 	}
-	return f, fmt.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
+	why := reason.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
+	if why.Value().Key == "" { // client libraries repeat the address, which would make one wrong password a different cause on each node
+		host, port, _ := net.SplitHostPort(s.config.Address)
+		why = why.On(strings.NewReplacer(s.config.Address, "", host, "", port, "").Replace(err.Error()))
+	}
+	return f, why
 }
 
 // askProbe returns the facts from the probe, unless the driver reports a problem with the unit. A probe cannot hand over the primary
@@ -301,7 +318,14 @@ func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	if f.Info, err = s.probe(ctx); err != nil {
 		return f, err
 	}
-	f.Mark(driver.Unsafe, "%s", f.Info.UnsafeToStop)
+	f.Reasons = nil
+	for _, r := range f.AllReasons() {
+		if r.Kind == record.ReasonMustNotStop {
+			f.Add(r)
+		} else {
+			f.Reasons = append(f.Reasons, r)
+		}
+	}
 	leads := f.Role == record.RolePrimary || slices.ContainsFunc(f.Shards, func(shard agent.Shard) bool { return shard.Role == record.RolePrimary })
 	if leads && !s.elected {
 		f.HandOverMode = driver.CannotHandOver
@@ -315,7 +339,7 @@ func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 }
 
 func (s *server) unavailable() driver.Facts {
-	return driver.Facts{Info: agent.Info{Status: wire.StatusUnavailable, Reason: "nothing listens at " + s.config.Address}}
+	return driver.Degraded(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "nothing listens at %s", s.config.Address))
 }
 
 // refusesConnections reports whether nothing listens at the server's address. This is the only proof that the server is down. Other errors,
@@ -344,12 +368,12 @@ func (s *server) findProcess(status *serverStatus) {
 	status.PID, status.remote = s.process.pid, s.process.remote && status.Status == wire.StatusHealthy
 }
 
-type timeoutError struct{ limit time.Duration }
-
-var errSeeTimeout = advice.New("see datastore.timeout")
-
-func (e timeoutError) Error() string {
-	return fmt.Sprintf("no answer within %s; %s", e.limit, errSeeTimeout)
+func noAnswerWithin(limit time.Duration) *reason.Reason {
+	return reason.New(record.ReasonNoAnswer, "%w", timeoutError{limit}).Advise("see datastore.timeout")
 }
 
-func (timeoutError) Unwrap() []error { return []error{context.DeadlineExceeded, errSeeTimeout} }
+type timeoutError struct{ limit time.Duration }
+
+func (e timeoutError) Error() string { return fmt.Sprintf("no answer within %s", e.limit) }
+
+func (timeoutError) Unwrap() error { return context.DeadlineExceeded }

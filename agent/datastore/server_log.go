@@ -54,9 +54,8 @@ func sinceFlag(t time.Time) string {
 	return fmt.Sprintf("--since=@%d.%06d", t.Unix(), t.Nanosecond()/1000)
 }
 
-// advice returns "see " and a command that reads the logs. Control planes match that word.
-// It returns "" if no log is known.
-func (l *serverLog) advice() string {
+// command returns a command that reads the logs, or "" if no log is known.
+func (l *serverLog) command() string {
 	var commands []string
 	if l.unit != "" {
 		commands = append(commands, "journalctl -u "+shellWord(l.unit)+" -n 50")
@@ -64,10 +63,7 @@ func (l *serverLog) advice() string {
 	if l.file != "" {
 		commands = append(commands, "tail -n 50 "+shellWord(l.file))
 	}
-	if len(commands) == 0 {
-		return ""
-	}
-	return "see " + strings.Join(commands, "; ")
+	return strings.Join(commands, "; ")
 }
 
 var plainWord = regexp.MustCompile(`^[\w@:./-]+$`)

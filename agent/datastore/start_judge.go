@@ -3,7 +3,7 @@ package datastore
 import (
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -45,22 +45,22 @@ func (o *observation) nothingRuns() bool {
 	return o.status.Status == wire.StatusUnavailable && !o.stopping() && !o.unitRuns() && !o.orphanRuns
 }
 
-// line returns the progress line, given the reason of the status. It ends with seeLog if only the log can tell more.
-func (o *observation) line(reason, seeLog string) string {
+// line returns the progress line, given the reason of the status. It advises the command, which may be empty, if only the log can tell more.
+func (o *observation) line(why *reason.Reason, logCommand string) *reason.Reason {
 	state, status := "the server is down, or still starting", o.status
 	switch {
 	case o.waitsFor != "":
-		return "the server has not stopped yet, and is waiting for " + o.waitsFor
+		return reason.Text("the server has not stopped yet, and is waiting for " + o.waitsFor)
 	case o.stopping():
-		return "the server has not stopped yet"
+		return reason.Text("the server has not stopped yet")
 	case status.Status == wire.StatusJoining:
-		return agent.JoinReasons("the server is starting", reason)
+		return reason.Then("the server is starting", why)
 	case status.answers() && o.ordering:
-		return agent.JoinReasons("the server answers, but the command that restarts it has not ended yet", reason)
+		return reason.Then("the server answers, but the command that restarts it has not ended yet", why)
 	case status.answers() && status.Status != wire.StatusHealthy:
-		return agent.JoinReasons("the server has started, but is not healthy yet", reason)
+		return reason.Then("the server has started, but is not healthy yet", why)
 	case status.answers():
-		return "the agent is checking the role and the settings of the restarted server"
+		return reason.Text("the agent is checking the role and the settings of the restarted server")
 	case o.unit.AwaitsRestart():
 		state = "the server has exited, and systemd will start it again"
 	case status.Status == wire.StatusUnknown:
@@ -68,23 +68,26 @@ func (o *observation) line(reason, seeLog string) string {
 	case o.unitRuns() || o.newRuns:
 		state = "the server is starting"
 	}
-	return agent.JoinReasons(state, reason, seeLog)
+	if logCommand != "" {
+		why = why.Advise("see %s", logCommand)
+	}
+	return reason.Then(state, why)
 }
 
 // failure returns how the start has failed, provided that nothing is starting the server now. The argument "exited" is true if the
 // last process that answered is gone.
-func (o *observation) failure(exited bool) string {
+func (o *observation) failure(exited bool) *reason.Reason {
 	switch {
 	case o.unit.Stopped() && !o.status.answers():
-		return (&units.NotStartedError{Name: o.unitName, Unit: o.unit}).Error()
+		return reason.Of(&units.NotStartedError{Name: o.unitName, Unit: o.unit})
 	case !o.nothingRuns() || o.unitName != "" || o.managed: // systemd or the manager will try again
-		return ""
+		return nil
 	case o.orphanFailure != "":
-		return agent.JoinReasons(o.orphanFailure, o.status.Reason)
+		return reason.Then(o.orphanFailure, o.status.WhyStatus())
 	case exited:
-		return agent.JoinReasons("the server had started, but its process has exited", o.status.Reason)
+		return reason.Then("the server had started, but its process has exited", o.status.WhyStatus())
 	}
-	return ""
+	return nil
 }
 
 // proofTime is how long a failure has to last, so that a quick second try can still succeed. Tests shorten it.
@@ -103,8 +106,8 @@ type evidence struct {
 	startFailed bool // what the manager has reported last
 }
 
-// add takes the next observation, and returns the proof that the server is down, or "".
-func (e *evidence) add(o *observation, now time.Time) string {
+// add takes the next observation, and returns the proof that the server is down, or nil.
+func (e *evidence) add(o *observation, now time.Time) *reason.Reason {
 	// A crash loop counts only at the moment of an exit. A later try that stays up is a slow start.
 	if e.isNewExit(o) {
 		e.exits++
@@ -112,19 +115,19 @@ func (e *evidence) add(o *observation, now time.Time) string {
 			e.firstExit = now
 		}
 		if e.exits >= maxExits && now.Sub(e.firstExit) >= proofTime {
-			return agent.JoinReasons("the server exits each time it is started", o.status.Reason)
+			return reason.Then("the server exits each time it is started", o.status.WhyStatus())
 		}
 	}
 	e.exited = o.exited || e.exited && !o.status.answers()
 	switch failure := o.failure(e.exited); {
-	case failure == "":
+	case failure == nil:
 		e.failedSince = time.Time{}
 	case e.failedSince.IsZero():
 		e.failedSince = now
 	case now.Sub(e.failedSince) >= proofTime:
 		return failure
 	}
-	return ""
+	return nil
 }
 
 // isNewExit reports whether a start has failed since the previous observation. A manager may stop a healthy server by itself, for

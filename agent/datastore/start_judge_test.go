@@ -2,7 +2,6 @@ package datastore
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -58,7 +58,9 @@ func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
 		got, now := "", time.Now()
 		for i := 0; i < 100 && got == ""; i++ {
 			now = now.Add(proofTime / 2)
-			got = e.add(&c.story[min(i, len(c.story)-1)], now)
+			if proof := e.add(&c.story[min(i, len(c.story)-1)], now); proof != nil {
+				got = proof.Error()
+			}
 		}
 		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: want the proof %q; got %q", name, c.want, got)
@@ -71,11 +73,11 @@ func TestTheProgressLineDoesNotFollowACounter(t *testing.T) {
 		var p progress
 		var lines []string
 		count := 0
-		p.show(func(context.Context) string {
+		p.show(func(context.Context) *reason.Reason {
 			count++
-			return fmt.Sprint("behind by ", time.Duration(count)*time.Second)
+			return reason.Errorf("behind by %s", time.Duration(count)*time.Second)
 		})
-		stop := p.publish(t.Context(), func(line string) { lines = append(lines, line) })
+		stop := p.publish(t.Context(), func(line error) { lines = append(lines, line.Error()) })
 		time.Sleep(time.Second)
 		p.say("loading")
 		time.Sleep(time.Second)
@@ -103,7 +105,7 @@ func TestTheProgressLineOfAStartedServerSaysWhatIsLeft(t *testing.T) {
 		"not healthy yet":       {status: is(wire.StatusUnhealthy)},
 		"the agent is checking": {status: is(wire.StatusHealthy)},
 	} {
-		if got := o.line("", ""); !strings.Contains(got, want) {
+		if got := o.line(reason.Text(""), "").Error(); !strings.Contains(got, want) {
 			t.Errorf("want %q; got %q", want, got)
 		}
 	}

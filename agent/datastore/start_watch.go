@@ -8,6 +8,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -53,7 +54,7 @@ func (a *attempt) watchStart(ctx context.Context, before start) {
 		s.oldInvocation = s.unit(ctx).InvocationID
 	}
 	a.watch = s
-	a.call.Advise(s.log.advice())
+	a.call.Advise(s.log.command())
 	a.progress.show(s.describe)
 }
 
@@ -92,16 +93,16 @@ func (s *startWatch) observe(ctx context.Context, status *serverStatus) *observa
 }
 
 // describe returns the progress line.
-func (s *startWatch) describe(ctx context.Context) string {
+func (s *startWatch) describe(ctx context.Context) *reason.Reason {
 	status := s.d.server.latest.Load()
 	if status == nil {
-		return ""
+		return reason.Text("")
 	}
 	o := s.observe(ctx, status)
 	if o.stopping() || !status.answers() && s.before.startID != "" {
 		o.waitsFor = s.d.stopWaitsFor(ctx, s.old)
 	}
-	return o.line(s.d.server.log.reason(ctx, status), s.log.advice())
+	return o.line(s.d.server.log.reason(ctx, status), s.log.command())
 }
 
 // followProcess remembers the new process while it answers, and notes in the observation when that process has exited.
@@ -132,16 +133,16 @@ func (s *startWatch) follow(pid int) {
 
 // awaitServer polls the status of a restarting server until check() returns an error or an empty wait reason. It fails with
 // record.CodeServerDown as soon as there is proof that the server is down.
-func (a *attempt) awaitServer(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
+func (a *attempt) awaitServer(ctx context.Context, check func(*serverStatus) (waitsFor *reason.Reason, err error)) (serverStatus, error) {
 	if a.watch == nil {
 		a.watchStart(ctx, start{})
 	}
-	return a.await(ctx, func(status *serverStatus) (string, error) {
+	return a.await(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		o := a.watch.observe(ctx, status)
 		a.watch.followProcess(o)
 		proof := a.watch.evidence.add(o, time.Now())
 		waitsFor, err := check(status)
-		if proof != "" && waitsFor != "" && err == nil && ctx.Err() == nil {
+		if proof != nil && !waitsFor.Empty() && err == nil && ctx.Err() == nil {
 			err = a.serverDown(ctx, proof)
 		}
 		return waitsFor, err
@@ -150,10 +151,12 @@ func (a *attempt) awaitServer(ctx context.Context, check func(*serverStatus) (wa
 
 // serverDown returns the error of a failed start, with the cause that the server's log reports. It prints the end of that log if the
 // agent's file allows that.
-func (a *attempt) serverDown(ctx context.Context, proof string) error {
+func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
 	a.syncJournal(ctx)
 	if a.file.ShowLog {
 		a.showLog(ctx, &a.watch.log)
 	}
-	return &agent.CodedError{Code: record.CodeServerDown, Message: agent.JoinReasons(withCause(a.server.log.failure(ctx), proof), a.watch.log.advice())}
+	err := agent.Coded(record.CodeServerDown, reason.Wrap(withCause(a.server.log.failure(ctx), []record.NodeReason{proof.Value()})...))
+	err.LogCommand = a.watch.log.command()
+	return err
 }

@@ -8,9 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/failpoint"
@@ -34,7 +33,7 @@ const pollInterval = 200 * time.Millisecond
 // status once the agent can judge a stop. Work that the driver marks as harmless stays pending, together with its notes.
 func (a *attempt) statusAfterPending(ctx context.Context) (serverStatus, error) {
 	status, err := a.finishEarlier(ctx)
-	if err != nil || status.Cause(warmingUp) == "" {
+	if err != nil || !status.Has(warmingUp) {
 		return status, err
 	}
 	return a.awaitWarmUp(ctx)
@@ -64,20 +63,19 @@ func (a *attempt) finishEarlier(ctx context.Context) (serverStatus, error) {
 // not before every step.
 func (a *attempt) refusal(ctx context.Context, status *serverStatus) error {
 	switch {
-	case status.Cause(driver.Unsupported) != "":
-		return errors.New(status.Cause(driver.Unsupported))
+	case status.Has(driver.Unsupported):
+		return status.Why(driver.Unsupported)
 	case !a.handsOver(status) && !a.stopsInPlace(status):
 		return a.refuseWithoutHandOver(status)
 	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryMode != driver.NoHandOverNeeded && a.file.Primary == "":
-		return fmt.Errorf("it was the primary when it last answered, and may still be serving clients: %s", status.Reason)
+		return fmt.Errorf("it was the primary when it last answered, and may still be serving clients: %w", status.WhyStatus())
 	case status.Status == wire.StatusUnknown && !a.args.EvenUnknown: // comes last, because even_unknown lifts none of the refusals above
-		return fmt.Errorf("the agent cannot tell whether the node is safe to stop: %s; %w", status.Reason,
-			advice.New("to stop it anyway, set even_unknown"))
+		return reason.Errorf("the agent cannot tell whether the node is safe to stop: %s", status.WhyStatus()).
+			Advise("to stop it anyway, set even_unknown")
 	}
 	for _, caveat := range a.machineCheck.fresh(ctx, status) {
-		if caveat.Kind == record.ObstacleUnsupported && slices.Contains(caveat.Actions, a.kind) {
-			a.call.Advise(status.Advice...)
-			return errors.New(caveat.Cause)
+		if caveat.Obstacle == record.ObstacleUnsupported && slices.Contains(caveat.Actions, a.kind) {
+			return reason.Wrap(caveat)
 		}
 	}
 	return nil
@@ -87,26 +85,26 @@ func (a *attempt) refusal(ctx context.Context, status *serverStatus) error {
 // it is safe again. The argument wasUnsafe is true if the server was already unsafe to stop. In that case the run has overridden the
 // check, so awaitSafe does not wait.
 func (a *attempt) awaitSafe(ctx context.Context, wasUnsafe bool) (serverStatus, error) {
-	defer a.progress.show(func(context.Context) string { return a.server.latest.Load().UnsafeToStop() })()
-	return a.await(ctx, func(status *serverStatus) (string, error) {
+	defer a.progress.show(func(context.Context) *reason.Reason { return a.server.latest.Load().Why(driver.Unsafe) })()
+	return a.await(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		if wasUnsafe {
-			return "", a.refusal(ctx, status)
+			return nil, a.refusal(ctx, status)
 		}
-		return status.UnsafeToStop(), a.refusal(ctx, status)
+		return status.Why(driver.Unsafe), a.refusal(ctx, status)
 	})
 }
 
 // await polls the status until check() returns an error or an empty wait reason. If ctx ends first, the wait reason is the error.
 // It polls more often at first, because clients may be waiting for the driver to make a restarted primary writable.
-func (a *attempt) await(ctx context.Context, check func(*serverStatus) (waitsFor string, err error)) (serverStatus, error) {
+func (a *attempt) await(ctx context.Context, check func(*serverStatus) (waitsFor *reason.Reason, err error)) (serverStatus, error) {
 	for began := time.Now(); ; {
 		status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 		waitsFor, err := check(&status)
-		if waitsFor == "" || err != nil {
+		if waitsFor.Empty() || err != nil {
 			return status, err
 		}
 		if !retry.Sleep(ctx, min(max(time.Since(began)/20, pollInterval/10), pollInterval)) {
-			return status, errors.New(waitsFor)
+			return status, waitsFor
 		}
 	}
 }
@@ -197,30 +195,30 @@ func (a *attempt) restartedBefore(ctx context.Context) (bool, error) {
 // awaitStart waits until the datastore answers and reports that it has restarted.
 func (a *attempt) awaitStart(ctx context.Context, before start) (serverStatus, error) {
 	began := time.Now()
-	return a.awaitServer(ctx, func(status *serverStatus) (string, error) {
+	return a.awaitServer(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		switch {
-		case status.Cause(driver.Unsupported) != "":
-			return "", errors.New(status.Cause(driver.Unsupported))
+		case status.Has(driver.Unsupported):
+			return nil, status.Why(driver.Unsupported)
 		case status.answers() && status.last.restartedSince(before, a.server.probe != nil):
 			a.call.Say("it has started")
-			return "", nil
+			return nil, nil
 		case status.answers() && status.StartID == before.startID && time.Since(began) > stopTimeout:
-			return "", fmt.Errorf("the datastore has not restarted within %s", stopTimeout)
+			return nil, fmt.Errorf("the datastore has not restarted within %s", stopTimeout)
 		}
-		return agent.JoinReasons("the datastore has not started again", a.server.log.reason(ctx, status)), nil
+		return reason.Then("the datastore has not started again", a.server.log.reason(ctx, status)), nil
 	})
 }
 
 // awaitPrimary checks that a primary that was restarted in place has come back as the only primary. It waits while the server recovers.
 func (a *attempt) awaitPrimary(ctx context.Context) error {
-	_, err := a.awaitServer(ctx, func(status *serverStatus) (string, error) {
+	_, err := a.awaitServer(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		switch {
 		case status.Status == wire.StatusJoining:
-			return agent.JoinReasons("it is still starting", status.Reason), nil
+			return reason.Then("it is still starting", status.WhyStatus()), nil
 		case !status.answers() && !status.rejectsDriver() && !status.hangs:
-			return agent.JoinReasons("it has gone down again", status.Reason), nil
+			return reason.Then("it has gone down again", status.WhyStatus()), nil
 		}
-		return "", nil
+		return nil, nil
 	})
 	if err == nil {
 		err = driver.Await(ctx, finishTimeout, a.finish)

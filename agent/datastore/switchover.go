@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -20,7 +20,7 @@ func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
 		return &record.Switchover{Impossible: "the primary has no replica"}
 	case status.HandOverMode == driver.NoHandOverNeeded:
 		return &record.Switchover{Impossible: "this datastore elects a new primary only when the old one stops"}
-	case !d.handsOver(status) && status.Cause(driver.NoSuccessor) != "":
+	case !d.handsOver(status) && status.Has(driver.NoSuccessor):
 		return &record.Switchover{Impossible: "the primary has no successor: " + status.Cause(driver.NoSuccessor)}
 	case !d.handsOver(status):
 		return &record.Switchover{Impossible: "the driver cannot promote a replica; name an action in datastore.replace.hand_over"}
@@ -34,7 +34,7 @@ func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
 func (a *attempt) switchOver(ctx context.Context, status *serverStatus) error {
 	switch limits := a.switchoverLimits(status); {
 	case !status.answers():
-		return errors.New(agent.JoinReasons("the server does not answer", status.Reason))
+		return reason.Then("the server does not answer", status.WhyStatus())
 	case limits == nil:
 		a.call.Say("there is no role to hand over")
 	case a.args.To != "" && a.args.To == status.MemberID:

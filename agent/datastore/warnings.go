@@ -3,6 +3,9 @@ package datastore
 import (
 	"slices"
 	"time"
+
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // A driver can warn when no action is running, and a run shows only the warnings of an action that succeeds. So the agent keeps each
@@ -16,14 +19,42 @@ const (
 )
 
 type warning struct {
-	Text   string    `json:"text"`
-	Advice []string  `json:"advice,omitempty"` // the clauses of Text that are advice
-	At     time.Time `json:"at"`
+	Text       string    `json:"text"`
+	savedParts           // of Text
+	At         time.Time `json:"at"`
 	// SentWith is the ID of the action that has taken the warning. The agent may have crashed before it recorded that action's result.
 	SentWith string `json:"sent_with,omitempty"`
 }
 
-func (w warning) dated() string { return "at " + w.At.UTC().Format(time.RFC3339) + ", " + w.Text }
+func (w warning) dated() *reason.Reason {
+	return reason.New(record.ReasonWarning, "at %s, %w", w.At.UTC().Format(time.RFC3339), w.restore(w.Text)).On(w.Text)
+}
+
+// savedParts stand beside a whole message on the node's disk, in the format that older agents read too.
+type savedParts struct {
+	Advice  []string `json:"advice,omitempty"` // the clauses of the message that are advice
+	Members []string `json:"members,omitempty"`
+}
+
+func save(err error) (message string, parts savedParts) {
+	why := reason.Of(err).Value()
+	if why.Advice != "" {
+		parts.Advice = []string{why.Advice}
+	}
+	for _, m := range why.Members {
+		parts.Members = append(parts.Members, m.Name)
+	}
+	return why.String(), parts
+}
+
+func (s savedParts) restore(message string) *reason.Reason {
+	parts := record.SplitAdvice(message, s.Advice)
+	why := reason.Text(parts.Cause).Advise("%s", parts.Advice)
+	for _, name := range s.Members {
+		why = why.About(reason.Named(name))
+	}
+	return why
+}
 
 // withWarning puts a warning before the others, and drops the oldest. It ignores an empty text.
 func withWarning(all []warning, newest warning) []warning {
@@ -34,14 +65,16 @@ func withWarning(all []warning, newest warning) []warning {
 	return all[:min(len(all), maxWarnings)]
 }
 
-// unreported returns the texts of the recent warnings that no action has taken.
-func unreported(all []warning, now time.Time) (texts []string) {
+// unreported returns the recent warnings that no action has taken.
+func unreported(all []warning, now time.Time) (reasons []record.NodeReason) {
 	for _, w := range all {
 		if w.SentWith == "" && now.Sub(w.At) < keepWarning {
-			texts = append(texts, w.dated())
+			r := w.dated().Value()
+			r.Kind = record.ReasonUnhealthy
+			reasons = append(reasons, r)
 		}
 	}
-	return texts
+	return reasons
 }
 
 // passOnWarnings attaches the warnings that have not reached any run to an action that has succeeded.
@@ -53,11 +86,10 @@ func (a *attempt) passOnWarnings(began time.Time) {
 		case one.SentWith != "" && !a.call.WasLost(one.SentWith):
 			continue
 		case one.At.Before(began):
-			a.call.Warn(one.dated())
+			a.call.WarnOf(one.dated())
 		default:
-			a.call.Warn(one.Text)
+			a.call.WarnOf(one.restore(one.Text))
 		}
-		a.call.Advise(one.Advice...)
 		one.SentWith = a.call.ID()
 		sent = append(sent, one)
 	}

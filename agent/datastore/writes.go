@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -24,11 +25,11 @@ func (m *writesMemory) complete(status *serverStatus, kind *driver.Kind) {
 		m.tookWrites = status.HandOverMode != driver.NoHandOverNeeded && (m.tookWrites || status.Writes != nil)
 	case !m.tookWrites || status.Writes != nil:
 	case status.Status == wire.StatusUnavailable:
-		status.WritesDown("The primary is down.", advice)
+		status.WritesDown(reason.New(record.ReasonServerDown, "The primary is down.").Advise(advice))
 	case status.Status == wire.StatusJoining:
-		status.WritesDown("The primary is still starting.", advice)
+		status.WritesDown(reason.New(record.ReasonStarting, "The primary is still starting.").Advise(advice))
 	case status.hangs && !kind.Manager:
-		status.WritesDown("The primary does not answer.", advice)
+		status.WritesDown(reason.New(record.ReasonNoAnswer, "The primary does not answer.").Advise(advice))
 	}
 	if status.Writes.Is(record.WritesDown) {
 		m.downAt = time.Now()
@@ -43,11 +44,11 @@ type workAges map[record.WorkKind]time.Time
 // watchedSince stay for a while without their work, because a new driver's first checks may miss work, as when a query times out.
 func (a workAges) complete(f *driver.Facts, watchedSince, now time.Time) {
 	const findAgainWithin = 15 * time.Second
-	const maxWhat = 190 // the text must survive unchanged as UnsafeToStop; see record.Node.Objection
+	const maxWhat = 190 // released control planes recognize the text in UnsafeToStop only if they have not shortened it
 	work := f.OtherWork()
 	for kind, since := range a {
 		awaited := since.Before(watchedSince) && now.Sub(watchedSince) < findAgainWithin
-		if !awaited && !slices.ContainsFunc(work, func(w record.Obstacle) bool { return w.Work == kind }) {
+		if !awaited && !slices.ContainsFunc(work, func(w record.NodeReason) bool { return w.Work == kind }) {
 			delete(a, kind)
 		}
 	}
@@ -61,7 +62,7 @@ func (a workAges) complete(f *driver.Facts, watchedSince, now time.Time) {
 		}
 		w.Since, w.Cause = w.Since.UTC().Truncate(time.Second), record.FirstLine(w.Cause, maxWhat)
 	}
-	slices.SortStableFunc(work, func(x, y record.Obstacle) int { return x.Since.Compare(y.Since) })
+	slices.SortStableFunc(work, func(x, y record.NodeReason) int { return x.Since.Compare(y.Since) })
 	f.Remove(record.ObstacleWork)
 	f.Add(work...)
 }

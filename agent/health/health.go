@@ -6,6 +6,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"maps"
@@ -132,17 +133,15 @@ func (sc *statusCheck) addTo(info agent.Info) agent.Info {
 	if err != nil {
 		own = agent.Info{Reason: err.Error(), UnsafeToStop: err.Error()}
 	}
-	if own.Status != wire.StatusHealthy && info.Status != wire.StatusUnavailable {
-		info.Reason = agent.JoinReasons(info.Reason, own.Reason)
-		if info.Status == wire.StatusHealthy {
+	if info.Status != wire.StatusUnavailable {
+		if own.Status == wire.StatusHealthy {
+			own.Reason = ""
+		} else if info.Status == wire.StatusHealthy {
 			info.Status = wire.StatusUnhealthy
 		}
-		if own.UnsafeToStop == "" {
-			own.UnsafeToStop = own.Reason
-		}
-	}
-	if info.Status != wire.StatusUnavailable {
-		info.UnsafeToStop = agent.JoinReasons(strings.TrimSpace(info.UnsafeToStop), own.UnsafeToStop)
+		readings := agent.Info{Status: info.Status, Reason: own.Reason, UnsafeToStop: cmp.Or(own.UnsafeToStop, own.Reason)}
+		info.UnsafeToStop = strings.TrimSpace(info.UnsafeToStop)
+		info.SetReasons(append(info.AllReasons(), readings.AllReasons()...))
 	}
 	if len(own.Attributes) > 0 {
 		maps.Copy(own.Attributes, info.Attributes)

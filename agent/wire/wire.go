@@ -192,6 +192,8 @@ type State struct {
 	// WaitingReason and WarningReason have the parts of Waiting and Warning.
 	WaitingReason Reason `json:"waiting_reason,omitzero"`
 	WarningReason Reason `json:"warning_reason,omitzero"`
+	// Details is nil if the agent is older.
+	Details *Details `json:"details,omitempty"`
 	// StartReport is a record.StartReport. It says what a restart has changed, or why the action has refused to restart.
 	StartReport json.RawMessage `json:"start_report,omitempty"`
 	// Digest identifies the action's definition and program at the time it started.
@@ -225,6 +227,17 @@ type Error struct {
 type Reason struct {
 	Cause  string `json:"cause"`
 	Advice string `json:"advice,omitempty"`
+}
+
+// Details has the values behind the one message that a State has: Waiting, Warning, or that of its Error.
+type Details struct {
+	// Members are the addresses or IDs of the members that the cause names, in their order.
+	Members []string `json:"members,omitempty"`
+	// The error "server_down" has the known cause that the server's log reports, the proof that the server is down, and the command that
+	// reads the log. Logged and LogCommand may be empty.
+	Logged     string `json:"logged,omitempty"`
+	Proof      string `json:"proof,omitempty"`
+	LogCommand string `json:"log_command,omitempty"`
 }
 
 // TailBytes limits how many bytes from the end of a command's stdout and stderr are reported.
@@ -275,6 +288,8 @@ type NodeInfo struct {
 	NoProbe bool `json:"no_probe,omitempty"`
 	// UnsafeToStop says why the node must not be stopped now. It is omitted if the probe reports no such reason.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
+	// Reasons is a list of record.NodeReason, from which StatusReason, UnsafeToStop and the messages in Upkeep are made.
+	Reasons json.RawMessage `json:"reasons,omitempty"`
 	// MinHealthyCopies is how many healthy nodes the cluster needs. It applies only if there are no Shards.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`
 	// Hangs is true if the last two probes have timed out. It applies only if the status is UNKNOWN.

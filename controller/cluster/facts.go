@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -40,13 +39,13 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	before := *n
 	defer func() { remember(n, &before) }()
 	n.ObservedTS = &now
-	n.Role, n.Shards, n.StatusReason = "", nil, ""
-	n.UnsafeToStop, n.MinHealthyCopies, n.Hangs = "", 0, false
+	n.Role, n.Shards, n.MinHealthyCopies, n.Hangs = "", nil, 0, false
+	n.DropObjections()
 	if err == nil && info.NodeID != "" && info.NodeID != n.NodeID {
 		err = fmt.Errorf("%s belongs to node %q", theAgent(n), info.NodeID)
 	}
 	if err != nil {
-		n.Status, n.StatusReason = record.StatusUnreachable, record.CleanText(err.Error(), record.MaxReason)
+		n.SetStatus(record.StatusUnreachable, whyUnreachable(err.Error()))
 		return
 	}
 	status, reason := wire.ParseStatus(info.NodeStatus)
@@ -58,6 +57,7 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	n.StartID, n.BootID = record.CleanText(info.StartID, record.MaxName), record.CleanText(info.BootID, record.MaxName)
 	n.NoProbe, n.Upkeep = info.NoProbe, upkeepOf(info.Upkeep)
 	setSafetyFacts(n, info.UnsafeToStop, info.MinHealthyCopies, info.Hangs)
+	takeReasons(n, reasonsOf(info.Reasons))
 	// Prefer the journal ID in the agent's response, because a third party may have written the etcd key.
 	if info.JournalID != "" {
 		n.JournalID = record.CleanText(info.JournalID, record.MaxName)
@@ -75,11 +75,17 @@ func (v *Inventory) askNode(ctx context.Context, n *record.Node, called *atomic.
 	if err := setAttributes(n, attributes); err != nil {
 		n.DropFacts("the answer of " + theAgent(n) + " cannot be used: " + err.Error())
 	}
-	if hasAliases(n) {
-		v.mu.Lock()
-		defer v.mu.Unlock()
-		v.nameMembers(n)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.nameMembers(n)
+}
+
+// reasonsOf parses the reasons in an agent's response. It returns nil if there are none, or if this version cannot parse them.
+func reasonsOf(raw json.RawMessage) (reasons []record.NodeReason) {
+	if len(raw) == 0 || json.Unmarshal(raw, &reasons) != nil {
+		return nil
 	}
+	return reasons
 }
 
 // upkeepOf parses the upkeep field of an agent's response. It returns nil if the field is missing or this version cannot parse it.
@@ -122,11 +128,7 @@ func timeoutOf(n *record.Node) time.Duration {
 // response.
 func (v *Inventory) askRest(ctx context.Context, n *record.Node, attributes map[string]any) {
 	missing := func(what string, err error) {
-		reason := "the agent does not report " + what + ": " + err.Error()
-		if n.StatusReason != "" {
-			reason = n.StatusReason + "; " + reason
-		}
-		n.StatusReason = record.CleanText(reason, record.MaxReason)
+		addProblem(n, "the agent does not report "+what+": "+err.Error())
 	}
 	if extras, err := v.Agents.StoreInfo(ctx, agentOf(n)); err != nil {
 		missing("the facts of its store", err)
@@ -204,7 +206,7 @@ func (v *Inventory) applyResponses(cluster string, answers []*record.Node) {
 			v.dirty[known.Key()] = struct{}{}
 		}
 		if unreadable := v.unreadable[n.Key()]; unreadable != "" {
-			n.StatusReason = record.CleanText(strings.TrimSuffix(unreadable+"; "+n.StatusReason, "; "), record.MaxReason)
+			n.SetStatus(n.Status, append([]record.NodeReason{n.Status.Because(record.ReasonBadReport, unreadable)}, n.StatusReasons()...)...)
 			continue
 		}
 		if known != nil && v.tracks(n) {
@@ -219,7 +221,7 @@ func (v *Inventory) applyResponses(cluster string, answers []*record.Node) {
 		fresh.Status, fresh.StatusReason, fresh.Role, fresh.Shards = n.Status, n.StatusReason, n.Role, n.Shards
 		fresh.StoreID, fresh.StoreVersion, fresh.Attributes, fresh.JournalID = n.StoreID, n.StoreVersion, n.Attributes, n.JournalID
 		fresh.StartID, fresh.BootID, fresh.NoProbe, fresh.Upkeep = n.StartID, n.BootID, n.NoProbe, n.Upkeep
-		fresh.UnsafeToStop, fresh.MinHealthyCopies, fresh.Hangs = n.UnsafeToStop, n.MinHealthyCopies, n.Hangs
+		fresh.Reasons, fresh.UnsafeToStop, fresh.MinHealthyCopies, fresh.Hangs = n.Reasons, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs
 		remember(&fresh, known)
 		old := known.ObservedTS == nil || n.ObservedTS.Sub(*known.ObservedTS) > keepEvery
 		if old || !reflect.DeepEqual(fresh, *known) {
@@ -232,6 +234,7 @@ func (v *Inventory) applyResponses(cluster string, answers []*record.Node) {
 			}
 			v.History.Observe(v.shown(known), v.shown(&fresh), false)
 			*known = fresh
+			v.noteAliases(known)
 			v.dirty[known.Key()] = struct{}{}
 			changed = true
 		}

@@ -73,6 +73,7 @@ type Inventory struct {
 	confirming map[record.NodeKey]bool            // the nodes that confirmSide is asking
 	writes     map[string]*outage.Tracker         // by cluster
 	witnesses  map[record.NodeKey]bool            // the nodes that askWitness is asking
+	names      map[string]*memberNames            // by cluster; see namesIn
 	dirty      map[record.NodeKey]struct{}
 	save       chan struct{} // buffers one signal
 	refresh    chan struct{} // wakes Refresh; buffers one signal
@@ -93,6 +94,7 @@ func NewInventory(config InventoryConfig) *Inventory {
 		nodes: map[string]map[string]*record.Node{}, unreadable: map[record.NodeKey]string{}, dirty: map[record.NodeKey]struct{}{}, took: map[record.NodeKey]time.Duration{},
 		due: map[record.NodeKey]time.Time{}, split: map[string]bool{}, confirming: map[record.NodeKey]bool{},
 		writes: map[string]*outage.Tracker{}, witnesses: map[record.NodeKey]bool{},
+		names:   map[string]*memberNames{},
 		tunnels: tunnels{byInstance: map[string]*relay{}, byNode: map[record.NodeKey]*relay{}, heard: map[record.NodeKey]*time.Time{}},
 		save:    make(chan struct{}, 1), refresh: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
 	}
@@ -288,6 +290,9 @@ func (v *Inventory) drop(key record.NodeKey) {
 		return
 	}
 	delete(v.nodes[key.Cluster], key.Node)
+	if names := v.names[key.Cluster]; names != nil {
+		names.set(key.Node, nil)
+	}
 	if t := v.writes[key.Cluster]; t != nil {
 		t.Forget(key.Node)
 	}
@@ -295,6 +300,7 @@ func (v *Inventory) drop(key record.NodeKey) {
 	if len(v.nodes[key.Cluster]) == 0 {
 		delete(v.writes, key.Cluster)
 		delete(v.nodes, key.Cluster)
+		delete(v.names, key.Cluster)
 	}
 	delete(v.dirty, key)
 	delete(v.unreadable, key)

@@ -25,6 +25,7 @@ func nodeOf(n *membership.Node) record.Node {
 	}
 	node.Effects, node.Upkeep, node.NeverHealthy = effectsOf(n), n.Upkeep.Storable(), !n.WasHealthy
 	setSafetyFacts(&node, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs)
+	takeReasons(&node, n.Reasons)
 	if _, err := time.ParseDuration(n.ProbeTimeout); err == nil {
 		node.ProbeTimeout = n.ProbeTimeout
 	}
@@ -53,7 +54,7 @@ func nodeOf(n *membership.Node) record.Node {
 		status, unknown := wire.ParseStatus(published)
 		node.Status = record.Status(status)
 		if unknown != "" {
-			node.StatusReason = record.CleanText(strings.TrimPrefix(node.StatusReason+"; "+unknown, "; "), record.MaxReason)
+			addProblem(&node, unknown)
 		}
 	}
 	return node
@@ -96,6 +97,33 @@ func setSafetyFacts(n *record.Node, unsafeToStop string, minHealthyCopies int, h
 	n.Hangs = hangs && n.Status == record.StatusUnknown
 }
 
+// takeReasons sets the reasons that an agent has sent, which may be nil. The node's messages and Upkeep must already be set.
+func takeReasons(n *record.Node, sent []record.NodeReason) {
+	n.StatusReason, n.UnsafeToStop = plain(n.StatusReason), plain(n.UnsafeToStop)
+	n.Reasons = record.StorableReasons(sent)
+	if n.Reasons == nil {
+		return
+	}
+	for i := range n.Reasons {
+		r := &n.Reasons[i]
+		r.Cause = plain(r.Cause)
+		for m := range r.Members {
+			r.Members[m].Node = "" // only the inventory knows
+		}
+	}
+	setReasons(n, n.AllReasons())
+}
+
+func setReasons(n *record.Node, all []record.NodeReason) {
+	n.SetReasons(all)
+	n.Upkeep = n.Upkeep.Storable()
+}
+
+// addProblem adds what is wrong with an agent's report to the reasons for the node's status.
+func addProblem(n *record.Node, problem string) {
+	n.SetStatus(n.Status, append(n.StatusReasons(), n.Status.Because(record.ReasonBadReport, problem))...)
+}
+
 // setAttributes sets a node's attributes, and validates all its facts.
 func setAttributes(n *record.Node, attributes map[string]any) error {
 	normal, err := record.Normalize(attributes)
@@ -103,7 +131,7 @@ func setAttributes(n *record.Node, attributes map[string]any) error {
 		return fmt.Errorf("attributes: %w", err)
 	}
 	n.Attributes, _ = uncoloured(normal).(map[string]any)
-	n.StatusReason, n.UnsafeToStop, n.StoreVersion = plain(n.StatusReason), plain(n.UnsafeToStop), plain(n.StoreVersion)
+	n.StoreVersion = plain(n.StoreVersion)
 	return n.CheckFacts()
 }
 
@@ -167,6 +195,7 @@ func (v *Inventory) appear(fresh record.Node, now time.Time) *record.Node {
 		fresh.StartTS = known.StartTS
 	}
 	*known = fresh
+	v.noteAliases(known)
 	delete(v.unreadable, known.Key())
 	v.dirty[known.Key()] = struct{}{}
 	return known

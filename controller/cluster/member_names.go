@@ -1,109 +1,156 @@
 package cluster
 
 import (
-	"regexp"
+	"slices"
 
 	"github.com/replicante-io/playbooks/record"
 )
 
-// A driver knows the other members only by their addresses or IDs. The inventory replaces those with node names when a report arrives.
-// It changes only causes, because advice may contain commands.
+// A driver knows the other members only by their addresses or IDs. The inventory finds their nodes when a report arrives.
 
-// memberNames maps an alias of a member to its node, or to "" if several nodes claim the alias.
-type memberNames map[string]string
+// memberNames finds the node of a member in one cluster. It follows the nodes' reports, so that a lookup does not depend on the
+// size of the cluster.
+type memberNames struct {
+	claims map[string]claim // by node
+	nodes  tally            // the nodes that claim an alias
+	ids    tally            // the member IDs that nodes have listed for an address
+}
 
-func memberNamesOf(nodes map[string]*record.Node) memberNames {
-	names := memberNames{}
-	claim := func(alias, node string) {
-		if other, claimed := names[alias]; claimed && other != node {
-			node = ""
-		}
-		names[alias] = node
+// claim is what one node says about names.
+type claim struct {
+	aliases []string
+	members []record.Member
+}
+
+// tally counts how often each value has been given for a key.
+type tally map[string]map[string]int
+
+func (t tally) add(key, value string, times int) {
+	if t[key] == nil {
+		t[key] = map[string]int{}
 	}
-	var members []record.Member
-	for _, n := range nodes {
-		if !hasAliases(n) {
-			continue
-		}
-		for _, alias := range n.Upkeep.Aliases {
-			claim(alias, n.NodeID)
-		}
+	t[key][value] += times
+	if t[key][value] == 0 {
+		delete(t[key], value)
+	}
+	if len(t[key]) == 0 {
+		delete(t, key)
+	}
+}
+
+// set replaces the claim of a node, whose record is nil if the node is forgotten.
+func (names *memberNames) set(node string, n *record.Node) {
+	var now claim
+	if hasAliases(n) {
+		now.aliases = n.Upkeep.Aliases
 		if len(n.Upkeep.Marks) > 0 { // without marks, the IDs may be those of another datastore
-			members = append(members, n.Upkeep.Members...)
+			now.members = n.Upkeep.Members
 		}
 	}
-	for _, m := range members {
-		if node := names[m.ID]; node != "" && m.Address != "" {
-			claim(m.Address, node)
+	before := names.claims[node]
+	if now.aliases != nil && now.members == nil { // a replica may list no member while its primary is down, which is when it names one
+		now.members = before.members
+	}
+	if !slices.Equal(now.aliases, before.aliases) || !slices.Equal(now.members, before.members) {
+		names.count(node, before, -1)
+		names.count(node, now, 1)
+	}
+	names.claims[node] = now
+	if now.aliases == nil {
+		delete(names.claims, node)
+	}
+}
+
+func (names *memberNames) count(node string, c claim, times int) {
+	for _, alias := range c.aliases {
+		names.nodes.add(alias, node, times)
+	}
+	for _, m := range c.members {
+		if m.Address != "" {
+			names.ids.add(m.Address, m.ID, times)
 		}
 	}
-	return names
+}
+
+// node returns the node of an alias or an address. It returns "" if no node claims that name, or if several do.
+func (names *memberNames) node(name string) (found string) {
+	aliases := []string{name}
+	for id := range names.ids[name] {
+		if len(names.nodes[id]) == 1 {
+			aliases = append(aliases, id)
+		}
+	}
+	for _, alias := range aliases {
+		for node := range names.nodes[alias] {
+			if found != "" && found != node {
+				return ""
+			}
+			found = node
+		}
+	}
+	return found
 }
 
 // hasAliases is false for a node whose texts come from a user's probe, or from an older agent. The node may be nil.
 func hasAliases(n *record.Node) bool { return n != nil && n.Upkeep != nil && len(n.Upkeep.Aliases) > 0 }
 
-var (
-	// causeWord matches the next word of a cause. These count as one word: everything from the first quotation mark on, a word that is
-	// introduced as something other than a member, and Kafka's "node 3".
-	causeWord = regexp.MustCompile(`(?s)".*|(?:at|tcp|lookup|address|slots?:?|unit|action) [^\s"]+|node \d+\b|[^\s"(),;]*[^\s"(),;.:]`)
-	// distinctAlias matches an alias that is neither a number nor an ordinary word.
-	distinctAlias = regexp.MustCompile(`\d\D|\D\d|\w[-_.]\w`)
-)
-
-func (names memberNames) replace(cause string) string {
-	return causeWord.ReplaceAllStringFunc(cause, func(word string) string {
-		if node := names[word]; node != "" && distinctAlias.MatchString(word) {
-			return node
+// namesIn returns the names of a cluster. It builds them on first use, because a healthy cluster names no member. The caller holds mu.
+func (v *Inventory) namesIn(cluster string) *memberNames {
+	names := v.names[cluster]
+	if names == nil {
+		names = &memberNames{claims: map[string]claim{}, nodes: tally{}, ids: tally{}}
+		for id, n := range v.nodes[cluster] {
+			names.set(id, n)
+			v.names[cluster] = names
 		}
-		return word
-	})
+	}
+	return names
 }
 
-// nameMembers rewrites the causes in a node's new report, in place. The caller holds v.mu.
+// noteAliases must follow each change of a node's Upkeep. The caller holds mu.
+func (v *Inventory) noteAliases(n *record.Node) {
+	if names := v.names[n.ClusterID]; names != nil {
+		names.set(n.NodeID, n)
+	}
+}
+
+// nameMembers completes the reasons in a node's new report, in place, with the nodes of their members. The caller holds mu.
 func (v *Inventory) nameMembers(n *record.Node) {
-	if !hasAliases(n) || n.Status == record.StatusUnknown { // the reason for UNKNOWN names the address in the agent's config file
-		return
-	}
-	var names memberNames
-	rename := func(cause *string) {
-		if names == nil && distinctAlias.MatchString(*cause) {
-			names = memberNamesOf(v.nodes[n.ClusterID])
+	node := func(name string) string { return v.namesIn(n.ClusterID).node(name) }
+	if slices.ContainsFunc(n.Reasons, func(r record.NodeReason) bool { return len(r.Members) > 0 }) {
+		all := n.AllReasons()
+		for i := range all {
+			all[i].NameMembers(node)
 		}
-		*cause = names.replace(*cause)
+		setReasons(n, all)
 	}
-	u := n.Upkeep
-	var reasons []record.Reason
-	for _, message := range []*string{&n.StatusReason, &n.UnsafeToStop, &u.HandOverBlocked} {
-		if parts := u.Parts(*message); parts != nil {
-			rename(&parts.Cause)
-			*message, reasons = parts.String(), append(reasons, *parts)
+	if n.Reasons == nil {
+		if hasAliases(n) && n.Status != record.StatusUnknown { // the reason for UNKNOWN names the address in the agent's config file
+			n.NameReleasedMembers(node)
 		}
-	}
-	u.Reasons = reasons
-	for i, caveat := range u.Caveats {
-		if parts := caveat.Reason.Of(caveat.Message); parts != nil {
-			rename(&parts.Cause)
-			u.Caveats[i].Message, u.Caveats[i].Reason = parts.String(), parts
-		}
-	}
-	for i := range u.OtherWork {
-		rename(&u.OtherWork[i].What)
-	}
-	for i := range u.Lasting {
-		rename(&u.Lasting[i].Cause)
-	}
-	if u.Writes != nil {
-		rename(&u.Writes.Cause)
+		n.Reasons = n.AllReasons()
 	}
 }
 
-// NameMembers returns a cause that a node's built-in action has reported, with node names in place of the members' addresses and IDs.
+// NameMembersIn returns a cause that a node's built-in action has reported, with node names in place of the given members.
+func (v *Inventory) NameMembersIn(node record.NodeKey, cause string, members []string) string {
+	r := record.NodeReason{Cause: cause}
+	for _, name := range members {
+		r.Members = append(r.Members, record.NamedMember{Name: name})
+	}
+	r.Members = r.Storable().Members
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	r.NameMembers(func(name string) string { return v.namesIn(node.Cluster).node(name) })
+	return r.Cause
+}
+
+// NameMembers is like NameMembersIn for a released agent, which does not say which members it names.
 func (v *Inventory) NameMembers(node record.NodeKey, cause string) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !hasAliases(v.nodes[node.Cluster][node.Node]) {
 		return cause
 	}
-	return memberNamesOf(v.nodes[node.Cluster]).replace(cause)
+	return record.NameReleasedMembers(cause, v.namesIn(node.Cluster).node)
 }

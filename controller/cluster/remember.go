@@ -11,7 +11,7 @@ import (
 // are unknown, and the last start ID while the datastore does not respond. It also tracks whether the node has ever been HEALTHY.
 func remember(now, before *record.Node) {
 	now.NeverHealthy, now.SplitSide = neverHealthy(now, before), before.SplitSide
-	if now.StartID == "" && isSilent(now.Status) {
+	if now.StartID == "" && now.Status.ServerSilent() {
 		now.StartID = before.StartID
 	}
 	now.LastVersion = ""
@@ -29,6 +29,10 @@ func remember(now, before *record.Node) {
 	now.LastRole, now.MinHealthyCopies = lastRole(now, before), clusterNeed(now, before)
 	if now.Status == record.StatusUnknown {
 		now.Upkeep = withLastDangers(now.Upkeep, before.Upkeep)
+	}
+	if now.Upkeep.KnowsDatastore() && !hasAliases(now) && hasAliases(before) { // a new agent learns them only when its server answers
+		now.Upkeep = new(*now.Upkeep)
+		now.Upkeep.Aliases = before.Upkeep.Aliases
 	}
 }
 
@@ -51,9 +55,9 @@ func withLastDangers(now, before *record.Upkeep) *record.Upkeep {
 // disabled the node.
 func dropDangers(n *record.Node) {
 	n.SplitSide = nil
+	n.DropOtherWork()
 	if n.Upkeep != nil {
-		n.Upkeep = new(*n.Upkeep)
-		n.Upkeep.OtherWork, n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot = nil, "", ""
+		n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot = "", ""
 	}
 }
 
@@ -88,11 +92,6 @@ func clusterNeed(now, before *record.Node) int {
 	return cmp.Or(now.MinHealthyCopies, before.MinHealthyCopies)
 }
 
-// isSilent reports whether a status means that the datastore does not report its state.
-func isSilent(status record.Status) bool {
-	return status == record.StatusUnavailable || status == record.StatusUnknown || status == record.StatusUnreachable || status == ""
-}
-
 // withoutLags returns the shards with their lags cleared. It makes a copy only if a shard has a lag.
 func withoutLags(shards []record.Shard) []record.Shard {
 	if !slices.ContainsFunc(shards, func(s record.Shard) bool { return s.Lag != nil }) {
@@ -108,8 +107,13 @@ func withoutLags(shards []record.Shard) []record.Shard {
 // Unreachable returns a copy of a node that is marked as UNREACHABLE for the given reason.
 func Unreachable(known record.Node, reason string) record.Node {
 	n := known
-	n.Status, n.StatusReason = record.StatusUnreachable, record.CleanText(reason, record.MaxReason)
-	n.Role, n.Shards, n.UnsafeToStop, n.Hangs = "", nil, "", false
+	n.SetStatus(record.StatusUnreachable, whyUnreachable(reason))
+	n.DropObjections()
+	n.Role, n.Shards, n.Hangs = "", nil, false
 	remember(&n, &known)
 	return n
+}
+
+func whyUnreachable(cause string) record.NodeReason {
+	return record.NodeReason{Kind: record.ReasonNotChecked, Key: record.ReasonAgentUnreachable, Cause: cause}
 }

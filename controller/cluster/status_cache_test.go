@@ -126,6 +126,7 @@ func TestTheAgentsOfALargeClusterTakeTurns(t *testing.T) {
 func TestColourCodesAreRemovedFromFacts(t *testing.T) {
 	const red = "\x1b[31mdisk\x1b[0m\nfull"
 	n := record.Node{StatusReason: red, UnsafeToStop: red, StoreVersion: "\x1b[1m7.2"}
+	takeReasons(&n, nil)
 	err := setAttributes(&n, map[string]any{"plain": "a\n b", "state": red, "deep": []any{map[string]any{"state": red}}})
 	deep := n.Attributes["deep"].([]any)[0].(map[string]any)["state"]
 	got := []any{n.StatusReason, n.UnsafeToStop, n.Attributes["state"], deep}

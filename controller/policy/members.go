@@ -251,7 +251,8 @@ func (e *Engine) vanished(n *ledger.Node, disabled, restart bool) {
 // disable leaves out a node that an operator has disabled. A node in an open batch finishes the batch first.
 func (e *Engine) disable(n *ledger.Node) {
 	if fact := n.Fact; !fact.Disabled {
-		fact.Disabled, fact.Status, fact.StatusReason = true, record.StatusUnreachable, "the node is disabled"
+		fact.Disabled = true
+		fact.SetStatus(record.StatusUnreachable, record.StatusUnreachable.Because(record.ReasonDisabled, "the node is disabled"))
 		e.updateFact(n, &fact)
 	}
 	if n.BatchEntry() == nil && !n.State.Final() && !n.Reopened() {

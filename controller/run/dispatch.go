@@ -82,8 +82,8 @@ type dispatcher struct {
 	identified bool                    // true once the agent has confirmed that it belongs to the node
 	report     func(policy.Input) bool // sends an input to the run; returns false if the dispatcher should stop
 	higherTerm func(term int64) bool   // reports that the agent has seen a higher term; returns false if the leader ignores it
-	// nameMembers is cluster.Inventory.NameMembers for this node.
-	nameMembers func(cause string) string
+	// nameMembers puts node names into a cause. The details are nil if the agent is older.
+	nameMembers func(cause string, details *wire.Details) string
 
 	asked   time.Time     // when the last request was sent
 	held    time.Duration // how long the agent may delay its response to that request
@@ -410,7 +410,7 @@ func (d *dispatcher) stopRefused(ctx context.Context, fenced *wire.Fenced) bool 
 func (d *dispatcher) reportEnd(action wire.Action) bool {
 	if why := action.State.Waiting; !action.State.Phase.Ended() && (why != d.waiting || d.replaces) {
 		d.waiting = why
-		why, parts := d.message(why, action.State.WaitingReason, record.MaxName)
+		why, parts := d.message(why, action.State.WaitingReason, action.State.Details, record.MaxName)
 		d.report(policy.ActionWaits{Node: d.Node, ActionID: d.Action.ID, Why: why, Reason: parts})
 	}
 	d.answered()
@@ -429,9 +429,9 @@ func (d *dispatcher) reportEnd(action wire.Action) bool {
 		StderrTail: record.CleanText(action.State.StderrTail, maxTail), Replayed: d.replayed(&action),
 		Digest: record.Digest(action.State.Digest).Storable(),
 	}
-	ended.Warning, ended.WarningReason = d.message(action.State.Warning, action.State.WarningReason, record.MaxName)
+	ended.Warning, ended.WarningReason = d.message(action.State.Warning, action.State.WarningReason, action.State.Details, record.MaxName)
 	if action.State.Phase == wire.PhaseFailed {
-		ended.State, ended.Error = record.ActionFailed, d.failure(action.State.Error)
+		ended.State, ended.Error = record.ActionFailed, d.failure(action.State.Error, action.State.Details)
 		if ended.Error.Code == wire.CodeLost {
 			ended.State = record.ActionUnknown
 		}
@@ -509,10 +509,15 @@ func payload(raw json.RawMessage) (record.Document, error) {
 
 // failure converts an agent's error to a record.Error, with the agent's message in Data. It accepts any value, because
 // third-party agents use their own formats.
-func (d *dispatcher) failure(raw json.RawMessage) *record.Error {
+func (d *dispatcher) failure(raw json.RawMessage, details *wire.Details) *record.Error {
 	var known wire.Error
 	if json.Unmarshal(raw, &known) == nil && known.Code != "" {
-		return &record.Error{Code: record.CleanText(known.Code, maxCode), Data: d.agentWords(known.Message, known.Reason)}
+		failure := &record.Error{Code: record.CleanText(known.Code, maxCode), Data: d.agentWords(known.Message, known.Reason, details)}
+		if known.Code == record.CodeServerDown && details != nil && failure.Data != nil {
+			proof := record.NodeReason{Key: record.ReasonServerDown, Cause: d.nameMembers(details.Proof, details), Logged: details.Logged}
+			failure.Data.WithNodeReason("proof", proof.Storable())["log_command"] = record.CleanText(details.LogCommand, record.MaxName)
+		}
+		return failure
 	}
 	var text string
 	if json.Unmarshal(raw, &text) != nil {
@@ -521,25 +526,25 @@ func (d *dispatcher) failure(raw json.RawMessage) *record.Error {
 			text = ""
 		}
 	}
-	return &record.Error{Code: wire.CodeFailed, Data: d.agentWords(text, wire.Reason{})}
+	return &record.Error{Code: wire.CodeFailed, Data: d.agentWords(text, wire.Reason{}, nil)}
 }
 
-func (d *dispatcher) agentWords(text string, sent wire.Reason) record.Document {
+func (d *dispatcher) agentWords(text string, sent wire.Reason, details *wire.Details) record.Document {
 	if text == "" {
 		return nil
 	}
-	text, parts := d.message(text, sent, maxMessage)
+	text, parts := d.message(text, sent, details, maxMessage)
 	return record.Document{}.WithReason("message", text, parts)
 }
 
 // message returns an agent's message and its parts as they are stored. The parts are nil if the agent has sent none.
-func (d *dispatcher) message(text string, sent wire.Reason, most int) (string, *record.Reason) {
+func (d *dispatcher) message(text string, sent wire.Reason, details *wire.Details, most int) (string, *record.Reason) {
 	parts := (*record.Reason)(&sent).Of(text)
 	if parts == nil {
 		return record.CleanText(text, most), nil
 	}
 	if !strings.HasPrefix(d.Action.Kind, wire.KindExternalPrefix) {
-		parts.Cause = d.nameMembers(parts.Cause)
+		parts.Cause = d.nameMembers(parts.Cause, details)
 	}
 	*parts = parts.Within(most)
 	return parts.String(), parts

@@ -365,9 +365,9 @@ func TestAnActionIsSentToNoAgentOfAnotherNode(t *testing.T) {
 func TestAnErrorKeepsItsAdviceAndNamesMembersOnlyInOurOwnCause(t *testing.T) {
 	const sent = `{"code": "failed", "message": "pg1 is stale; reinit pg1", "reason": {"cause": "pg1 is stale", "advice": "reinit pg1"}}`
 	for kind, want := range map[string]string{record.ActionRestart: "db-1 is stale; reinit pg1", wire.KindExternalPrefix + "own": "pg1 is stale; reinit pg1"} {
-		d := dispatcher{nameMembers: strings.NewReplacer("pg1", "db-1").Replace}
+		d := dispatcher{nameMembers: func(cause string, _ *wire.Details) string { return strings.ReplaceAll(cause, "pg1", "db-1") }}
 		d.Action.Kind = kind
-		if got := d.failure([]byte(sent)).Data; got["message"] != want || got["message_advice"] != "reinit pg1" {
+		if got := d.failure([]byte(sent), nil).Data; got["message"] != want || got["message_advice"] != "reinit pg1" {
 			t.Errorf("%s: want %q with its advice; got %v", kind, want, got)
 		}
 	}

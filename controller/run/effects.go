@@ -3,6 +3,7 @@ package run
 import (
 	"context"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/record"
@@ -92,9 +93,14 @@ func (r *Runner) startDispatch(ctx context.Context, order policy.ActionOrder, st
 	d := &dispatcher{
 		ActionOrder: order, stopCode: stopCode, agents: r.Agents, limiter: r.Limiter, cluster: r.cluster, runID: r.id, term: r.Term.Term,
 		installation: r.Term.Installation, connectTimeout: r.engine.Grace(), sent: resumed || before.actionID == order.Action.ID,
-		replaces:    before.actionID == order.Action.ID,
-		nameMembers: func(cause string) string { return r.Inventory.NameMembers(node, cause) },
-		higherTerm:  func(term int64) bool { return r.HigherTerm(node, term) },
+		replaces: before.actionID == order.Action.ID,
+		nameMembers: func(cause string, details *wire.Details) string {
+			if details == nil {
+				return r.Inventory.NameMembers(node, cause)
+			}
+			return r.Inventory.NameMembersIn(node, cause, details.Members)
+		},
+		higherTerm: func(term int64) bool { return r.HigherTerm(node, term) },
 		report: func(input policy.Input) bool {
 			if _, ended := input.(policy.Ended); ended {
 				r.Inventory.Acted()

@@ -8,7 +8,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"path/filepath"
 	"slices"
@@ -16,7 +15,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/retry"
@@ -126,32 +125,44 @@ type Notes interface {
 // PersistentPrefix begins the key of a note that is kept after Finish, because a later stop depends on it.
 const PersistentPrefix = "lasting."
 
-// The keys of the notes that Warn writes.
+// The keys of the notes that Warn writes. The last two have one item per line.
 const (
 	NoteWarning = "warning"
-	NoteAdvice  = "warning_advice" // one clause per line
+	NoteAdvice  = "warning_advice"
+	NoteMembers = "warning_members"
 )
 
 // Warn records a problem that will not go away by waiting, but does not keep the server from serving. Once Finish has succeeded,
 // the agent adds the warning to the running action, or else to the node's status until the next action.
 // Duplicate warnings are recorded once. The newest comes first, because a long text is cut off at its end.
-func Warn(notes Notes, format string, args ...any) error {
-	noted, text := notes.Get(NoteWarning), fmt.Sprintf(format, args...)
-	if strings.Contains(noted, text) {
+func Warn(notes Notes, problem error) error {
+	why := reason.Of(problem).Value()
+	noted, members := notes.Get(NoteWarning), ""
+	if strings.Contains(noted, why.String()) {
 		return nil
 	}
-	for _, clause := range advice.In(args...) {
-		if err := notes.Set(NoteAdvice, notes.Get(NoteAdvice)+clause+"\n"); err != nil {
-			return err
-		}
+	for _, m := range why.Members {
+		members += m.Name + "\n"
 	}
-	return notes.Set(NoteWarning, agent.JoinReasons(text, noted))
+	var err error
+	if why.Advice != "" {
+		err = notes.Set(NoteAdvice, notes.Get(NoteAdvice)+why.Advice+"\n")
+	}
+	if members != "" && err == nil {
+		err = notes.Set(NoteMembers, members+notes.Get(NoteMembers))
+	}
+	if err != nil {
+		return err
+	}
+	return notes.Set(NoteWarning, agent.JoinReasons(why.String(), noted))
 }
 
-// Facts are the result of a driver's status check. The texts are clauses for operators, such as "it is the only copy".
+// Facts are the result of a driver's status check. Each reason has a key, and names other members with reason.Member.
 type Facts struct {
 	// Info must have Status and StartID. If PID is 0, the agent finds the process that listens at the server's address.
 	agent.Info
+	// Reasons explain the status. Only Degrade sets them, and their message in Info.Reason.
+	Reasons []record.NodeReason
 	// Reported becomes the node's Upkeep. The agent sends its fields to the control plane unchanged, except those that it fills in itself.
 	//
 	//   - NeedsRestart names settings that take effect only at the next start. The agent adds its own reasons.
@@ -162,13 +173,16 @@ type Facts struct {
 	//   - ClusterFault is cleared by Degrade, because any further reason is a problem of this node.
 	//   - Explained keeps the agent from searching the server's log for a cause.
 	//   - Side detects a split brain. The agent fills in Settled, and uses StartID if the ID is empty.
-	//   - Writes is set by WritesUp and WritesDown. Lasting is set by NeedsOperator.
+	//   - Writes is set by WritesUp and WritesDown.
 	Reported
 	HandOverMode HandOverMode
 	// PlainReplication is true if the topology has no hand-over, whichever member is the primary. Replicas report it too.
 	PlainReplication bool
 	// Obstacles lists the reasons not to stop the server. Copies of the facts share it, so change it only with Add, Mark and Remove.
-	Obstacles []record.Obstacle
+	Obstacles []record.NodeReason
+	// Lasting is set by NeedsOperator, and NoWrites by WritesDown.
+	Lasting  []record.NodeReason
+	NoWrites record.NodeReason
 	// StartFailed is true while a Manager reports that its last attempt to start the server has failed.
 	StartFailed bool
 	// LoadBytes and SaveBytes estimate how much data the server loads before it is ready, and saves when it stops. They may be 0.
@@ -333,17 +347,23 @@ func Await(ctx context.Context, timeout time.Duration, try func(context.Context)
 	}
 }
 
-// NoteAdvice keeps the advice in the arguments of a message. Degrade and Mark call it. See package advice.
-func (f *Facts) NoteAdvice(args ...any) {
-	f.Advice = slices.Concat(f.Advice, advice.In(args...))
-}
-
 // Degrade sets a status other than HEALTHY, and adds a reason. If the status is already degraded, Degrade only adds the reason.
-func (f *Facts) Degrade(status, format string, args ...any) {
+func (f *Facts) Degrade(status string, why *reason.Reason) {
 	if f.Status == "" || f.Status == wire.StatusHealthy {
 		f.Status = status
 	}
 	f.ClusterFault = false
-	f.NoteAdvice(args...)
-	f.Reason = agent.JoinReasons(f.Reason, fmt.Sprintf(format, args...))
+	r := why.Value()
+	r.Kind = record.Status(f.Status).ReasonKind()
+	f.Reasons = append(slices.Clip(f.Reasons), r)
+	f.Reason = record.JoinReasons(f.Reasons...).String()
 }
+
+// Degraded returns facts that consist of a status and its reason.
+func Degraded(status string, why *reason.Reason) (f Facts) {
+	f.Degrade(status, why)
+	return f
+}
+
+// WhyStatus returns the reasons for the status as one, which may be empty.
+func (f Facts) WhyStatus() *reason.Reason { return reason.Wrap(f.Reasons...) }

@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -44,6 +45,8 @@ type Measurement[P any] struct {
 	Asked    time.Time
 	// Applied queries the replica. The returned function reports whether the replica has applied a given position.
 	Applied func(context.Context) (func(P) bool, error)
+	// Source is the noun phrase for what the replica follows. The default is "its primary".
+	Source string
 	// Grace is Config.LagGrace.
 	Grace *LagGrace
 }
@@ -62,6 +65,7 @@ type LagGrace struct {
 // within the limit. Otherwise it describes the lag for operators.
 func (t *LagTracker[P]) Measure(ctx context.Context, limit time.Duration, m Measurement[P]) (lag *agent.Lag, behind string, err error) {
 	t.add(m)
+	source := cmp.Or(m.Source, "its primary")
 	for deadline := time.Now().Add(catchUp); ; {
 		applied, err := m.Applied(ctx)
 		if err != nil {
@@ -78,12 +82,12 @@ func (t *LagTracker[P]) Measure(ctx context.Context, limit time.Duration, m Meas
 			return Seconds(age), "", nil
 		case time.Now().Before(deadline) && retry.Sleep(ctx, catchUp/10):
 		case last >= 0:
-			return Seconds(age), fmt.Sprintf("it is up to %s behind its primary, and max_lag is %s", age.Round(time.Second), limit), nil
+			return Seconds(age), fmt.Sprintf("it is up to %s behind %s, and max_lag is %s", age.Round(time.Second), source, limit), nil
 		case m.Grace != nil && m.Grace.Allowed.Load() && age <= limit:
 			m.Grace.Used.Store(true)
 			return nil, "", nil
 		default:
-			return nil, fmt.Sprintf("it has not yet applied the writes that its primary had %s ago", time.Since(t.samples[0].at).Round(time.Second)), nil
+			return nil, fmt.Sprintf("it has not yet applied the writes that %s had %s ago", source, time.Since(t.samples[0].at).Round(time.Second)), nil
 		}
 	}
 }

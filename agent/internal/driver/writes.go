@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -13,12 +14,14 @@ func (f *Facts) WritesUp() {
 }
 
 // WritesDown reports that the server's shard takes no writes. A replica needs evidence about the primary for that, because its own
-// broken link proves nothing. The arguments are whole sentences, and advice may be empty. The first call counts.
+// broken link proves nothing. Cause and advice are whole sentences. The first call counts.
 //
 // The agent itself reports a primary that is down or hangs, unless the driver talks to a Manager.
-func (f *Facts) WritesDown(cause, advice string) {
+func (f *Facts) WritesDown(why *reason.Reason) {
 	if !f.Writes.Is(record.WritesDown) {
-		f.Writes = &record.WritesReport{State: record.WritesDown, Cause: cause, Advice: advice}
+		f.NoWrites = why.Value()
+		f.NoWrites.Kind = record.ReasonNoWrites
+		f.Writes = &record.WritesReport{State: record.WritesDown, Cause: f.NoWrites.Cause, Advice: f.NoWrites.Advice}
 	}
 }
 

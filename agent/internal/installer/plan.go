@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // Plan describes the changes that an installation would make.
@@ -42,16 +42,16 @@ func (t *Tool) RefuseRemoval(name string) error {
 // CheckChosen returns an error if this node cannot get the version that another node has chosen. That version may be empty.
 func (t *Tool) CheckChosen(name, chosen string, available []string) error {
 	if chosen != "" && !slices.Contains(available, chosen) {
-		return fmt.Errorf("this node's %s has no version %s of %s, which the run installs on the other nodes; %w", t.Name, chosen, name,
-			advice.New("check its sources"))
+		return reason.Errorf("this node's %s has no version %s of %s, which the run installs on the other nodes", t.Name, chosen, name).
+			Advise("check its sources")
 	}
 	return nil
 }
 
 // WarnOfSibling warns of a package that cannot follow the datastore to its new version.
 func (t *Tool) WarnOfSibling(name, version string) {
-	t.Action.WarnOf(fmt.Errorf("%s has no version %s of %s, which is built from the datastore's source; %w", t.Name, version, name,
-		advice.New("to upgrade it, add it to datastore.packages")))
+	t.Action.WarnOf(reason.Errorf("%s has no version %s of %s, which is built from the datastore's source", t.Name, version, name).
+		Advise("to upgrade it, add it to datastore.packages"))
 }
 
 // CheckUpgrade refuses a plan that lacks the requested version, moves one of the packages to another release series, or leaves an
@@ -93,7 +93,7 @@ type Sources map[string]string
 func (s Sources) CheckInstalled(packages []string) error {
 	for _, name := range packages {
 		if _, installed := s[name]; !installed {
-			return fmt.Errorf("package %s is not installed; %w", name, advice.New("correct datastore.packages"))
+			return reason.Errorf("package %s is not installed", name).Advise("correct datastore.packages")
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
@@ -54,8 +54,8 @@ func (t *Tool) freeService(ctx context.Context) (string, error) {
 			return unit, nil
 		}
 	}
-	return "", fmt.Errorf("earlier installations have left too many processes behind; %w",
-		advice.New("see systemctl status 'replicante-%s*'", t.Name))
+	return "", reason.Errorf("earlier installations have left too many processes behind").
+		Advise("see systemctl status 'replicante-%s*'", t.Name)
 }
 
 // Query runs a read-only command, and returns the lines of its output. If the error wraps a Failure, Query returns the lines too.
@@ -73,7 +73,7 @@ func (t *Tool) Query(ctx context.Context, program string, args ...string) ([]str
 }
 
 func notInstalled(err error) error {
-	return fmt.Errorf("%w; %w", err, advice.New("without apt or dnf, name commands in datastore.replace"))
+	return reason.Errorf("%w", err).Advise("without apt or dnf, name commands in datastore.replace")
 }
 
 // Fetch runs Program to download the packages of a plan. The options come before the plan's arguments.

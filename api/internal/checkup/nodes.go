@@ -23,7 +23,7 @@ func ExplainExpiry(n *record.Node, tls *transport.Credentials) {
 	}
 	n.Certificate = cmp.Or(ShownCertificate(n, tls), n.Certificate)
 	if n.Certificate.Expired(record.Now()) {
-		n.StatusReason = text.ExpiredNode(n) + ". Last state: " + n.StatusReason
+		n.SetStatus(n.Status, n.Status.Because(record.ReasonAgentUnreachable, text.ExpiredNode(n)+". Last state: "+n.StatusReason))
 	}
 }
 

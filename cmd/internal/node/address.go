@@ -69,7 +69,7 @@ func (n *Node) setWarning(field *string, warning string) (changed bool) {
 		return false
 	}
 	*field = warning
-	n.reported.StatusReason = agent.JoinReasons(n.urlWarning, n.reloadWarning, n.reason)
+	n.reportReasons()
 	n.updateAtOnce()
 	return true
 }

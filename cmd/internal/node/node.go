@@ -53,7 +53,7 @@ type Node struct {
 
 	mu            sync.Mutex
 	reported      membership.Node // the content of the node's key
-	reason        string          // the status reason from the latest probe
+	info          agent.Info      // the latest facts
 	urlWarning    string          // set while the agent cannot reach its own URL
 	reloadWarning string          // set after a failed reload
 	registrar     registrar
@@ -224,16 +224,21 @@ func (n *Node) publishKnownServers() {
 	}
 }
 
+// reportReasons puts the node's warnings and the reasons of its latest facts into its key's next value. The caller holds mu.
+func (n *Node) reportReasons() {
+	r := n.info.Report(n.urlWarning, n.reloadWarning)
+	n.reported.StatusReason, n.reported.UnsafeToStop, n.reported.Reasons, n.reported.Upkeep = r.StatusReason, r.UnsafeToStop, r.Reasons, r.Upkeep
+}
+
 // publish writes the node's latest facts to its key.
 func (n *Node) publish(info agent.Info) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.reason = info.StatusReason()
-	n.reported.Status, n.reported.StatusReason = info.Status, agent.JoinReasons(n.urlWarning, n.reloadWarning, n.reason)
+	n.info, n.reported.Status, n.reported.Hangs = info, info.Status, info.Hangs
+	n.reportReasons()
 	n.reported.Role, n.reported.Attributes, n.reported.WasHealthy = info.Role, info.Attributes, n.agent.WasHealthy()
 	n.reported.StoreID, n.reported.StoreVersion, n.reported.StartID = info.StoreID, info.StoreVersion, info.StartID
 	n.reported.Shards, n.reported.MinHealthyCopies = shards(info.Shards), info.MinHealthyCopies
-	n.reported.UnsafeToStop, n.reported.Hangs, n.reported.Upkeep = info.UnsafeToStop, info.Hangs, info.Upkeep
 	select {
 	case n.checked <- struct{}{}:
 	default:

@@ -131,7 +131,7 @@ func (m *Manager) bootBefore(ctx context.Context, node record.NodeKey) (string, 
 	n := m.Starter.WithNeighbours(reboots, m.Inventory.CheckOnce(ctx, node.Cluster, known))[0]
 	for _, caveat := range n.Upkeep.AllCaveats() {
 		if caveat.Forbids(&record.Run{}) && slices.Contains(caveat.Actions, record.ActionReboot) {
-			return "", &record.RejectedError{Code: caveat.Code, Data: record.Document{"node": node.Node, "count": int64(1)}.WithReason("why", caveat.Message, caveat.Reason)}
+			return "", &record.RejectedError{Code: caveat.Code, Data: record.Document{"node": node.Node, "count": int64(1)}.WithNodeReason("why", caveat.AsReason())}
 		}
 	}
 	if n.Status == record.StatusUnreachable || n.BootID == "" {

@@ -17,12 +17,12 @@ const maxListed = 8
 func unsafeToStop(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
 	for i := range known {
 		n := &known[i]
-		why := n.Objection()
+		why := n.Objections()
 		if n.Role == record.RolePrimary && n.Upkeep.KnowsDatastore() && !n.HasDowntime() {
-			why = n.Upkeep.HandOverBlocked
+			why = n.HandOverObjections()
 		}
-		if why != "" && len(all) < maxListed && mayStop(plan, spec, n) {
-			all = append(all, record.Error{Code: record.CauseUnsafeToStop, Data: record.Document{"next": n.NodeID}.WithReason("why", why, n.Upkeep.Parts(why))})
+		if len(why) > 0 && len(all) < maxListed && mayStop(plan, spec, n) {
+			all = append(all, record.Error{Code: record.CauseUnsafeToStop, Data: record.Document{"next": n.NodeID}.WithNodeReason("why", record.JoinReasons(why...))})
 		}
 	}
 	return all

@@ -24,7 +24,7 @@ func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known
 	}
 	for _, met := range all {
 		if same := byCode[met.Code]; same != nil && met.Forbids(&create.Run) { // a refusal counts all nodes that an override would concern
-			forbidding = append(forbidding, record.Error{Code: met.Code, Data: caveatData(met.Message, same...)})
+			forbidding = append(forbidding, record.Error{Code: met.Code, Data: caveatData(met.AsReason(), same...)})
 		} else {
 			create.Run.Warnings = append(create.Run.Warnings, caveatWarnings(same)...)
 		}
@@ -50,15 +50,15 @@ func caveatWarnings(caveats []policy.Met) (warnings []record.Error) {
 	for i, met := range caveats {
 		if i == maxReasons {
 			const why = "there are too many different reasons to list; see replictl node get for each node"
-			return append(warnings, record.Error{Code: met.Code, Data: caveatData(why, caveats[i:]...)})
+			return append(warnings, record.Error{Code: met.Code, Data: caveatData(record.NodeReason{Key: record.ReasonWarning, Cause: why}, caveats[i:]...)})
 		}
-		warnings = append(warnings, record.Error{Code: met.Code, Data: caveatData(met.Message, met)})
+		warnings = append(warnings, record.Error{Code: met.Code, Data: caveatData(met.AsReason(), met)})
 	}
 	return warnings
 }
 
 // caveatData names the first node of the caveats, and some of the other nodes.
-func caveatData(why string, caveats ...policy.Met) record.Document {
+func caveatData(why record.NodeReason, caveats ...policy.Met) record.Document {
 	var named []any
 	counted := map[string]bool{}
 	for _, met := range caveats {
@@ -69,7 +69,7 @@ func caveatData(why string, caveats ...policy.Met) record.Document {
 			counted[id] = true
 		}
 	}
-	data := record.Document{"node": named[0], "count": int64(len(counted))}.WithReason("why", why, caveats[0].Reason)
+	data := record.Document{"node": named[0], "count": int64(len(counted))}.WithNodeReason("why", why)
 	if len(named) > 1 {
 		data["others"] = named[1:]
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/rules"
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -110,8 +111,7 @@ func badWhere(err error) error {
 func nodesUndecided(req record.RunRequest, undecided []policy.Undecided) *record.RejectedError {
 	var list []any
 	for _, u := range undecided[:min(len(undecided), MaxNamed)] {
-		list = append(list, map[string]any{"node": u.Node.NodeID, "error": u.Err.Error(), "status": string(u.Node.Status),
-			"status_reason": u.Node.StatusReason})
+		list = append(list, choose.WithStatus(map[string]any{"node": u.Node.NodeID, "error": u.Err.Error(), "status_reason": ""}, &u.Node))
 	}
 	return &record.RejectedError{Code: record.CodeNodesUndecided, Data: record.Document{"cluster": req.Cluster,
 		"where": req.Where, "undecided": list, "count": int64(len(undecided))}}

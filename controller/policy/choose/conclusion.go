@@ -37,7 +37,7 @@ func whyExcluded(v *View, n *ledger.Node, seen *Facts) *record.Error {
 		if caveat >= 0 {
 			node["caveats"] = []any{}
 			if c := upkeep.Caveats[caveat]; targeted() {
-				return &record.Error{Code: c.Code, Data: record.Document{"node": n.ID()}.WithReason("why", c.Message, c.Reason)}
+				return &record.Error{Code: c.Code, Data: record.Document{"node": n.ID()}.WithNodeReason("why", c.AsReason())}
 			}
 		}
 		for _, need := range needs {

@@ -208,7 +208,7 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	case why != nil && (why.rule == record.RuleFailover || s.downOutside):
 		wait = why.wait(v, g, s.locked)
 	case caveat != nil:
-		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{}.WithReason("why", caveat.Message, caveat.Reason),
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(record.Document{}.WithNodeReason("why", caveat.AsReason()),
 			record.KeyCause.Is(record.WaitCause(caveat.Code))))
 	case knownNotServing(n):
 		return nil
@@ -218,8 +218,8 @@ func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 		wait, timeout, onTimeout = guardWait(v, s.guard, s.why), s.guard.Timeout, s.guard.OnTimeout
 	case obstacle != nil:
 		wait = *obstacle
-	case n.Fact.Objection() != "" && !v.Run.Overrides(record.RuleUnsafeToStop):
-		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(unsafeReasonData(&n.Fact, n.Fact.UnsafeToStop),
+	case len(n.Fact.Objections()) > 0 && !v.Run.Overrides(record.RuleUnsafeToStop):
+		wait = *v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(unsafeReasonData(n.Fact.Objections()),
 			record.KeyCause.Is(record.CauseUnsafeToStop)))
 	default:
 		return nil
@@ -268,8 +268,8 @@ func followsHandOver(n *ledger.Node, wait *record.Wait) bool {
 }
 
 // unsafeReasonData returns the data of a wait for a node that reports that a stop or a hand-over is unsafe.
-func unsafeReasonData(fact *record.Node, objection string) record.Document {
-	return record.Document{}.WithReason("why", objection, fact.Upkeep.Parts(objection))
+func unsafeReasonData(objections []record.NodeReason) record.Document {
+	return record.Document{}.WithNodeReason("why", record.JoinReasons(objections...))
 }
 
 func workData(w record.OtherWork) record.Document {
@@ -286,8 +286,8 @@ func otherWorkWait(v *View, n *ledger.Node) *record.Wait {
 	case len(work) > 0 && !v.Run.Overrides(record.RuleOtherWork):
 		return v.NewWait(record.WaitNode, 0, n.ID(), WithSilence(workData(work[0]), &n.Fact))
 	case n.Fact.Status == record.StatusUnreachable: // see StopsUnheard
-	case upkeep.HandOverBlocked != "" && (step.HandsOver() || n.LastEntry().Postponed > 0):
-		return v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(unsafeReasonData(&n.Fact, upkeep.HandOverBlocked),
+	case len(n.Fact.HandOverObjections()) > 0 && (step.HandsOver() || n.LastEntry().Postponed > 0):
+		return v.NewWait(record.WaitNode, 0, n.ID(), record.WaitData(unsafeReasonData(n.Fact.HandOverObjections()),
 			record.KeyCause.Is(record.CauseHandOverBlocked)))
 	}
 	return nil

@@ -320,9 +320,13 @@ func (v *View) timeoutFailure(n *ledger.Node, err *record.Error) Failure {
 func WithStatus(data map[string]any, fact *record.Node) map[string]any {
 	if fact != nil && fact.Status != "" {
 		data["status"] = string(fact.Status)
-		if fact.StatusReason != "" {
-			message, parts := fact.ShortReason(maxReasonText)
-			record.Document(data).WithReason("status_reason", message, parts)
+		if why := record.JoinReasons(fact.StatusReasons()...); why.Cause+why.Logged != "" {
+			why.Cause = record.CleanText(why.Cause, maxReasonText)
+			if fact.Status == record.StatusUnreachable { // the status is the cause, and there is no advice
+				data["status_reason"] = why.Cause
+			} else {
+				record.Document(data).WithNodeReason("status_reason", why)
+			}
 		}
 		if fact.Upkeep != nil && fact.Upkeep.Explained && fact.Status != record.StatusUnreachable {
 			data["explained"] = true

@@ -12,19 +12,23 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // answers holds everything that one status check has read from the servers.
 type answers struct {
-	StartID      string
-	LoginError   string `json:",omitempty"` // if set, the remaining fields are empty
-	Own          *pb.StatusResponse
-	OwnLag       measuredLag      `json:",omitzero"`
-	Members      []*pb.Member     `json:",omitempty"`
-	MembersError string           `json:",omitempty"` // why a learner could not get the member list from a voter
-	Scheme       string           `json:",omitempty"` // the scheme of the client URLs that the driver can use
-	Voters       map[uint64]reply `json:",omitempty"` // the other voters that were asked, by member ID
-	Snapshots    int              `json:",omitempty"` // how many clients are downloading a snapshot
+	StartID       string
+	LoginError    string `json:",omitempty"` // if set, the fields after NoLeader are empty
+	NoLeader      bool   `json:",omitempty"` // true if the login has failed because the member has no leader
+	Own           *pb.StatusResponse
+	OwnLag        measuredLag      `json:",omitzero"`
+	Members       []*pb.Member     `json:",omitempty"`
+	MembersError  string           `json:",omitempty"` // why a learner could not get the member list from a voter
+	MembersAdvice string           `json:",omitempty"`
+	Scheme        string           `json:",omitempty"` // the scheme of the client URLs that the driver can use
+	Voters        map[uint64]reply `json:",omitempty"` // the other voters that were asked, by member ID
+	Snapshots     int              `json:",omitempty"` // how many clients are downloading a snapshot
 	// OwnAge is how long the check went on after Own was read. Voters that hang make it several seconds.
 	OwnAge time.Duration `json:"-"`
 }
@@ -34,6 +38,7 @@ type reply struct {
 	Address string
 	Status  *pb.StatusResponse `json:",omitempty"` // nil if Error is set
 	Error   string             `json:",omitempty"`
+	State   record.MemberState `json:",omitempty"` // what Error shows about the member
 	Behind  string             `json:",omitempty"` // describes the lag; empty if the lag is within max_lag or was not measured
 }
 
@@ -48,7 +53,7 @@ func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	asked := time.Now()
 	a.Own, a.StartID, err = e.identify(ctx)
 	if errors.As(err, new(loginError)) {
-		return answers{StartID: a.StartID, LoginError: err.Error()}, nil
+		return answers{StartID: a.StartID, LoginError: err.Error(), NoLeader: errors.Is(err, rpctypes.ErrNoLeader)}, nil
 	}
 	if err != nil || tooOld.MatchString(a.Own.Version) {
 		return a, err
@@ -62,7 +67,8 @@ func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	a.Members, a.Scheme = c.all, e.scheme()
 	switch {
 	case err != nil && a.Own.IsLearner:
-		a.MembersError = err.Error()
+		why := reason.Of(err).Value()
+		a.MembersError, a.MembersAdvice = why.Cause, why.Advice
 	case err != nil:
 		return a, err
 	case c.self != nil:
@@ -131,13 +137,13 @@ func (e *etcd) askMember(ctx context.Context, m *pb.Member) reply {
 	address := addressOf(m, e.scheme())
 	switch {
 	case len(m.ClientURLs) == 0:
-		return reply{Error: "it has never started"}
+		return reply{Error: "it has never started", State: record.MemberUnfit}
 	case address == "":
 		return reply{Error: "datastore.tls does not fit " + strings.Join(m.ClientURLs, ", ")}
 	}
 	status, _, err := e.peers.Get(address).status(ctx)
 	if err != nil {
-		return reply{Address: address, Error: err.Error()}
+		return reply{Address: address, Error: err.Error(), State: stateAfter(err)}
 	}
 	return reply{Address: address, Status: status}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -19,9 +20,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // client sends requests to one member. It calls etcd's gRPC API directly, because clientv3 does not suit a status check.
@@ -50,6 +52,42 @@ func (e loginError) Error() string {
 }
 
 func (e loginError) Unwrap() error { return e.cause }
+
+// callError is a failure that gRPC reports, without gRPC's own words.
+type callError struct {
+	text  string
+	state record.MemberState // empty if the member may be sound, as after a failed TLS handshake
+}
+
+func (e callError) Error() string { return e.text }
+
+func newCallError(code codes.Code, message string) callError {
+	if quoted, found := strings.CutPrefix(message, "connection error: desc = "); found {
+		if text, err := strconv.Unquote(quoted); err == nil {
+			message = strings.TrimPrefix(text, "transport: ")
+		}
+	}
+	has := func(part string) bool { return strings.Contains(message, part) }
+	switch dialError, dialing := strings.CutPrefix(message, "Error while dialing: "); {
+	case has("tls: "):
+	case dialing && has("connection refused"):
+		return callError{"connection refused", record.MemberDown}
+	case code == codes.DeadlineExceeded, dialing && !has("lookup ") && (has("timeout") || has("timed out") || has("no route to host")):
+		return callError{"no answer", record.MemberDown}
+	case dialing:
+		return callError{dialError, record.MemberUnfit}
+	}
+	return callError{text: message}
+}
+
+// stateAfter returns what a failed request shows about the member.
+func stateAfter(err error) record.MemberState {
+	if errors.As(err, new(loginError)) { // the member has answered
+		return record.MemberUnfit
+	}
+	failure, _ := errors.AsType[callError](err)
+	return failure.state
+}
 
 func (c *client) connect() (*session, error) {
 	if s := c.session.Load(); s != nil {
@@ -102,7 +140,7 @@ func (c *client) send(ctx context.Context, method string, request, answer any) (
 			return s, own
 		}
 		code := status.Code(err)
-		err = errors.New(status.Convert(err).Message())
+		err = newCallError(code, status.Convert(err).Message())
 		if code != codes.Unavailable && code != codes.Canceled && code != codes.DeadlineExceeded {
 			break
 		}
@@ -170,8 +208,8 @@ func refusedByLearner(err error) bool {
 // anyVoter tries the voters in turn, until a voter succeeds or rejects the password. Each attempt has its own timeout,
 // so a hung voter cannot use up all the time.
 func anyVoter(ctx context.Context, voters []*client, try func(context.Context, *client) error) error {
-	err := fmt.Errorf("an etcd learner cannot list the other members; %w",
-		advice.New("list some voting members in datastore.options.voters"))
+	var err error = reason.Errorf("an etcd learner cannot list the other members").
+		Advise("list some voting members in datastore.options.voters")
 	for _, voter := range voters {
 		asking, cancel := driver.PeerContext(ctx)
 		err = try(asking, voter)

@@ -3,14 +3,13 @@ package etcd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
 
@@ -42,7 +41,7 @@ func (e *etcd) SwitchOver(ctx context.Context, _ driver.Notes, to string) error 
 	})
 }
 
-var errNoSuccessor = fmt.Errorf("no other member has taken over; %w", advice.New("see the logs of the voters"))
+var errNoSuccessor = reason.Errorf("no other member has taken over").Advise("see the logs of the voters")
 
 // CheckHandOver implements driver.Switcher.
 func (e *etcd) CheckHandOver(ctx context.Context) error {
@@ -77,13 +76,13 @@ func (e *etcd) moveLeader(ctx context.Context, to *pb.Member) error {
 	if err == nil || errors.Is(err, rpctypes.ErrNotLeader) {
 		return nil
 	}
-	switch err = fmt.Errorf("move the leader to %s: %w", name(to), err); {
+	switch err = reason.Errorf("move the leader to %s: %w", reason.Named(name(to)), err); {
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return driver.NotBegun(fmt.Errorf("%w; %w", err, advice.New("run etcdctl user grant-role %s root", userName(e.config))))
+		return driver.NotBegun(reason.Errorf("%w", err).Advise("run etcdctl user grant-role %s root", userName(e.config)))
 	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrBadLeaderTransferee):
 		return driver.NotBegun(err)
 	case !errors.As(err, new(rpctypes.EtcdError)):
-		return fmt.Errorf("%w; this member has not confirmed the move, so check whether it or %s hangs", err, name(to))
+		return reason.Errorf("%w; this member has not confirmed the move, so check whether it or %s hangs", err, reason.Named(name(to)))
 	}
 	return err
 }

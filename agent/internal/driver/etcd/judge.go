@@ -8,15 +8,14 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -28,28 +27,26 @@ var tooOld = regexp.MustCompile(`^3\.[0-3]\.`)
 func judge(a answers) (f driver.Facts) {
 	f.StartID = a.StartID
 	if a.LoginError != "" {
-		f.Degrade(wire.StatusUnhealthy, "%s", a.LoginError)
-		f.Mark(driver.Unsafe, "the driver cannot query the other members without a login")
-		judgeWritesWithoutLogin(a.LoginError, &f)
+		judgeWithoutLogin(a, &f)
 		return f
 	}
 	if tooOld.MatchString(a.Own.Version) {
-		return driver.NotSupported("this is etcd %s, and the driver needs 3.4 or later", a.Own.Version)
+		return driver.NotSupported(reason.New(record.ReasonUnsupported, "this is etcd %s, and the driver needs 3.4 or later", a.Own.Version))
 	}
 	describe(a.Own, &f)
 	switch c := newCluster(a.Own, a.Members); {
 	case a.MembersError != "":
-		f.Degrade(wire.StatusUnhealthy, "its lag cannot be measured: %s", a.MembersError)
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonMembersUnknown, "its lag cannot be measured: %s", a.MembersError).Advise("%s", a.MembersAdvice))
 	case c.self == nil:
-		f.Degrade(wire.StatusNotInCluster, "this node is not in etcd's member list")
+		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this node is not in etcd's member list"))
 	default:
 		c.describe(&f)
 		f.Aliases = []string{name(c.self)}
 		for _, m := range c.all {
 			f.Members = append(f.Members, record.Member{ID: hex(m.ID), Address: cmp.Or(addressOf(m, a.Scheme), m.Name)})
 		}
-		c.judgeReplication(a, &f)
 		c.judgeWrites(a.Voters, &f)
+		c.judgeReplication(a, &f)
 		if f.Writes.Is(record.WritesDown) { // this member already had no leader when it answered
 			f.Writes.ForMS = a.OwnAge.Milliseconds()
 		}
@@ -58,7 +55,8 @@ func judge(a answers) (f driver.Facts) {
 	judgeAlarms(a.Own, &f)
 	checkErrors(a.Own, &f)
 	if a.Snapshots > 0 {
-		f.AddWork(record.WorkBackup, time.Time{}, "a client is downloading a snapshot", "If that takes too long, check the backup job that runs etcdctl snapshot save.")
+		f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("a client is downloading a snapshot").
+			Advise("If that takes too long, check the backup job that runs etcdctl snapshot save."))
 	}
 	return f
 }
@@ -77,7 +75,7 @@ func describe(own *pb.StatusResponse, f *driver.Facts) {
 	f.Shards = []agent.Shard{{ID: "raft", Role: f.Role}}
 	f.Attributes = map[string]any{"cluster_id": hex(own.Header.GetClusterId()), "db_bytes": own.DbSize, "has_leader": own.Leader != 0}
 	if own.Leader == 0 {
-		f.Degrade(wire.StatusUnhealthy, "it has no leader")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNoLeader, "it has no leader"))
 	}
 }
 
@@ -129,9 +127,9 @@ func (c *cluster) describe(f *driver.Facts) {
 	case c.own.IsLearner:
 	case c.voters == 1:
 		f.HandOverMode = driver.Alone
-		f.Mark(driver.Downtime, "it is the only member that votes")
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "it is the only member that votes"))
 	case c.voters == 2:
-		f.Mark(driver.Downtime, "a cluster of two voters has no quorum while one is stopped")
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "a cluster of two voters has no quorum while one is stopped"))
 	}
 	if leads(c.own) && c.voters > 1 {
 		f.HandOverMode = driver.CanHandOver
@@ -144,29 +142,50 @@ func (c *cluster) describe(f *driver.Facts) {
 }
 
 // judgeReplication checks that this member keeps up with a healthy leader, and that the other voters have a quorum without this
-// member.
+// member. Call it after judgeWrites, which finds out whether the quorum is lost already.
 func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
 	if _, err := c.leaderStatus(a.Voters); err != nil {
-		f.Degrade(wire.StatusUnhealthy, "%s", err)
-		f.Mark(driver.Unsafe, "%s", err)
+		f.Degrade(wire.StatusUnhealthy, reason.Of(err))
+		f.Mark(driver.Unsafe, reason.Of(err))
 		return
 	}
 	f.Shards[0].Lag = a.OwnLag.Lag
 	if a.OwnLag.Problem != "" {
-		f.Degrade(wire.StatusUnhealthy, "%s", a.OwnLag.Problem)
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLag, "%s", a.OwnLag.Problem))
 	}
 	if c.own.IsLearner {
 		return
 	}
-	var unfit []string
+	var unfit []error
 	for _, m := range c.others {
 		if err := c.checkFollows(m, a.Voters[m.ID]); err != nil {
-			unfit = append(unfit, fmt.Sprintf("%s (%s)", name(m), err))
+			unfit = append(unfit, reason.Errorf("%s (%s)", memberAfter(m, err), err))
 		}
 	}
-	if len(c.others)-len(unfit) < min(c.quorum(), len(c.others)) {
-		f.Mark(driver.Unsafe, "the quorum needs %d of %d voters, and these members are not ready: %s", c.quorum(), c.voters, strings.Join(unfit, ", "))
+	key := record.ReasonQuorumAtRisk
+	if f.NoWrites.Key == record.ReasonNoQuorum {
+		key = record.ReasonNoQuorum
 	}
+	if lacks := min(c.quorum(), len(c.others)) - (len(c.others) - len(unfit)); lacks > 0 {
+		f.Mark(driver.Unsafe, reason.New(key, "the quorum needs %d of %d voters, and these members are not ready: %s",
+			c.quorum(), c.voters, reason.Join(unfit, ", ")).Lacking(lacks))
+	}
+}
+
+// identityError says why the driver has no status of a member.
+type identityError struct {
+	error
+	state record.MemberState
+}
+
+func (e identityError) Unwrap() error { return e.error }
+
+// memberAfter returns a member that has failed a check with this error.
+func memberAfter(m *pb.Member, err error) reason.Member {
+	if failure, is := errors.AsType[identityError](err); is {
+		return reason.Member{Name: name(m), State: failure.state}
+	}
+	return reason.Unfit(name(m))
 }
 
 // leaderStatus returns the leader's status, or nil if this member knows no leader. An unhealthy or unlisted leader is an error.
@@ -179,21 +198,31 @@ func (c *cluster) leaderStatus(replies map[uint64]reply) (*pb.StatusResponse, er
 	case c.own.Leader == 0:
 		return nil, nil
 	case leader == nil:
-		return nil, fmt.Errorf("its leader %s is not in its list of members", hex(c.own.Leader))
+		return nil, reason.New(record.ReasonMembersUnknown, "its leader %s is not in its list of members", reason.Named(hex(c.own.Leader))).On("leader")
 	}
-	if err := replies[leader.ID].checkHealth(leader); err != nil {
-		return nil, fmt.Errorf("its leader %s is unhealthy: %w", name(leader), err)
+	r := replies[leader.ID]
+	err := r.checkHealth(leader)
+	if err == nil {
+		return r.Status, nil
 	}
-	return replies[leader.ID].Status, nil
+	member := memberAfter(leader, err)
+	why := reason.New(record.ReasonPrimaryLost, "its leader %s is unhealthy: %w", member, err)
+	if member.State == "" { // the driver's login, its TLS settings or the leader's URL is at fault
+		why = reason.New(record.ReasonQueryFailed, "%w", why).On("leader")
+		if r.Address != "" { // Peers knows the leader by its address
+			why = why.About(reason.Named(r.Address))
+		}
+	}
+	return nil, why
 }
 
 // checkIdentity returns an error unless the request succeeded and the response came from m.
 func (r reply) checkIdentity(m *pb.Member) error {
 	switch {
 	case r.Status == nil:
-		return errors.New(r.Error)
+		return identityError{errors.New(r.Error), r.State}
 	case r.Status.Header.GetMemberId() != m.ID:
-		return fmt.Errorf("another member answers at %s; %w", r.Address, advice.New("correct its advertise-client-urls"))
+		return identityError{error: reason.Errorf("another member answers at %s", r.Address).Advise("correct its advertise-client-urls")}
 	}
 	return nil
 }
@@ -280,17 +309,17 @@ func (c *cluster) chooseSuccessor(candidates []candidate, to string) (*pb.Member
 	reasons := []error{errors.New("too few voting members are healthy and caught up to elect a new leader")}
 	for _, r := range candidates {
 		if r.err != nil {
-			reasons = append(reasons, fmt.Errorf("%s: %w", name(r.member), r.err))
+			reasons = append(reasons, reason.Errorf("%s: %w", memberAfter(r.member, r.err), r.err))
 		} else {
 			fit = append(fit, r)
 		}
 	}
-	if len(fit) == 0 || len(fit)+1 < c.quorum() {
-		return nil, errors.Join(reasons...)
+	if lacks := max(c.quorum()-1, 1) - len(fit); lacks > 0 {
+		return nil, reason.New(record.ReasonQuorumAtRisk, "%w", errors.Join(reasons...)).Lacking(lacks)
 	}
 	fit = slices.DeleteFunc(fit, func(r candidate) bool { return to != "" && hex(r.member.ID) != to })
 	if len(fit) == 0 {
-		reasons[0] = fmt.Errorf("member %s is not fit for an election", to)
+		reasons[0] = reason.Errorf("member %s is not fit for an election", reason.Unfit(to))
 		return nil, errors.Join(reasons...)
 	}
 	return slices.MinFunc(fit, func(a, b candidate) int { return a.at.Compare(b.at) }).member, nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
@@ -30,7 +31,7 @@ func (a *answers) changeVoter(n int, change func(*reply)) {
 func (a *answers) addVoter(down bool) {
 	id := uint64(len(a.Members) + 1)
 	a.Members = append(a.Members, &pb.Member{ID: id, Name: fmt.Sprint("etcd-", id)})
-	a.Voters[id] = reply{Error: "connection refused"}
+	a.Voters[id] = reply{Error: "connection refused", State: record.MemberDown}
 	if !down {
 		a.Voters[id] = reply{Status: &pb.StatusResponse{Header: &pb.ResponseHeader{MemberId: id, ClusterId: a.Own.Header.ClusterId}, Leader: a.Own.Leader, RaftAppliedIndex: a.Own.RaftIndex}}
 	}
@@ -167,5 +168,52 @@ func TestOnlyRelatedLeadersAreASplit(t *testing.T) {
 		if got := record.FindSplits(map[string]*record.Side{"a": row.a, "b": row.b}); len(got) != row.splits {
 			t.Errorf("%s: want %d splits; got %v", name, row.splits, got)
 		}
+	}
+}
+
+func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
+	for _, row := range []struct {
+		recording string
+		change    func(*answers)
+		want      string // the status, the obstacles and the writes
+	}{
+		{"follower-with-voter-down", nil, "quorum_at_risk(down etcd-3; lacks 1)"},
+		{"leader-with-voter-cut-off", nil, "quorum_at_risk(unfit etcd-3; lacks 1)"},
+		{"follower", func(a *answers) { a.addVoter(true); a.addVoter(true) }, "quorum_at_risk(down etcd-5, down etcd-6; lacks 1)"},
+		{"leader-down", nil, "primary_lost(down etcd-1) primary_lost(down etcd-1)"},
+		{"leader-down", func(a *answers) { a.changeVoter(1, func(r *reply) { r.Error, r.State = "tls: bad certificate", "" }) },
+			"query_failed(etcd-1, etcd-1:2379) query_failed(etcd-1, etcd-1:2379)"},
+		{"no-quorum", nil, "no_leader no_quorum(down etcd-1, down etcd-3; lacks 2) no_quorum(down etcd-1, down etcd-3; lacks 1)"},
+		{"no-quorum", func(a *answers) { *a = answers{LoginError: "no", NoLeader: true} }, "no_quorum(lacks 1) no_quorum(lacks 1) no_quorum(lacks 1)"},
+		{"alarm", nil, "alarm no_spare alarm"},
+		{"learner-lags", nil, "lag"},
+	} {
+		a := recorded.Load[answers](t, row.recording)
+		if row.change != nil {
+			row.change(&a)
+		}
+		f := judge(a)
+		all := slices.Concat(f.Reasons, f.Obstacles)
+		if f.Writes.Is(record.WritesDown) {
+			all = append(all, f.NoWrites)
+		}
+		recorded.Values(t, all, row.want)
+	}
+}
+
+func TestOnlyAMemberThatDoesNotAnswerIsDown(t *testing.T) {
+	for transport, want := range map[string]callError{
+		"Error while dialing: dial tcp a:1: connect: connection refused": {"connection refused", record.MemberDown},
+		"Error while dialing: dial tcp a:1: connect: no route to host":   {"no answer", record.MemberDown},
+		"Error while dialing: dial tcp: lookup a: i/o timeout":           {"dial tcp: lookup a: i/o timeout", record.MemberUnfit},
+		"authentication handshake failed: tls: bad certificate":          {"authentication handshake failed: tls: bad certificate", ""},
+	} {
+		if got := newCallError(codes.Unavailable, fmt.Sprintf("connection error: desc = %q", "transport: "+transport)); got != want {
+			t.Errorf("want %#v; got %#v", want, got)
+		}
+	}
+	late := newCallError(codes.DeadlineExceeded, "context deadline exceeded")
+	if hung, slow := stateAfter(late), stateAfter(loginError{late}); hung != record.MemberDown || slow != record.MemberUnfit {
+		t.Errorf("want a member down only if it has not answered at all; got %q and %q", hung, slow)
 	}
 }

@@ -1,16 +1,16 @@
 package etcd
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const (
@@ -41,13 +41,15 @@ func judgeAlarms(own *pb.StatusResponse, f *driver.Facts) {
 	slices.Sort(alarms)
 	for _, alarm := range slices.Compact(alarms) {
 		otherwiseHealthy := f.Status == wire.StatusHealthy
-		f.Degrade(wire.StatusUnhealthy, "the cluster has the alarm %s, and refuses writes; %s", alarm,
-			advice.New("see etcdctl alarm list"))
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonAlarm, "the cluster has the alarm %s, and refuses writes", alarm).On(alarm).
+			Advise("see etcdctl alarm list"))
 		if alarm == pb.AlarmType_NOSPACE.String() {
 			f.ClusterFault = otherwiseHealthy
-			f.WritesDown("The database has reached its quota, and etcd has raised the alarm NOSPACE.", freeSpace)
+			f.WritesDown(reason.New(record.ReasonAlarm, "The database has reached its quota, and etcd has raised the alarm NOSPACE.").On(alarm).
+				Advise("%s", freeSpace))
 		} else {
-			f.WritesDown("The cluster has the alarm "+alarm+".", "Find the member with etcdctl alarm list, and read its log.")
+			f.WritesDown(reason.New(record.ReasonAlarm, "The cluster has the alarm %s.", alarm).On(alarm).
+				Advise("Find the member with etcdctl alarm list, and read its log."))
 		}
 	}
 }
@@ -58,12 +60,12 @@ func (c *cluster) judgeWrites(replies map[uint64]reply, f *driver.Facts) {
 		return
 	}
 	statuses := []*pb.StatusResponse{c.own}
-	var silent []string
+	var silent []error
 	for _, m := range c.others {
-		if replies[m.ID].checkIdentity(m) == nil {
+		if err := replies[m.ID].checkIdentity(m); err == nil {
 			statuses = append(statuses, replies[m.ID].Status)
 		} else {
-			silent = append(silent, name(m))
+			silent = append(silent, reason.Errorf("%s", memberAfter(m, err)))
 		}
 	}
 	following := map[uint64]int{}
@@ -75,16 +77,25 @@ func (c *cluster) judgeWrites(replies map[uint64]reply, f *driver.Facts) {
 		f.WritesUp()
 	case following[0] < len(statuses):
 	case len(statuses) >= c.quorum():
-		f.WritesDown("The voters are electing a leader.", "If that takes more than a few seconds, check the network between their peer URLs.")
+		f.WritesDown(reason.New(record.ReasonNoLeader, "The voters are electing a leader.").
+			Advise("If that takes more than a few seconds, check the network between their peer URLs."))
 	default:
-		f.WritesDown(fmt.Sprintf("The cluster has no leader. It needs %d of %d voters, and there is no answer from %s.",
-			c.quorum(), c.voters, strings.Join(silent, ", ")), restoreQuorum)
+		f.WritesDown(reason.New(record.ReasonNoQuorum, "The cluster has no leader. It needs %d of %d voters, and there is no answer from %s.",
+			c.quorum(), c.voters, reason.Join(silent, ", ")).Lacking(c.quorum()-len(statuses)).Advise("%s", restoreQuorum))
 	}
 }
 
-// judgeWritesWithoutLogin uses the only evidence that a driver has if it cannot log in.
-func judgeWritesWithoutLogin(loginError string, f *driver.Facts) {
-	if strings.Contains(loginError, rpctypes.ErrNoLeader.Error()) {
-		f.WritesDown("This member has no leader.", restoreQuorum)
+// judgeWithoutLogin uses the only evidence that a driver has if it cannot log in.
+func judgeWithoutLogin(a answers, f *driver.Facts) {
+	because := func(cause string) *reason.Reason {
+		if a.NoLeader {
+			return reason.New(record.ReasonNoQuorum, "%s", cause).Lacking(1)
+		}
+		return reason.New(record.ReasonQueryFailed, "%s", cause).On("login")
+	}
+	f.Degrade(wire.StatusUnhealthy, because(a.LoginError))
+	f.Mark(driver.Unsafe, because("the driver cannot query the other members without a login"))
+	if a.NoLeader {
+		f.WritesDown(because("This member has no leader.").Advise("%s", restoreQuorum))
 	}
 }

@@ -2,16 +2,18 @@ package kafka
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const metadataTopic = "__cluster_metadata"
@@ -30,6 +32,8 @@ type answers struct {
 	Degraded        []partition `json:",omitempty"` // the partitions of other brokers that lack a leader or an in-sync replica
 	Quorum          *quorum     `json:",omitempty"` // nil if the active controller cannot be asked
 	ControllerError string      `json:",omitempty"` // why Quorum is nil
+	// Controller is set with ControllerError if the driver has asked another controller directly.
+	Controller reason.Member `json:",omitzero"`
 
 	Offline []offlineDirectory `json:",omitempty"`
 }
@@ -76,7 +80,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 		err = k.readReassignments(peerCtx, a.Partitions, a.Degraded)
 	}
 	if err != nil {
-		a.Quorum, a.ControllerError = nil, err.Error()
+		a.loseController(err, peerCtx.Err() != nil)
 		return a, nil
 	}
 
@@ -87,6 +91,23 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 	return a, err
 }
 
+// loseController records why the active controller cannot be asked. A broker only forwards the request, so its error says nothing about
+// a particular controller. Neither does a rejected login or a TLS error prove that a controller is down.
+func (a *answers) loseController(err error, timedOut bool) {
+	a.Quorum, a.ControllerError = nil, err.Error()
+	refused := errors.Is(err, syscall.ECONNREFUSED)
+	if refused {
+		a.ControllerError = "connection refused"
+	}
+	switch address := addressOf(a.Cluster, a.Cluster.ControllerID); {
+	case a.Node.Broker || a.Cluster.ControllerID == a.Node.ID || address == "":
+	case refused || timedOut || errors.Is(err, syscall.EHOSTUNREACH):
+		a.Controller = reason.Down(address)
+	default:
+		a.Controller = reason.Named(address)
+	}
+}
+
 // seesAllTopics checks that the user may describe every topic, by asking for a topic that does not exist.
 // Kafka silently omits the topics that a user may not see, so the driver would otherwise allow a stop that harms them.
 func (k *kafka) seesAllTopics(ctx context.Context) error {
@@ -94,8 +115,8 @@ func (k *kafka) seesAllTopics(ctx context.Context) error {
 	request.Topics = []kmsg.MetadataRequestTopic{{Topic: new("no-such-topic.repliagent")}}
 	answer, err := request.RequestWith(ctx, k.own())
 	if err == nil && len(answer.Topics) == 1 && answer.Topics[0].ErrorCode == kerr.TopicAuthorizationFailed.Code {
-		return fmt.Errorf("the driver's user lacks the Describe permission on some topics; %w",
-			advice.New("repliagent check lists the required privileges"))
+		return reason.New(record.ReasonMissingRight, "the driver's user lacks the Describe permission on some topics").
+			Advise("repliagent check lists the required privileges")
 	}
 	return err
 }

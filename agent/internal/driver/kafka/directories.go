@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // minFreeBytes is the free space below which a disk counts as full.
@@ -100,11 +101,12 @@ func judgeDirectories(offline []offlineDirectory, f *driver.Facts) {
 	f.RestartCures = len(offline) > 0
 	for _, directory := range offline {
 		if directory.Fault == "" {
-			f.Degrade(wire.StatusUnhealthy, "the log directory %s is offline until the broker restarts", directory.Path)
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonDiskError, "the log directory %s is offline until the broker restarts", directory.Path).
+				On(directory.Path))
 			continue
 		}
 		f.RestartCures = false
-		f.Degrade(wire.StatusUnhealthy, "the log directory %s is offline, and %s; %s", directory.Path, directory.Fault,
-			advice.New("repair that, and then restart the broker"))
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonDiskError, "the log directory %s is offline, and %s", directory.Path, directory.Fault).
+			On(directory.Path).Advise("repair that, and then restart the broker"))
 	}
 }

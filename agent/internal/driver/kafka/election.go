@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // noteBy is the time at which Finish gives up.
@@ -38,8 +38,8 @@ func (k *kafka) Finish(ctx context.Context, notes driver.Notes) error {
 	case err == nil:
 		return nil
 	case time.Now().After(by):
-		return driver.Warn(notes, "the broker has not regained the leadership of its partitions after %s: %s; %s", timeout, err,
-			advice.New("run a preferred election once it is in sync"))
+		return driver.Warn(notes, reason.Errorf("the broker has not regained the leadership of its partitions after %s: %w", timeout, err).
+			Advise("run a preferred election once it is in sync"))
 	}
 	return driver.Harmless(fmt.Errorf("the broker has not yet regained the leadership of its partitions: %w", err))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -48,7 +49,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: strconv.Itoa(int(n.ID)), StoreVersion: n.Version, StartID: n.StartID, PID: n.PID,
 		Attributes: map[string]any{"cluster_id": cluster.ClusterID, "broker": n.Broker}}
 	f.SetProduct("Kafka", driver.Release(n.Version), map[bool]string{true: "broker", false: "controller"}[n.Broker])
-	f.MemberID, f.Aliases, f.VotingShard = f.StoreID, []string{"node " + f.StoreID}, metadataTopic
+	f.MemberID, f.Aliases, f.VotingShard = f.StoreID, []string{alias(n.ID)}, metadataTopic
 	for _, broker := range cluster.Brokers {
 		if broker.NodeID == n.ID && broker.Rack != nil {
 			f.Attributes["rack"] = *broker.Rack
@@ -59,11 +60,15 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	}
 	judgeDirectories(a.Offline, &f)
 	if n.Broker && addressOf(cluster, n.ID) == "" {
-		f.Degrade(wire.StatusUnhealthy, "it is fenced")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotListed, "it is fenced"))
 	}
 	if a.Quorum == nil {
-		f.Degrade(wire.StatusUnhealthy, "the active controller cannot be queried: %s", a.ControllerError)
-		f.Mark(driver.Unsafe, "no active controller answers")
+		var asked []reason.Member
+		if a.Controller.Name != "" {
+			asked = append(asked, a.Controller)
+		}
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonManagerLost, "the active controller cannot be queried: %s", a.ControllerError).About(asked...))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonManagerLost, "no active controller answers").About(asked...))
 		return f
 	}
 	q := newQuorumHealth(a.Quorum, maxLag)
@@ -73,6 +78,9 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	judgeWrites(a, q, &f)
 	return f
 }
+
+// alias returns the name by which reasons know a node.
+func alias(id int32) string { return fmt.Sprint("node ", id) }
 
 // addressOf returns the address of a node, or "" if the response has no address for the node.
 func addressOf(cluster *kmsg.DescribeClusterResponse, id int32) string {
@@ -125,6 +133,43 @@ func (q *quorumHealth) silence(id int32) time.Duration {
 	return time.Duration(q.nodes[q.leader].LastFetch-q.nodes[id].LastFetch) * time.Millisecond
 }
 
+// blame returns a node that is not ready, as down if it has stopped fetching.
+func (q *quorumHealth) blame(id int32) reason.Member {
+	if q.silence(id) > maxSilence {
+		return reason.Down(alias(id))
+	}
+	return reason.Unfit(alias(id))
+}
+
+// shortage collects the brokers that several partitions lack.
+type shortage struct {
+	brokers []int32 // sorted
+	lacks   int
+	mixed   bool // true if the partitions lack different brokers, so that no count says which of them would be enough
+}
+
+// add records a partition that needs "lacks" of these brokers.
+func (s *shortage) add(brokers []int32, lacks int) {
+	brokers = slices.Sorted(slices.Values(brokers))
+	s.mixed = s.mixed || s.lacks > 0 && !slices.Equal(s.brokers, brokers)
+	s.brokers, s.lacks = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.brokers, brokers)))), max(s.lacks, lacks)
+}
+
+// enough returns the argument for Reason.Lacking.
+func (s *shortage) enough() int {
+	if s.mixed || s.lacks > len(s.brokers) {
+		return 0
+	}
+	return s.lacks
+}
+
+func (s *shortage) members(q *quorumHealth) (members []reason.Member) {
+	for _, id := range s.brokers {
+		members = append(members, q.blame(id))
+	}
+	return members
+}
+
 // measure returns a node's metadata lag, or nil if the lag is unknown.
 // It also returns an error unless the node has fetched recently and is within max_lag.
 func (q *quorumHealth) measure(id int32) (*agent.Lag, error) {
@@ -147,7 +192,11 @@ func (q *quorumHealth) measure(id int32) (*agent.Lag, error) {
 func (q *quorumHealth) judge(n *node, f *driver.Facts) {
 	lag, err := q.measure(n.ID)
 	if err != nil {
-		f.Degrade(wire.StatusUnhealthy, "it %s", err)
+		why := reason.New(record.ReasonLag, "it %s", err)
+		if slices.ContainsFunc(f.Reasons, func(r record.NodeReason) bool { return r.Key == record.ReasonNotListed }) { // a fenced broker
+			why = reason.New(record.ReasonNotListed, "%w", why)
+		}
+		f.Degrade(wire.StatusUnhealthy, why)
 	}
 	votes := slices.Contains(q.voters, n.ID)
 	f.Attributes["voter"], f.Attributes["active_controller"] = votes, q.leader
@@ -164,18 +213,20 @@ func (q *quorumHealth) judge(n *node, f *driver.Facts) {
 	}
 	majority := len(q.voters)/2 + 1
 	f.Shards = append(f.Shards, agent.Shard{ID: metadataTopic, Role: f.Role, Lag: lag, MinHealthyCopies: majority})
-	var problems []string
+	var problems []error
 	for _, id := range q.voters {
 		if _, err := q.measure(id); err != nil && id != n.ID {
-			problems = append(problems, fmt.Sprintf("node %d %s", id, err))
+			problems = append(problems, reason.Errorf("%s %s", q.blame(id), err))
 		}
 	}
 	others := len(q.voters) - 1
 	if others < majority {
-		f.Mark(driver.Downtime, "the controllers lose their quorum without this node, so partition leaders cannot be elected")
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "the controllers lose their quorum without this node, so partition leaders cannot be elected").
+			On(metadataTopic))
 	}
-	if others-len(problems) < min(majority, others) {
-		f.Mark(driver.Unsafe, "the controllers need %d of %d voters, and %s", majority, len(q.voters), strings.Join(problems, ", and "))
+	if lacks := min(majority, others) - (others - len(problems)); lacks > 0 {
+		f.Mark(driver.Unsafe, reason.New(record.ReasonQuorumAtRisk, "the controllers need %d of %d voters, and %s", majority, len(q.voters),
+			reason.Join(problems, ", and ")).Lacking(lacks))
 	}
 }
 
@@ -189,7 +240,7 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		noSpare []*partition // partitions with too few other replicas in total, so waiting does not help
 		alone   []*partition // partitions with no other replica
 	)
-	needs, missing := map[string]int{}, map[int32]bool{}
+	needs, missing := map[string]int{}, shortage{}
 	for i := range held {
 		p := &held[i]
 		if p.Moving {
@@ -215,29 +266,31 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 			_, err := q.measure(other)
 			return other == id || err == nil && slices.Contains(p.InSync, other)
 		})
-		if others-len(unfit) < min(p.MinInSync, others) {
+		if lacks := min(p.MinInSync, others) - (others - len(unfit)); lacks > 0 {
 			atRisk = append(atRisk, p)
-			for _, other := range unfit {
-				missing[other] = true
-			}
+			missing.add(unfit, lacks)
 		}
 	}
 	f.Attributes["partitions"], f.Attributes["out_of_sync"] = len(held), len(behind)
 	if len(behind) > 0 {
-		f.Degrade(wire.StatusUnhealthy, "the broker is not an in-sync replica of %s", summarize(behind))
+		f.Degrade(wire.StatusUnhealthy, whyBehind(behind, f.Reasons))
 	}
 	if len(atRisk) > 0 {
-		f.Mark(driver.Unsafe, "%s would have too few replicas in sync; waiting for node %s", summarize(atRisk), join(slices.Sorted(maps.Keys(missing)), ", node "))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNeededForWrites, "%s would have too few replicas in sync; waiting for node %s",
+			summarize(atRisk), join(missing.brokers, ", node ")).About(missing.members(q)...).Lacking(missing.enough()))
 	}
 	if len(moving) > 0 {
-		f.AddWork(record.WorkResharding, time.Time{}, "a reassignment is moving "+summarize(moving),
-			"kafka-reassign-partitions.sh --list shows what is left. A reassignment cannot end while one of its target brokers is down.")
+		f.AddWork(record.WorkResharding, time.Time{}, reason.Errorf("a reassignment is moving %s", summarize(moving)).
+			Advise("kafka-reassign-partitions.sh --list shows what is left. A reassignment cannot end while one of its target brokers is down."))
 	}
 	if len(alone) > 0 {
-		f.Mark(driver.Offline, "%s would be offline, because this broker has the only replica of a partition", nameTopics(alone, longList))
+		f.Mark(driver.Offline, reason.New(record.ReasonNoSpare,
+			"%s would be offline, because this broker has the only replica of a partition", nameTopics(alone, longList)).
+			On("replicas"))
 	}
 	if len(noSpare) > 0 {
-		f.Mark(driver.Downtime, "without it, %s would be offline or below min.insync.replicas", nameTopics(noSpare, longList))
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "without it, %s would be offline or below min.insync.replicas", nameTopics(noSpare, longList)).
+			On(minInSyncKey))
 	}
 	if len(needs) > maxShards {
 		return []agent.Shard{{ID: "brokers", MinHealthyCopies: max(1, brokers-1)}}
@@ -247,6 +300,19 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 		shards = append(shards, agent.Shard{ID: group, MinHealthyCopies: needs[group]})
 	}
 	return shards
+}
+
+// whyBehind returns the reason of a broker that is out of sync. If the broker is fenced or has an offline directory, the first of those
+// earlier reasons is the cause.
+func whyBehind(behind []*partition, earlier []record.NodeReason) *reason.Reason {
+	why := record.NodeReason{Key: record.ReasonLag, Cause: "the broker is not an in-sync replica of " + summarize(behind)}
+	switch {
+	case len(earlier) > 0:
+		why.Key, why.Subject = earlier[0].Key, earlier[0].Subject
+	case !slices.ContainsFunc(behind, func(p *partition) bool { return p.Leader >= 0 }):
+		why.Key = record.ReasonUnassigned
+	}
+	return reason.Wrap(why)
 }
 
 // planElections returns the partitions that prefer this broker as their leader but have another leader. The list has at most

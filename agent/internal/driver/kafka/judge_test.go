@@ -84,7 +84,7 @@ func TestANodeMayStopIfItsPartitionsAndTheQuorumCanSpareIt(t *testing.T) {
 		{"offline directory", "out-of-sync", func(a *answers) { a.Offline = []offlineDirectory{{Path: "/a"}} },
 			want{Status: unhealthy, Reason: "/a is offline until the broker restarts", RestartCures: true}},
 		{"one of two disks is still broken", "out-of-sync", func(a *answers) { a.Offline = []offlineDirectory{{"/a", "the disk is full"}, {Path: "/b"}} },
-			want{Status: unhealthy, Reason: "/a is offline, and the disk is full; repair"}},
+			want{Status: unhealthy, Reason: "/a is offline, and the disk is full…; repair"}},
 		{"the target of a reassignment is healthy", "broker", func(a *answers) {
 			p := &a.Partitions[0]
 			p.Moving, p.Adding, p.InSync = true, []int32{3}, []int32{1, 2}

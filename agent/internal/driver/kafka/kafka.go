@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // Kind describes the driver.
@@ -115,8 +115,8 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	n.PID, _ = machine.Listener(k.config.Address) // after an error the PID is 0, for which StartID returns ""
 	n.StartID, n.Version = machine.StartID(n.PID), versionOf(n.PID)
 	if n.StartID == "" {
-		return nil, fmt.Errorf("the agent sees no process that listens at %s; %w", k.config.Address,
-			advice.New("run the agent on Kafka's machine, as root or as Kafka's user"))
+		return nil, reason.Errorf("the agent sees no process that listens at %s", k.config.Address).
+			Advise("run the agent on Kafka's machine, as root or as Kafka's user")
 	}
 	if err := readID(ctx, k.own(), n); err != nil {
 		return nil, err
@@ -150,8 +150,8 @@ func readID(ctx context.Context, from kmsg.Requestor, n *node) error {
 		case !own:
 			continue
 		case !n.Broker && strings.Contains(settings[rolesKey], "broker"):
-			return fmt.Errorf("%w; %w", unsupported("the address is the controller listener of a combined broker and controller"),
-				advice.New("write the broker's listener into datastore.address"))
+			return reason.Errorf("%w", unsupported("the address is the controller listener of a combined broker and controller")).
+				Advise("write the broker's listener into datastore.address")
 		}
 		for role := range strings.SplitSeq(settings[rolesKey], ",") {
 			role = strings.TrimSpace(role)
@@ -195,8 +195,8 @@ func possibleIDs(ctx context.Context, from kmsg.Requestor, n *node) (ids []strin
 			return found[1:], nil
 		}
 	}
-	return nil, fmt.Errorf("this controller does not reveal its node ID; %w",
-		advice.New("raise metadata.version to 3.7 or later with kafka-features.sh upgrade"))
+	return nil, reason.Errorf("this controller does not reveal its node ID").
+		Advise("raise metadata.version to 3.7 or later with kafka-features.sh upgrade")
 }
 
 var clientsJar = regexp.MustCompile(`/kafka-clients-(\d[^/]*)\.jar`)
@@ -219,7 +219,7 @@ func (k *kafka) Status(ctx context.Context) (driver.Facts, error) {
 		return unknown.facts(), nil
 	}
 	if errors.As(err, new(unsupported)) {
-		return driver.NotSupported("%s", err), nil
+		return driver.NotSupported(err), nil
 	}
 	if err != nil {
 		return driver.Facts{}, err

@@ -1,11 +1,12 @@
 package kafka
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // judgeWrites reports whether all partitions take writes with acks=all. Every broker judges the whole cluster, because its report of
@@ -15,6 +16,7 @@ func judgeWrites(a answers, q *quorumHealth, f *driver.Facts) {
 		return
 	}
 	var leaderless, short []*partition
+	var down, outOfSync shortage // the other brokers that leaderless and short lack
 	missing := map[int32]bool{}
 	// Kafka needs several seconds to replace a dead leader.
 	doubt := slices.ContainsFunc(a.Partitions, func(p partition) bool { return p.Leader >= 0 && q.silence(p.Leader) > maxSilence })
@@ -27,8 +29,12 @@ func judgeWrites(a answers, q *quorumHealth, f *driver.Facts) {
 			continue
 		case p.Leader < 0:
 			leaderless = append(leaderless, new(p))
+			// Only an eligible replica can lead. It is among those that are down, but the driver cannot tell which one it is.
+			silent := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return q.silence(id) <= maxSilence })
+			down.add(silent, len(silent))
 		default:
 			short = append(short, new(p))
+			outOfSync.add(slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return id == a.Node.ID || !p.lacks(id) }), p.MinInSync-len(p.InSync))
 		}
 		for _, id := range p.Replicas {
 			if p.lacks(id) {
@@ -39,9 +45,11 @@ func judgeWrites(a answers, q *quorumHealth, f *driver.Facts) {
 	advice := "Check these brokers, and bring them back: " + join(slices.Sorted(maps.Keys(missing)), ", ") + "."
 	switch {
 	case len(leaderless) > 0:
-		f.WritesDown(fmt.Sprintf("There is no leader for %s.", summarize(leaderless)), advice+" An unclean leader election can lose acknowledged writes.")
+		f.WritesDown(reason.New(record.ReasonUnassigned, "There is no leader for %s.", summarize(leaderless)).About(down.members(q)...).
+			Advise("%s An unclean leader election can lose acknowledged writes.", advice))
 	case len(short) > 0:
-		f.WritesDown(fmt.Sprintf("Writes with acks=all fail for %s, because fewer replicas than min.insync.replicas are in sync.", summarize(short)), advice)
+		f.WritesDown(reason.New(record.ReasonTooFewReplicas, "Writes with acks=all fail for %s, because fewer replicas than min.insync.replicas are in sync.",
+			summarize(short)).About(outOfSync.members(q)...).Lacking(outOfSync.enough()).Advise("%s", advice))
 	case !doubt:
 		f.WritesUp()
 	}

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // answers holds everything that one status check has read from the servers.
@@ -21,6 +21,7 @@ type answers struct {
 	View      view             `json:",omitzero"`
 	ViewError string           `json:",omitempty"` // why View is incomplete
 	Removed   bool             `json:",omitempty"` // true if ViewError says that the member was removed from its replica set
+	ViewDown  bool             `json:",omitempty"` // true if ViewError says that an arbiter's primary is down
 	Primary   reply            `json:",omitzero"`  // empty unless another member is the primary
 	OwnLag    measuredLag      `json:",omitzero"`  // measured only for a secondary without a delay
 	Delayed   reply            `json:",omitzero"`  // for a delayed secondary: its response to a second hello, sent after the primary has responded
@@ -43,8 +44,31 @@ type reply struct {
 	Hello      *hello `json:",omitempty"` // nil if Error is set
 	Error      string `json:",omitempty"`
 	Refused    bool   `json:",omitempty"` // true if nothing listens at the member's address
+	Silent     bool   `json:",omitempty"` // see isSilence
 	LagProblem string `json:",omitempty"` // empty if the lag is within max_lag, or if the lag does not matter
 }
+
+func failedReply(err error) reply {
+	return reply{Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED), Silent: isSilence(err)}
+}
+
+func (r reply) down() bool { return r.Refused || r.Silent }
+
+// askError is the error of a reply that has no response.
+type askError struct{ reply reply }
+
+func (e askError) Error() string {
+	switch {
+	case e.reply.Refused:
+		return "connection refused"
+	case e.reply.Silent:
+		return errNoAnswer.Error()
+	}
+	return e.reply.Error
+}
+
+// Is lets driver.Await recognize a try that its own deadline has cut short.
+func (e askError) Is(target error) bool { return e.reply.Silent && target == context.DeadlineExceeded }
 
 // measuredLag is a secondary's replication lag behind the primary.
 type measuredLag struct {
@@ -68,6 +92,11 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 		err = errors.New("it sees no primary")
 	case own.Arbiter:
 		if a.View, err = readView(peers, m.loggedIn.Get(own.Primary), own); err != nil {
+			failed := failedReply(err)
+			a.ViewDown = failed.down()
+			if a.ViewDown {
+				err = askError{failed}
+			}
 			err = fmt.Errorf("its primary %s cannot be queried: %w", own.Primary, err)
 		}
 	case own.serves():
@@ -103,8 +132,8 @@ func (m *mongodb) explainDelay(ctx context.Context, own *hello, err error) error
 	}
 	if own.Primary != "" {
 		if _, rejected := readView(ctx, m.loggedIn.Get(own.Primary), own); rejected == nil {
-			return fmt.Errorf("%w, because the member has a delay of %s; %w", driver.ErrLoginDelayed, own.delay(),
-				advice.New("wait until that delay has passed since the user was created or changed"))
+			return reason.Errorf("%w, because the member has a delay of %s", driver.ErrLoginDelayed, own.delay()).
+				Advise("wait until that delay has passed since the user was created or changed")
 		}
 	}
 	return fmt.Errorf("%w (a new or changed user reaches this member only after its delay of %s)", err, own.delay())
@@ -174,7 +203,7 @@ func (m *mongodb) hello(ctx context.Context, address string) (*hello, error) {
 func (m *mongodb) askMember(ctx context.Context, host string) reply {
 	theirs, err := m.hello(ctx, host)
 	if err != nil {
-		return reply{Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED)}
+		return failedReply(err)
 	}
 	return reply{Hello: theirs}
 }

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -41,6 +43,16 @@ func isRefusal(err error) bool {
 
 // timedOut reports whether a command has failed for lack of time or of an answer.
 func timedOut(err error) bool { return err != nil && (!isRefusal(err) || mongo.IsTimeout(err)) }
+
+var errNoAnswer = errors.New("no answer in time")
+
+// isSilence reports whether a server has not answered in time, or its machine cannot be reached.
+func isSilence(err error) bool {
+	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved || isRefusal(err) {
+		return false
+	}
+	return errors.Is(err, errNoAnswer) || mongo.IsTimeout(err) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+}
 
 // client runs commands on one server. Unlike a plain mongo.Client, it fails at once if the server is down, and does not cache failures.
 type client struct {
@@ -135,7 +147,7 @@ func (s *session) run(ctx context.Context, answer any, command bson.D) error {
 	result := s.client.Database("admin").RunCommand(asking, command)
 	switch err := result.Err(); {
 	case err != nil && ctx.Err() != nil:
-		return errors.New("no answer in time") // the original error is a dump of the client's whole topology
+		return errNoAnswer // the original error is a dump of the client's whole topology
 	case err != nil:
 		return cmp.Or(context.Cause(s.alive), err)
 	case answer == nil:

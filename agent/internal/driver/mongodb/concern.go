@@ -9,8 +9,8 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -91,6 +91,9 @@ func (s *set) confirmers(c concern) []member {
 	return filter(s.all, member.hasData)
 }
 
+// concernSubject tells the reasons of the default write concern from those of majority writes.
+const concernSubject = "default write concern"
+
 // judgeConcern judges whether writes with the default write concern succeed without this member.
 func (s *set) judgeConcern(a answers, f *driver.Facts) {
 	c := a.Concern
@@ -101,26 +104,20 @@ func (s *set) judgeConcern(a answers, f *driver.Facts) {
 	f.Shards[0].MinHealthyCopies = max(f.Shards[0].MinHealthyCopies, min(c.Members-(len(all)-copies), copies-1))
 	switch {
 	case c.Refused:
-		f.Mark(record.ObstacleRisk, "the agent cannot see whether the default write concern needs this member; %s",
-			advice.New("grant the action getDefaultRWConcern to its user's role"))
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMissingRight, "the agent cannot see whether the default write concern needs this member").On("getDefaultRWConcern").
+			Advise("grant the action getDefaultRWConcern to its user's role"))
 	case c.Error != "":
-		f.Mark(driver.Unsafe, "the default write concern cannot be read: %s", c.Error)
+		f.Mark(driver.Unsafe, reason.New(record.ReasonQueryFailed, "the default write concern cannot be read: %s", c.Error).On("getDefaultRWConcern"))
 	case c.Unknown:
 		f.NotKnown("w of the default write concern", c.W)
 	case len(others) == len(all):
 	case !c.metBy(others):
-		f.Mark(driver.Downtime, "writes with the default write concern (w: %s) wait until it is back", c.W)
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "writes with the default write concern (w: %s) wait until it is back", c.W).On(concernSubject))
 	case f.Status == wire.StatusHealthy:
-		var problems []string
-		healthy := slices.DeleteFunc(others, func(m member) bool {
-			problem := a.Confirmers[m.Host].problem(a.Own, m.Host)
-			if problem != "" {
-				problems = append(problems, problem)
-			}
-			return problem != ""
-		})
-		if !c.metBy(healthy) {
-			f.Mark(driver.Unsafe, "writes with the default write concern (w: %s) cannot count on %s", c.W, strings.Join(problems, ", "))
+		faulty := func(m member) bool { return a.Confirmers[m.Host].problem(a.Own, m.Host) != nil }
+		if healthy := slices.DeleteFunc(slices.Clone(others), faulty); !c.metBy(healthy) {
+			f.Mark(driver.Unsafe, reason.New(record.ReasonNeededForWrites, "writes with the default write concern (w: %s) cannot count on %w",
+				c.W, listProblems(a.Own, filter(others, faulty), a.Confirmers, member.hasData)).On(concernSubject).Lacking(max(0, c.Members-len(healthy))))
 		}
 	}
 }

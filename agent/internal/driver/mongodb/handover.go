@@ -9,9 +9,8 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
-	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -41,6 +40,7 @@ const (
 	noteReturnBy    = "return_by"    // the deadline for becoming the primary again
 	noteHandedBack  = "handed_back"  // set by handBack, which tries only once because a step-down blocks writes
 	noteNotReturned = "not_returned" // why handBack failed
+	noteKeptBy      = "kept_by"      // the primary at that time, which noteNotReturned may name
 )
 
 // readOwn returns the member's hello response and its replica set. The replica set is nil for a standalone server, an arbiter, or a
@@ -105,8 +105,8 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 	// Both commands need the same right. A primary checks that right first, and then rejects replSetFreeze without any effect.
 	switch err := primary.runOnce(asking, nil, "replSetFreeze", 0); {
 	case hasCode(err, codeUnauthorized):
-		return nil, nil, fmt.Errorf("the driver's user is not authorized to run replSetStepDown; %w",
-			advice.New("grant the action replSetStateChange to its role"))
+		return nil, nil, reason.New(record.ReasonMissingRight, "the driver's user is not authorized to run replSetStepDown").On("replSetStateChange").
+			Advise("grant the action replSetStateChange to its role")
 	case err != nil && !hasCode(err, codeNotSecondary):
 		return nil, nil, fmt.Errorf("replSetFreeze: %w", err)
 	}
@@ -114,13 +114,13 @@ func (m *mongodb) checkHandOver(ctx context.Context, primary *client) (*hello, *
 }
 
 // checkNoNewWork refuses work that has begun since the agent's own check. The run has overridden the work that was known then.
-func (m *mongodb) checkNoNewWork(ctx context.Context, own *hello, s *set, known []record.Obstacle) error {
+func (m *mongodb) checkNoNewWork(ctx context.Context, own *hello, s *set, known []record.NodeReason) error {
 	asking, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var f driver.Facts
 	s.judgeWork(own, m.askActivity(asking, own, s), &f)
-	if what := newWork(f.OtherWork(), known); what != "" {
-		return errors.New(what)
+	if err := newWork(f.OtherWork(), known); err != nil {
+		return err
 	}
 	return ctx.Err()
 }
@@ -257,22 +257,31 @@ func (m *mongodb) awaitReturn(ctx context.Context, own *hello, s *set, notes dri
 		}
 	}
 	if time.Now().After(by) {
-		return driver.Warn(notes, "%s", agent.JoinReasons("it has not become the primary again, although it has the higher priority", notes.Get(noteNotReturned)))
+		return driver.Warn(notes, reason.Then("it has not become the primary again, although it has the higher priority", notReturned(notes)))
 	}
 	if s != nil && own.Secondary && notes.Get(noteHandedBack) == "" {
 		err = m.handBack(ctx, own, s, notes)
 		if err != nil && notes.Get(noteHandedBack) != "" {
-			err = notes.Set(noteNotReturned, err.Error())
+			err = errors.Join(notes.Set(noteKeptBy, own.Primary), notes.Set(noteNotReturned, err.Error()))
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", awaitsElection, err)
 		}
 	}
-	err = errors.New(agent.JoinReasons(awaitsElection, notes.Get(noteNotReturned)))
+	err = reason.Then(awaitsElection, notReturned(notes))
 	if s == nil { // a recovering member cannot be elected, and may need a restart
 		return driver.Harmless(err)
 	}
 	return err
+}
+
+// notReturned returns why handBack has failed. It may be empty.
+func notReturned(notes driver.Notes) *reason.Reason {
+	why := reason.Text(notes.Get(noteNotReturned))
+	if primary := notes.Get(noteKeptBy); primary != "" {
+		return why.About(reason.Named(primary))
+	}
+	return why
 }
 
 const awaitsElection = "this member will be re-elected primary because of its priority; waiting for that election"
@@ -312,7 +321,7 @@ func (m *mongodb) handBack(ctx context.Context, own *hello, s *set, notes driver
 		return err
 	}
 	if err := m.loggedIn.Get(own.Primary).stepDown(ctx, unelectableSeconds, blockSeconds); err != nil {
-		return fmt.Errorf("replSetStepDown on %s: %w", own.Primary, err)
+		return reason.Errorf("replSetStepDown on %s: %w", reason.Named(own.Primary), err)
 	}
 	return m.stepUp(ctx, m.config.Address, unelectableSeconds*time.Second)
 }
@@ -343,7 +352,7 @@ func (m *mongodb) freeze(ctx context.Context, members []member, seconds int, not
 		if err == nil || hasCode(err, codeNotSecondary) { // a primary always refuses replSetFreeze
 			continue
 		}
-		if err := driver.Warn(notes, "the driver could not %s %s while moving the primary role: %s", verb, members[i].Host, err); err != nil {
+		if err := driver.Warn(notes, reason.Errorf("the driver could not %s %s while moving the primary role: %w", verb, reason.Named(members[i].Host), err)); err != nil {
 			return err
 		}
 	}

@@ -5,12 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -22,7 +21,7 @@ const idleGap = 20 * time.Second
 // judge turns the answers of one status check into facts.
 func judge(a answers, c driver.Config) (f driver.Facts) {
 	if a.Own.isRouter() {
-		return driver.NotSupported("this is a mongos; %s", advice.New("use the driver service for a router, as docs/datastores/sharded-mongodb.md shows"))
+		return driver.NotSupported(reason.New(record.ReasonUnsupported, "this is a mongos").Advise("use the driver service for a router, as docs/datastores/sharded-mongodb.md shows"))
 	}
 	own, s := a.Own, newSet(a.View.Config, a.Own.Me)
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: own.role(), StartID: own.startID(), StoreID: cmp.Or(own.Me, c.Address), StoreVersion: a.Version}
@@ -37,9 +36,13 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 		f.HandOverMode, f.Shards = driver.Alone, []agent.Shard{{ID: "data", Role: f.Role, Lag: driver.Seconds(0)}}
 	default:
 		s.describe(own, &f)
-		judgeState(own, a.View.Status, &f)
-		s.judgeReplication(a, c.MaxLag, &f)
-		explain(a.View.Status, &f)
+		cause := reportedCause(a.View.Status)
+		judgeState(own, a.View.Status, cause.Value().Key, &f)
+		s.judgeReplication(a, c.MaxLag, cause.Value().Key, &f)
+		f.Explained = f.Status != wire.StatusHealthy && !cause.Empty()
+		if f.Explained {
+			f.Degrade(f.Status, cause)
+		}
 		s.judgeConcern(a, &f)
 		s.checkValues(cmp.Or(a.Primary.Hello, own), &f)
 		if own.Writable {
@@ -49,7 +52,8 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 	f.Knows("msg in the response to hello", own.Msg, "")
 	s.judgeWork(own, a.Activity, &f)
 	if a.View.ClusterRole == "shardsvr" && a.Activity.Refused {
-		f.Mark(record.ObstacleRisk, "the agent cannot see chunk migrations; %s", advice.New("grant the action inprog to its user's role"))
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMissingRight, "the agent cannot see chunk migrations").On("inprog").
+			Advise("grant the action inprog to its user's role"))
 	}
 	return f
 }
@@ -70,15 +74,21 @@ func (h *hello) role() string {
 func judgeWithoutView(a answers, f *driver.Facts) {
 	switch {
 	case a.Own.Arbiter:
-		f.Degrade(wire.StatusUnhealthy, "%s", a.ViewError)
-		f.Mark(driver.Unsafe, "%s", a.ViewError)
+		why := reason.New(record.ReasonNoLeader, "%s", a.ViewError)
+		if a.ViewDown {
+			why = reason.New(record.ReasonPrimaryLost, "%w", why).About(reason.Down(a.Own.Primary))
+		} else if a.Own.Primary != "" {
+			why = reason.New(record.ReasonPrimaryLost, "%w", why).About(reason.Named(a.Own.Primary))
+		}
+		f.Degrade(wire.StatusUnhealthy, why)
+		f.Mark(driver.Unsafe, why)
 	case a.Removed:
-		f.Degrade(wire.StatusNotInCluster, "this member is not in the replica set's configuration")
+		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this member is not in the replica set's configuration"))
 	case a.Own.WithoutConfig:
-		f.Degrade(wire.StatusJoining, "this member has no replica set configuration yet")
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonNotMember, "this member has no replica set configuration yet").On("new"))
 	default:
-		f.Degrade(wire.StatusJoining, "it is copying data or recovering, and may have no users yet: %s", a.ViewError)
-		f.Mark(driver.Unsafe, "it is copying data or recovering")
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "it is copying data or recovering, and may have no users yet: %s", a.ViewError))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonSyncing, "it is copying data or recovering"))
 	}
 }
 
@@ -100,7 +110,7 @@ func (s *set) describe(own *hello, f *driver.Facts) {
 	if s.self.votes() && count(s.all, member.acknowledges) < count(s.all, member.votes) {
 		f.Shards = append(f.Shards, agent.Shard{ID: own.SetName + "-votes", Lag: driver.Seconds(0), MinHealthyCopies: s.majority()})
 	}
-	f.Mark(driver.Downtime, "%s", s.downtime())
+	f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "%s", s.downtime()))
 	switch {
 	case !own.leads():
 	case slices.ContainsFunc(s.others, member.electable):
@@ -112,51 +122,50 @@ func (s *set) describe(own *hello, f *driver.Facts) {
 	}
 }
 
-// judgeState judges a member that is syncing, rolling back or recovering, or that is the source of an initial sync.
-func judgeState(own *hello, current status, f *driver.Facts) {
+// judgeState judges a member that is syncing, rolling back or recovering, or that is the source of an initial sync. The argument
+// "cause" is the key of reportedCause.
+func judgeState(own *hello, current status, cause record.ReasonKey, f *driver.Facts) {
 	switch {
 	case !knownState(current.State):
 		f.NotKnown("myState", current.State)
 	case own.serves():
 	case current.State == stateInitialSync:
-		f.Degrade(wire.StatusJoining, "this member is starting, or doing its initial sync")
-		f.Mark(driver.Unsafe, "a restart would make its initial sync start over")
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "this member is starting, or doing its initial sync"))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonSyncing, "a restart would make its initial sync start over"))
 	case current.State == stateRollback:
-		f.Degrade(wire.StatusUnhealthy, "it is rolling back writes that the primary lacks")
-		f.Mark(driver.Unsafe, "it is rolling back")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonSyncing, "it is rolling back writes that the primary lacks").On("rollback"))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonSyncing, "it is rolling back").On("rollback"))
 	default:
-		f.Degrade(wire.StatusUnhealthy, "it is RECOVERING, and serves no reads")
+		f.Degrade(wire.StatusUnhealthy, reason.New(cmp.Or(cause, record.ReasonRefusesQueries), "it is RECOVERING, and serves no reads"))
 	}
 	for _, other := range current.Members {
 		switch {
 		case other.SyncSource != own.Me:
 		case !knownState(other.State):
-			f.Mark(driver.Unsafe, "%s replicates from this member, and this version of the agent does not know its state %d", other.Name, other.State)
+			f.Mark(driver.Unsafe, reason.New(record.ReasonFeedsMember, "%s replicates from this member, and this version of the agent does not know its state %d",
+				reason.Unfit(other.Name), other.State))
 		case other.State == stateInitialSync:
-			f.Mark(driver.Unsafe, "%s is copying its data from this member", other.Name)
+			f.Mark(driver.Unsafe, reason.New(record.ReasonFeedsMember, "%s is copying its data from this member", reason.Unfit(other.Name)))
 		}
 	}
 }
 
-// explain adds the cause that an unhealthy member reports in replSetGetStatus.
-func explain(current status, f *driver.Facts) {
+// reportedCause returns the cause that an unhealthy member reports in replSetGetStatus. It may be empty.
+func reportedCause(current status) *reason.Reason {
 	var refusing []string
 	for _, other := range current.Members {
 		if other.Authenticated != nil && !*other.Authenticated {
 			refusing = append(refusing, other.Name)
 		}
 	}
-	cause := ""
 	switch {
-	case f.Status == wire.StatusHealthy:
 	case len(refusing) > 0:
-		check := advice.New("check that all members have the same key file, or matching certificates")
-		f.NoteAdvice(check)
-		cause = fmt.Sprintf("its login as a member is refused by %s; %s", strings.Join(refusing, ", "), check)
+		return reason.New(record.ReasonReplicationLogin, "its login as a member is refused by %w", reason.List(reason.Named, refusing)).
+			Advise("check that all members have the same key file, or matching certificates")
 	case current.TooStale:
-		cause = "it is too stale to catch up, because no member has the oplog entries that it needs, so it needs a new initial sync"
+		return reason.New(record.ReasonLogGone, "it is too stale to catch up, because no member has the oplog entries that it needs, so it needs a new initial sync")
 	}
-	f.Reason, f.Explained = agent.JoinReasons(f.Reason, cause), cause != ""
+	return reason.Text("")
 }
 
 // downtime describes the unavoidable impact on clients if this member stops while all other members are healthy. It returns "" if
@@ -174,16 +183,18 @@ func (s *set) downtime() string {
 }
 
 // judgeReplication checks that this member keeps up with a healthy primary, and that the replica set keeps working without this
-// member.
-func (s *set) judgeReplication(a answers, maxLag time.Duration, f *driver.Facts) {
+// member. The argument "cause" is the key of reportedCause.
+func (s *set) judgeReplication(a answers, maxLag time.Duration, cause record.ReasonKey, f *driver.Facts) {
 	own := a.Own
 	switch primary, err := writablePrimary(own, a.Primary); {
+	case err != nil && own.Primary != "":
+		f.Degrade(wire.StatusUnhealthy, reason.Of(err))
+		f.Mark(driver.Unsafe, reason.Of(err))
+		return
+	case err != nil && s.missingVotes(a) > 0:
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNoQuorum, "%w", err).About(s.downVoters(a)...).Lacking(s.missingVotes(a)))
 	case err != nil:
-		f.Degrade(wire.StatusUnhealthy, "%s", err)
-		if own.Primary != "" {
-			f.Mark(driver.Unsafe, "%s", err)
-			return
-		}
+		f.Degrade(wire.StatusUnhealthy, reason.New(cmp.Or(cause, record.ReasonNoLeader), "%w", err))
 	case own.Writable:
 		f.Shards[0].Lag = driver.Seconds(0)
 	case own.Secondary:
@@ -192,16 +203,44 @@ func (s *set) judgeReplication(a answers, maxLag time.Duration, f *driver.Facts)
 			measured = lagBeyondDelay(primary, a.Delayed, s.self.delay(), maxLag)
 		}
 		f.Shards[0].Lag = measured.Lag
-		if measured.Problem != "" && a.Activity.Locked[own.Me] {
-			measured.Problem += "; fsyncLock keeps this member from applying writes"
-		}
-		if measured.Problem != "" {
-			f.Degrade(wire.StatusUnhealthy, "%s", measured.Problem)
+		switch {
+		case measured.Problem == "":
+		case a.Activity.Locked[own.Me]:
+			f.Degrade(wire.StatusUnhealthy, driver.WorkReason(record.WorkLock, reason.Errorf("%s; fsyncLock keeps this member from applying writes", measured.Problem)))
+		default:
+			f.Degrade(wire.StatusUnhealthy, reason.New(cmp.Or(cause, record.ReasonLag), "%s", measured.Problem))
 		}
 	}
 	if s.self.votes() {
-		s.judgeVoters(own, a.Voters, f)
+		s.judgeVoters(a, f)
 	}
+}
+
+// missingVotes returns how many more voters would have to answer for an election. It is 0 if a voter knows a primary, or if this member
+// has no vote, and therefore asks no voters.
+func (s *set) missingVotes(a answers) int {
+	if a.Own.Primary != "" || !s.self.votes() || a.othersKnowPrimary() {
+		return 0
+	}
+	return max(0, s.majority()-1-count(s.others, func(m member) bool { return a.Voters[m.Host].Hello != nil }))
+}
+
+func (a answers) othersKnowPrimary() bool {
+	for _, r := range a.Voters {
+		if r.Hello != nil && r.Hello.Primary != "" && r.Hello.Primary != a.Own.Me {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *set) downVoters(a answers) (down []reason.Member) {
+	for _, m := range s.others {
+		if a.Voters[m.Host].down() {
+			down = append(down, reason.Down(m.Host))
+		}
+	}
+	return down
 }
 
 // lagBeyondDelay returns how far a delayed secondary lags in addition to its configured delay. It compares oplog timestamps,
@@ -220,43 +259,80 @@ func lagBeyondDelay(primary *hello, secondary reply, delay, maxLag time.Duration
 
 // judgeVoters marks a stop as unsafe if too few other members are healthy for an election, for majority writes, or for a hand-over.
 // It never requires more members than the set has, because waiting would not help. The downtime method covers that case.
-func (s *set) judgeVoters(own *hello, replies map[string]reply, f *driver.Facts) {
-	var voting, healthy []member
-	var problems []string
+func (s *set) judgeVoters(a answers, f *driver.Facts) {
+	own := a.Own
+	var voting, healthy, faulty []member
 	for _, other := range s.others {
 		if !other.votes() { // the driver does not query non-voting members
 			healthy = append(healthy, other)
 			continue
 		}
-		if replies[other.Host].check(own, other.Host) == nil {
+		if a.Voters[other.Host].check(own, other.Host) == nil {
 			voting = append(voting, other) // a lagging member still votes
 		}
-		if problem := replies[other.Host].problem(own, other.Host); problem != "" {
-			problems = append(problems, problem)
+		if a.Voters[other.Host].problem(own, other.Host) != nil {
+			faulty = append(faulty, other)
 		} else {
 			healthy = append(healthy, other)
 		}
 	}
-	lacks := func(have []member, need int, matches func(member) bool) bool {
-		return count(have, matches) < min(need, count(s.others, matches))
+	lacks := func(have []member, need int, matches func(member) bool) int {
+		return min(need, count(s.others, matches)) - count(have, matches)
 	}
-	switch names := strings.Join(problems, ", "); {
-	case lacks(voting, s.majority(), member.votes):
-		f.Mark(driver.Unsafe, "a primary needs %d votes, and these members are not ready: %s", s.majority(), names)
-	case s.self.acknowledges() && lacks(healthy, s.writeMajority(), member.acknowledges):
-		f.Mark(driver.Unsafe, "majority writes need %d members, and these members are not ready: %s", s.writeMajority(), names)
-	case own.leads() && lacks(healthy, 1, member.electable):
-		f.Mark(driver.Unsafe, "no other member can become the primary: %s", names)
+	names := func(matters func(member) bool) *reason.Reason { return listProblems(own, faulty, a.Voters, matters) }
+	const needsVotes = "a primary needs %d votes, and these members are not ready: %w"
+	votes, copies := lacks(voting, s.majority(), member.votes), lacks(healthy, s.writeMajority(), member.acknowledges)
+	down := func(m member) bool { return a.Voters[m.Host].down() }
+	switch {
+	case votes > 0 && s.missingVotes(a) > 0:
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNoQuorum, needsVotes, s.majority(), names(down)).Lacking(s.missingVotes(a)))
+	case votes > 0 && own.Primary == "" && !a.othersKnowPrimary():
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNoLeader, needsVotes, s.majority(), names(down)))
+	case votes > 0:
+		absent := func(m member) bool { return a.Voters[m.Host].check(own, m.Host) != nil }
+		f.Mark(driver.Unsafe, reason.New(record.ReasonQuorumAtRisk, needsVotes, s.majority(), names(absent)).Lacking(votes))
+	case s.self.acknowledges() && copies > 0:
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNeededForWrites, "majority writes need %d members, and these members are not ready: %w",
+			s.writeMajority(), names(member.acknowledges)).Lacking(copies))
+	case own.leads() && lacks(healthy, 1, member.electable) > 0:
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNoCandidate, "no other member can become the primary: %w", names(member.electable)).Lacking(1))
 	}
+}
+
+// listProblems names members, each of which must have a problem. The function matters says whose repair would help.
+func listProblems(own *hello, faulty []member, replies map[string]reply, matters func(member) bool) *reason.Reason {
+	var all []*reason.Reason
+	for _, m := range faulty {
+		err, name := replies[m.Host].problem(own, m.Host), reason.Named(m.Host)
+		if matters(m) {
+			name = blame(m.Host, err)
+		}
+		all = append(all, reason.Errorf("%s (%w)", name, err))
+	}
+	return reason.Join(all, ", ")
+}
+
+var errWrongMember = errors.New("the server at its address is not the expected member of the replica set")
+
+// blame returns the member for a reason that follows from an error of check. A member that fails the driver in another way than by
+// being down may be healthy.
+func blame(host string, err error) reason.Member {
+	switch failed, unasked := errors.AsType[askError](err); {
+	case failed.reply.down():
+		return reason.Down(host)
+	case unasked, errors.Is(err, errWrongMember):
+		return reason.Named(host)
+	}
+	return reason.Unfit(host)
 }
 
 // check returns an error unless the reply comes from the expected member, and that member is operational and knows a primary.
 func (r reply) check(own *hello, host string) error {
 	switch theirs := r.Hello; {
 	case theirs == nil:
-		return errors.New(r.Error)
+		return askError{r}
 	case theirs.SetName != own.SetName || theirs.Me != host:
-		return errors.New("the server at its address is not the expected member of the replica set")
+		return errWrongMember
 	case !theirs.serves():
 		return errors.New("it is recovering")
 	case theirs.Primary == "":
@@ -265,15 +341,13 @@ func (r reply) check(own *hello, host string) error {
 	return nil
 }
 
-// problem names the member and says why it cannot confirm writes now. It returns "" for a healthy member.
-func (r reply) problem(own *hello, host string) string {
-	if err := r.check(own, host); err != nil {
-		return fmt.Sprintf("%s (%s)", host, err)
+// problem says why the member cannot confirm writes now. It returns nil for a healthy member.
+func (r reply) problem(own *hello, host string) error {
+	err := r.check(own, host)
+	if err == nil && r.LagProblem != "" {
+		err = errors.New(r.LagProblem)
 	}
-	if r.LagProblem != "" {
-		return fmt.Sprintf("%s (%s)", host, r.LagProblem)
-	}
-	return ""
+	return err
 }
 
 // writablePrimary extracts the primary's hello response from the result of askPrimary. It returns an error if no primary accepts
@@ -283,16 +357,16 @@ func writablePrimary(own *hello, primary reply) (*hello, error) {
 	case own.Writable:
 		return own, nil
 	case own.leads():
-		return nil, errors.New("this member has been elected primary, but does not accept writes yet")
+		return nil, reason.New(record.ReasonRoleMoving, "this member has been elected primary, but does not accept writes yet")
 	case own.Primary == "":
-		return nil, errors.New("it sees no primary")
+		return nil, reason.New(record.ReasonNoLeader, "it sees no primary")
 	}
-	err := primary.check(own, own.Primary)
+	key, err := record.ReasonPrimaryLost, primary.check(own, own.Primary)
 	if err == nil && !primary.Hello.Writable {
-		err = errors.New("it takes no writes")
+		key, err = record.ReasonRoleMoving, errors.New("it takes no writes")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("its primary %s is unhealthy: %w", own.Primary, err)
+		return nil, reason.New(key, "its primary %s is unhealthy: %w", blame(own.Primary, err), err)
 	}
 	return primary.Hello, nil
 }
@@ -313,13 +387,13 @@ func (s *set) checkStepDown(candidates []member, results []error) error {
 	reasons := []error{errors.New("too few members have caught up for a step-down")}
 	for i, err := range results {
 		if err != nil {
-			reasons = append(reasons, fmt.Errorf("%s: %w", candidates[i].Host, err))
+			reasons = append(reasons, reason.Errorf("%s: %w", blame(candidates[i].Host, err), err))
 		} else {
 			fit = append(fit, candidates[i])
 		}
 	}
 	if len(fit)+1 < s.writeMajority() || !slices.ContainsFunc(fit, member.electable) {
-		return errors.Join(reasons...)
+		return reason.Errorf("%w", errors.Join(reasons...)).Lacking(max(1, s.writeMajority()-1-len(fit)))
 	}
 	return nil
 }

@@ -47,8 +47,8 @@ type mongodb struct {
 	writes              writesHistory                           // only Status uses it
 	concernRefused      time.Time                               // only Status uses it; see askConcern
 
-	reportedWork      atomic.Pointer[[]record.Obstacle] // from the last status check
-	operationsRefused atomic.Pointer[time.Time]         // see readOperations
+	reportedWork      atomic.Pointer[[]record.NodeReason] // from the last status check
+	operationsRefused atomic.Pointer[time.Time]           // see readOperations
 }
 
 var (
@@ -62,7 +62,7 @@ func open(c driver.Config) (driver.Driver, error) {
 		return nil, errors.New("datastore.password needs datastore.user")
 	}
 	m := &mongodb{config: c}
-	m.reportedWork.Store(new([]record.Obstacle))
+	m.reportedWork.Store(new([]record.NodeReason))
 	m.anonymous.Open = func(address string) *client { return &client{config: c, address: address} }
 	m.loggedIn.Open = func(address string) *client { return &client{config: c, address: address, login: true} }
 	m.anonymous.Close, m.loggedIn.Close = (*client).close, (*client).close

@@ -8,6 +8,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -117,18 +118,18 @@ const balancerAdvice = "If one migration follows another, run sh.stopBalancer() 
 // judgeWork reports the work that a stop or a step-down of this member would break, and the locks that would then stall writes.
 func (s *set) judgeWork(own *hello, a activity, f *driver.Facts) {
 	if a.Locked[own.Me] {
-		f.AddWork(record.WorkLock, time.Time{}, "this server is locked with fsyncLock, probably for a backup", unlockAdvice)
+		f.AddWork(record.WorkLock, time.Time{}, reason.Errorf("this server is locked with fsyncLock, probably for a backup").Advise(unlockAdvice))
 	}
 	for _, o := range a.Operations {
 		switch {
 		case o.Program == dumpProgram:
-			f.AddWork(record.WorkBackup, time.Time{}, "mongodump is connected to this server", "")
+			f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("mongodump is connected to this server"))
 		case o.Thread == donorThread:
-			f.AddWork(record.WorkResharding, time.Time{}, "a chunk is migrating from this shard", balancerAdvice)
+			f.AddWork(record.WorkResharding, time.Time{}, reason.Errorf("a chunk is migrating from this shard").Advise(balancerAdvice))
 		case o.Thread == recipientThread:
-			f.AddWork(record.WorkResharding, time.Time{}, "a chunk is migrating to this shard", balancerAdvice)
+			f.AddWork(record.WorkResharding, time.Time{}, reason.Errorf("a chunk is migrating to this shard").Advise(balancerAdvice))
 		default:
-			f.AddWork(record.WorkBackup, o.Cursor.Created, "a backup cursor is open on this server", "")
+			f.AddWork(record.WorkBackup, o.Cursor.Created, reason.Errorf("a backup cursor is open on this server"))
 		}
 	}
 	unlocked := count(s.others, func(m member) bool {
@@ -136,22 +137,23 @@ func (s *set) judgeWork(own *hello, a activity, f *driver.Facts) {
 		return known && !locked
 	})
 	for _, other := range s.others {
-		switch what := other.Host + " is locked with fsyncLock"; {
+		switch what := reason.Errorf("%s is locked with fsyncLock", reason.Unfit(other.Host)); {
 		case !a.Locked[other.Host]:
 		case s.self.acknowledges() && unlocked < s.writeMajority():
-			f.AddWork(record.WorkLock, time.Time{}, what+", so majority writes need this member", unlockAdvice)
+			f.AddWork(record.WorkLock, time.Time{}, reason.Errorf("%w, so majority writes need this member", what).Advise(unlockAdvice))
 		case own.leads() && other.electable():
-			f.AddWork(record.WorkLock, time.Time{}, what+", and a step-down could elect that member", unlockAdvice)
+			f.AddWork(record.WorkLock, time.Time{}, reason.Errorf("%w, and a step-down could elect that member", what).Advise(unlockAdvice))
 		}
 	}
 }
 
-// newWork names the first work whose kind is not among the known work, or returns "".
-func newWork(now, known []record.Obstacle) string {
+// newWork returns the first work whose kind is not among the known work, or nil.
+func newWork(now, known []record.NodeReason) error {
 	for _, w := range now {
-		if !slices.ContainsFunc(known, func(k record.Obstacle) bool { return k.Work == w.Work }) {
-			return w.Cause
+		if !slices.ContainsFunc(known, func(k record.NodeReason) bool { return k.Work == w.Work }) {
+			w.Advice = "" // the next status check reports the work with its advice
+			return reason.Wrap(w)
 		}
 	}
-	return ""
+	return nil
 }

@@ -3,11 +3,11 @@ package mongodb
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -48,7 +48,7 @@ func (m *mongodb) SwitchOver(ctx context.Context, notes driver.Notes, to string)
 			return err
 		}
 		if err := m.stepUp(ctx, successor, electionSeconds*time.Second); err != nil { // any primary is now better than none
-			return driver.Warn(notes, "%s has not won its election: %s", successor, err)
+			return driver.Warn(notes, reason.Errorf("%s has not won its election: %w", reason.Named(successor), err))
 		}
 		return nil
 	})
@@ -62,7 +62,7 @@ func (m *mongodb) chooseSuccessor(ctx context.Context, own *hello, s *set, to st
 		if err == nil {
 			return other.Host, nil
 		}
-		reasons = append(reasons, fmt.Errorf("%s: %w", other.Host, err))
+		reasons = append(reasons, reason.Errorf("%s: %w", blame(other.Host, err), err))
 	}
-	return "", errors.Join(reasons...)
+	return "", reason.Errorf("%w", errors.Join(reasons...)).Lacking(min(1, len(reasons)-1))
 }

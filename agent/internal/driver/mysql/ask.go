@@ -81,7 +81,8 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 func (m *mysql) askServer(ctx context.Context, address string) reply {
 	s, err := m.read(ctx, address)
 	if err != nil {
-		return reply{member: member{Address: address}, Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED), Denied: deniesAccess(err)}
+		return reply{member: member{Address: address}, Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED),
+			Silent: isSilence(err), Denied: deniesAccess(err)}
 	}
 	return reply{member: member{Address: address}, Server: s}
 }
@@ -107,7 +108,7 @@ func (m *mysql) askReplication(ctx context.Context, a *answers, now time.Time) {
 	for last := a.Own; last.link() != nil; last = chain[len(chain)-1] {
 		source := m.askServer(ctx, last.sourceAddress())
 		a.Sources = append(a.Sources, source)
-		if source.checkSourceOf(last) != nil || unsupportedSource(chain, source.Server) != "" {
+		if source.checkSourceOf(last) != nil || unsupportedSource(chain, source.Server) != nil {
 			return
 		}
 		chain = append(chain, source.Server)
@@ -118,7 +119,7 @@ func (m *mysql) askReplication(ctx context.Context, a *answers, now time.Time) {
 		h := m.measure(ctx, &m.trackers[i], replica, chain[i+1])
 		a.Hops = append(a.Hops, h)
 		lag, problem := h.judge(replica.link(), m.config.MaxLag)
-		healthy = healthy && problem == ""
+		healthy = healthy && problem == nil
 		if lag == nil {
 			break
 		}
@@ -193,7 +194,7 @@ func (m *mysql) askGalera(ctx context.Context, a *answers) (err error) {
 	}
 	a.NodeLag.Lag, a.NodeLag.Behind, err = m.galeraTracker.Measure(ctx, m.config.MaxLag, driver.Measurement[int64]{
 		History: own.Variables["wsrep_cluster_state_uuid"], Asked: asked, Grace: m.config.LagGrace,
-		Position: others.newest,
+		Position: others.newest, Source: "the cluster",
 		Applied: func(ctx context.Context) (func(int64) bool, error) {
 			now, err := own.counters(ctx)
 			return func(seqno int64) bool { return now.number("wsrep_last_committed") >= seqno }, err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // Finish can come hours after the start, if the agent was dead. By then a person may have fenced the primary, or stopped a replica on
@@ -31,7 +32,7 @@ func (was savedState) withoutChanged(ctx context.Context, own *server, notes dri
 	if len(left) == 0 {
 		return was, nil
 	}
-	return was, driver.Warn(notes, "somebody has changed %s since the server started, so the driver has not restored that", strings.Join(left, " and "))
+	return was, driver.Warn(notes, reason.Errorf("somebody has changed %s since the server started, so the driver has not restored that", strings.Join(left, " and ")))
 }
 
 // dropClientChanges drops from the state what a client has given another value, and names those parts.

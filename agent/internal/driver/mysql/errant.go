@@ -2,12 +2,12 @@ package mysql
 
 import (
 	"context"
-	"fmt"
 	"regexp"
 	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -93,11 +93,11 @@ func judgeErrant(a answers, f *driver.Facts) {
 	if a.Errant == "" {
 		return
 	}
-	cause := fmt.Sprintf("it has a transaction that its primary never had (GTID %s), so replication may break after %s", a.Errant,
+	why := reason.New(record.ReasonErrantWrites, "it has a transaction that its primary never had (GTID %s), so replication may break after %s", a.Errant,
 		a.Own.choose("a restart or a failover", "a failover"))
-	f.Mark(record.ObstacleRisk, "%s", cause)
-	f.NeedsOperator(record.ObstacleRisk, cause, "Look for that GTID in the replica's binary log. If the data differs, save what you need, and load a new copy "+
+	f.Mark(record.ObstacleRisk, why)
+	f.NeedsOperator(record.ObstacleRisk, why.Advise("%s", "Look for that GTID in the replica's binary log. If the data differs, save what you need, and load a new copy "+
 		"from the primary. Otherwise run "+a.Own.choose(
 		"RESET MASTER on the replica. That deletes its binary logs, which its own replicas or your backups may need.",
-		"SET gtid_next = '"+a.Errant+"'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC on the primary. No other server will then get that transaction's changes."))
+		"SET gtid_next = '"+a.Errant+"'; BEGIN; COMMIT; SET gtid_next = AUTOMATIC on the primary. No other server will then get that transaction's changes.")))
 }

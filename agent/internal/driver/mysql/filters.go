@@ -2,13 +2,12 @@ package mysql
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // filterNames are the replication filters that a command can set, but that the server does not save.
@@ -76,9 +75,9 @@ func (was savedState) judgeFilters(own *server) (blocks bool, problem error) {
 	}
 	changed := "the restart has changed the replication filter " + lost
 	if slices.Contains(was.Threads, applier) && stopped(own.link(), "sql") {
-		return true, fmt.Errorf("%s, so replication was not started; %w", changed,
-			advice.New("set the filter again, or run START REPLICA to accept the change"))
+		return true, reason.Errorf("%s, so replication was not started", changed).
+			Advise("set the filter again, or run START REPLICA to accept the change")
 	}
-	return false, fmt.Errorf("%s; %w", changed,
-		advice.New("unless you intended that, set the filter again, add it to an option file, and check the replica's data"))
+	return false, reason.Errorf("%s", changed).
+		Advise("unless you intended that, set the filter again, add it to an option file, and check the replica's data")
 }

@@ -2,14 +2,13 @@ package mysql
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -40,7 +39,7 @@ type history struct {
 func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 	own := a.Own
 	if why := own.unsupported(); why != "" {
-		return driver.NotSupported("it %s", why)
+		return driver.NotSupported(reason.New(record.ReasonUnsupported, "it %s", why))
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, StartID: own.startID(), StoreID: own.id(), StoreVersion: own.version(),
 		Shards:     []agent.Shard{{ID: cmp.Or(o.shard, "data")}},
@@ -91,8 +90,8 @@ func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
 	}
 	if own.isReadOnly() { // for example after a crash, or after a failover to another server
-		f.Degrade(wire.StatusUnhealthy, "the server is read-only, but is not a replica; %s",
-			advice.New("make it writable, or a replica"))
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonReadOnly, "the server is read-only, but is not a replica").
+			Advise("make it writable, or a replica"))
 		return
 	}
 	f.Shards[0].Lag = driver.Seconds(0)
@@ -105,32 +104,39 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	f.Attributes["primary"], f.Attributes["delay"] = own.sourceAddress(), own.link().number("sql_delay")
 	f.Attributes["semi_sync"] = own.is("rpl_semi_sync_replica_status")
 	if fault := linkFault(own.link()); fault != nil {
-		f.Degrade(wire.StatusUnhealthy, "%s", fault)
-		f.Explained = refusedLogin(own.link().number("last_io_errno")) != ""
+		if retries := own.link()["replica_io_running"] != "No"; retries && fault.Value().Key == record.ReasonNotReplicating && len(a.Sources) > 0 && a.Sources[0].down() {
+			fault = reason.New(record.ReasonPrimaryLost, "%w", fault).About(reason.Down(own.sourceAddress()))
+		}
+		f.Degrade(wire.StatusUnhealthy, fault)
+		f.Explained = refusedLogin(own.link().number("last_io_errno")) != nil
 	}
 	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
-		f.Mark(driver.Unsafe, "replication was stopped on this replica, or was never started")
+		f.Mark(driver.Unsafe, reason.New(record.ReasonReplicationStopped, "replication was stopped on this replica, or was never started"))
 		if len(a.Activity.Connections) == 0 { // a backup may stop replication, and starts it again
-			f.NeedsOperator(driver.Unsafe, "its replication is stopped",
-				"When nobody needs the replica's present data any more, run "+own.choose("START ALL SLAVES", "START REPLICA")+" on it. "+
-					"If you have promoted this server, run RESET REPLICA ALL instead.")
+			f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonReplicationStopped, "its replication is stopped").
+				Advise("When nobody needs the replica's present data any more, run %s on it. If you have promoted this server, run RESET REPLICA ALL instead.",
+					own.choose("START ALL SLAVES", "START REPLICA")))
 		}
 	}
 	judgeErrant(a, f)
 	if own.number("replica_open_temp_tables") > 0 {
-		f.Mark(driver.Unsafe, "its replication has temporary tables open, which a restart would drop")
+		f.Mark(driver.Unsafe, reason.New(record.ReasonMayNotCatchUp, "its replication has temporary tables open, which a restart would drop").On("temporary tables"))
 	}
 
 	chain := []*server{own}
 	for i, source := range a.Sources {
 		last := chain[i]
 		if err := source.checkSourceOf(last); err != nil {
-			f.Degrade(wire.StatusUnhealthy, "its source %s cannot be queried: %s", last.sourceAddress(), err)
-			f.Mark(driver.Unsafe, "the primary cannot be queried, so this replica may have writes that no other server has")
+			lost := reason.Named(last.sourceAddress())
+			if source.err() != nil { // otherwise the wrong server answers
+				lost = source.blame(last.sourceAddress())
+			}
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonPrimaryLost, "its source %s cannot be queried: %w", lost, err))
+			f.Mark(driver.Unsafe, reason.New(record.ReasonPrimaryLost, "the primary cannot be queried, so this replica may have writes that no other server has").About(lost))
 			return
 		}
-		if why := unsupportedSource(chain, source.Server); why != "" {
-			f.Mark(driver.Unsupported, "%s", why)
+		if why := unsupportedSource(chain, source.Server); why != nil {
+			f.Mark(driver.Unsupported, why)
 			return
 		}
 		chain = append(chain, source.Server)
@@ -142,7 +148,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	top := chain[len(chain)-1]
 	f.Marks = []string{top.mark(), top.galeraMark()}
 	if f.Status == wire.StatusHealthy {
-		judgeLag(chain, a.Hops, maxLag, f)
+		judgeLag(a, chain, maxLag, f)
 	}
 	if mayBeNeeded(own, chain[1], f.Status == wire.StatusHealthy) {
 		judgeSpare(a, chain[1], h, now, f)
@@ -159,17 +165,17 @@ func (r reply) checkSourceOf(replica *server) error {
 }
 
 // unsupportedSource checks the next source in a replication chain. It returns the reason if the topology is unsupported, and
-// otherwise "".
-func unsupportedSource(chain []*server, source *server) string {
-	switch last := chain[len(chain)-1]; {
+// otherwise nil.
+func unsupportedSource(chain []*server, source *server) *reason.Reason {
+	switch address := reason.Named(chain[len(chain)-1].sourceAddress()); {
 	case source.unsupported() != "":
-		return "its source " + last.sourceAddress() + " " + source.unsupported()
+		return reason.New(record.ReasonUnsupported, "its source %s %s", address, source.unsupported()).On("source")
 	case slices.ContainsFunc(chain, func(s *server) bool { return s.id() == source.id() }):
-		return "its replication sources form a loop through " + last.sourceAddress() + "; the driver does not support primary-primary replication"
+		return reason.New(record.ReasonUnsupported, "its replication sources form a loop through %s; the driver does not support primary-primary replication", address).On("loop")
 	case len(chain) > longestChain:
-		return fmt.Sprintf("none of the %d servers upstream of this replica is a primary", longestChain)
+		return reason.New(record.ReasonUnsupported, "none of the %d servers upstream of this replica is a primary", longestChain).On("chain")
 	}
-	return ""
+	return nil
 }
 
 // stopped reports whether a replication thread, "io" or "sql", is stopped without an error.
@@ -179,52 +185,60 @@ func stopped(link fields, thread string) bool {
 
 // linkFault returns why replication is not running, or nil if it is running.
 // It reports only the error number, because the error text can quote rows and statements.
-func linkFault(link fields) error {
+func linkFault(link fields) *reason.Reason {
+	const see, afterError = "see SHOW REPLICA STATUS", "it is not connected to its source, after error %s"
+	number, login := link["last_io_errno"], refusedLogin(link.number("last_io_errno"))
 	switch {
 	case stopped(link, "io") || stopped(link, "sql"):
-		return errors.New("its replication is stopped")
+		return reason.New(record.ReasonReplicationStopped, "its replication is stopped")
 	case !link.is("replica_sql_running"):
-		return fmt.Errorf("its replication has failed with error %s; %w", link["last_sql_errno"], advice.New("see SHOW REPLICA STATUS"))
+		return reason.New(record.ReasonReplicationError, "its replication has failed with error %s", link["last_sql_errno"]).On(link["last_sql_errno"]).Advise(see)
 	case link.is("replica_io_running"):
 		return nil
 	case failedToConnect(link):
-		return fmt.Errorf("it is not connected to its source, after error %s; it no longer tries to connect; %w", link["last_io_errno"],
-			advice.New("see SHOW REPLICA STATUS, and then run START REPLICA IO_THREAD"))
+		return reason.New(record.ReasonNotReplicating, afterError+"; it no longer tries to connect", number).On("gave up").
+			Advise(see + ", and then run START REPLICA IO_THREAD")
+	case login != nil:
+		return reason.New(record.ReasonReplicationLogin, afterError+"; %w", number, login).On(number).Advise(see)
+	case link["replica_io_running"] == "No":
+		return reason.New(record.ReasonReplicationError, afterError, number).On(number).Advise(see)
 	case link.number("last_io_errno") != 0:
-		return fmt.Errorf("it is not connected to its source, after error %s%s; %w", link["last_io_errno"], refusedLogin(link.number("last_io_errno")),
-			advice.New("see SHOW REPLICA STATUS"))
+		return reason.New(record.ReasonNotReplicating, afterError, number).Advise(see)
 	}
-	return errors.New("it is not connected to its source")
+	return reason.New(record.ReasonNotReplicating, "it is not connected to its source")
 }
 
-// refusedLogin returns an addition to the reason if the error number means that the replica cannot log in, and otherwise "".
-func refusedLogin(number int64) string {
-	const refused = "; the source refuses the replication login: "
+// refusedLogin returns an addition to the reason if the error number means that the replica cannot log in, and otherwise nil.
+func refusedLogin(number int64) *reason.Reason {
+	refused := reason.Text("the source refuses the replication login")
 	switch number {
 	case 1045, 1698:
-		return refused + "check the user, password and grants"
+		return refused.Advise("check the user, password and grants")
 	case 1129, 1130:
-		return refused + "this host is blocked or not allowed"
+		return reason.Errorf("%w: this host is blocked or not allowed", refused)
 	case 1820, 1862:
-		return refused + "the password has expired"
+		return reason.Errorf("%w: the password has expired", refused)
 	case 2061, 3159:
-		return refused + "check the TLS settings"
+		return refused.Advise("check the TLS settings")
 	case 3118, 4151:
-		return refused + "the account is locked"
+		return reason.Errorf("%w: the account is locked", refused)
 	}
-	return ""
+	return nil
 }
 
 // judgeLag judges each hop of the chain from this server up to the primary, and reports the sum of their lags.
-func judgeLag(chain []*server, hops []hop, maxLag time.Duration, f *driver.Facts) {
+func judgeLag(a answers, chain []*server, maxLag time.Duration, f *driver.Facts) {
 	var sum time.Duration
-	for i, h := range hops {
-		lag, behind := h.judge(chain[i].link(), maxLag)
-		if behind != "" && i > 0 {
-			behind = "its source " + chain[i-1].sourceAddress() + " is unhealthy: " + behind
-		}
-		if behind != "" {
-			f.Degrade(wire.StatusUnhealthy, "%s", behind)
+	for i, h := range a.Hops {
+		lag, problem := h.judge(chain[i].link(), maxLag)
+		switch {
+		case problem == nil:
+		case i > 0:
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonPrimaryLost, "its source %s is unhealthy: %w", reason.Unfit(chain[i-1].sourceAddress()), problem))
+		case h.Behind != "":
+			f.Degrade(wire.StatusUnhealthy, a.Activity.explainLag(problem))
+		default:
+			f.Degrade(wire.StatusUnhealthy, problem)
 		}
 		if lag == nil {
 			return
@@ -234,25 +248,25 @@ func judgeLag(chain []*server, hops []hop, maxLag time.Duration, f *driver.Facts
 	f.Shards[0].Lag = driver.Seconds(sum)
 }
 
-// judge returns the lag of the hop, or nil if the lag is unknown. The result "problem" is empty if the lag is acceptable. The
+// judge returns the lag of the hop, or nil if the lag is unknown. The result "problem" is nil if the lag is acceptable. The
 // argument "link" is the replica's replication status from before the measurement.
 //
 // A delayed replica must pass two checks. It must have received the log, and the transaction that it is applying must not be too old.
 // The age alone proves nothing, because it is 0 if the connection has died silently.
-func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, problem string) {
+func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, problem *reason.Reason) {
 	const unmeasured = "its lag cannot be measured: "
 	delay := time.Duration(link.number("sql_delay")) * time.Second
 	switch fault := linkFault(link); {
 	case fault != nil:
-		return nil, fault.Error()
+		return nil, fault
 	case h.Error != "":
-		return nil, unmeasured + h.Error
+		return nil, reason.New(record.ReasonLag, unmeasured+"%s", h.Error).On("unmeasured")
 	case !h.LogEnd.reaches(replicaPosition(link, delay > 0)):
-		return nil, "its position is beyond the end of its source's binary log"
+		return nil, reason.New(record.ReasonErrantWrites, "its position is beyond the end of its source's binary log").On("position")
 	case h.Lag == nil:
-		return nil, h.Behind
+		return nil, h.problem()
 	}
-	lag, problem = new(time.Duration(h.Lag.Value*float64(time.Second))), h.Behind
+	lag, problem = new(time.Duration(h.Lag.Value*float64(time.Second))), h.problem()
 	if delay == 0 {
 		return lag, problem
 	}
@@ -261,9 +275,17 @@ func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, probl
 	case h.Link["sql_remaining_delay"] != "": // the replica is waiting out its delay, so it has applied every transaction that is due
 		age = max(0, delay-time.Duration(h.Link.number("sql_remaining_delay"))*time.Second)
 	case h.Link["seconds_behind_source"] == "":
-		return nil, unmeasured + "the replica does not report the age of the transaction that it is applying"
+		return nil, reason.New(record.ReasonLag, unmeasured+"the replica does not report the age of the transaction that it is applying").On("unmeasured")
 	case age > delay+maxLag:
-		problem = fmt.Sprintf("it is %s behind its primary; its delay is %s, and max_lag is %s", age, delay, maxLag)
+		problem = reason.New(record.ReasonLag, "it is %s behind its primary; its delay is %s, and max_lag is %s", age, delay, maxLag)
 	}
 	return new(max(*lag, age)), problem
+}
+
+// problem returns nil if the lag is within max_lag.
+func (m measuredLag) problem() *reason.Reason {
+	if m.Behind == "" {
+		return nil
+	}
+	return reason.New(record.ReasonLag, "%s", m.Behind)
 }

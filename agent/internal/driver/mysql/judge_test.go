@@ -141,7 +141,9 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 func TestAChainHasALimitedLength(t *testing.T) {
 	a := load(t, "mysql", "replica")
 	for length, want := range map[int]string{longestChain: "", longestChain + 1: "none of the 4 servers"} {
-		recorded.Text(t, "the reason", unsupportedSource(slices.Repeat([]*server{a.Own}, length), a.Sources[0].Server), want)
+		var f driver.Facts
+		f.Mark(driver.Unsupported, unsupportedSource(slices.Repeat([]*server{a.Own}, length), a.Sources[0].Server))
+		recorded.Text(t, "the reason", f.Cause(driver.Unsupported), want)
 	}
 }
 

@@ -15,8 +15,8 @@ import (
 
 	gomysql "github.com/go-sql-driver/mysql"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // Kind describes the driver.
@@ -138,8 +138,8 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 			return err
 		})
 		if slices.Contains(own.galeraMembers(), noAddress) {
-			peers[noAddress] = fmt.Errorf("a Galera node does not report its client address; %w",
-				advice.New("set wsrep_node_incoming_address in each node's file"))
+			peers[noAddress] = reason.Errorf("a Galera node does not report its client address").
+				Advise("set wsrep_node_incoming_address in each node's file")
 		}
 		return peers, nil
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -124,6 +125,14 @@ func (a activity) readLock() (what, advice string) {
 	return "", ""
 }
 
+// explainLag gives a lag the cause of the lock that blocks all commits, if there is one.
+func (a activity) explainLag(lag *reason.Reason) *reason.Reason {
+	if what, _ := a.readLock(); what != "" {
+		return driver.WorkReason(record.WorkLock, lag)
+	}
+	return lag
+}
+
 func killAdvice(id string) string {
 	return "If that connection is stuck, run KILL " + id + " on its server. That spoils any backup that the connection is making."
 }
@@ -131,12 +140,12 @@ func killAdvice(id string) string {
 // judge reports the work that a stop of this server would break.
 func (a activity) judge(f *driver.Facts) {
 	if what, advice := a.readLock(); what != "" {
-		f.AddWork(record.WorkLock, time.Time{}, what+", probably for a backup", advice)
+		f.AddWork(record.WorkLock, time.Time{}, reason.Errorf("%s, probably for a backup", what).Advise("%s", advice))
 	}
 	if id := a.connection(signBackupLock); id != "" {
-		f.AddWork(record.WorkBackup, time.Time{}, "connection "+id+" holds a backup lock", killAdvice(id))
+		f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("connection %s holds a backup lock", id).Advise("%s", killAdvice(id)))
 	}
 	if id := a.connection(signDump, signDumpPaused); id != "" {
-		f.AddWork(record.WorkBackup, time.Time{}, "connection "+id+" is making a dump or a backup", killAdvice(id))
+		f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("connection %s is making a dump or a backup", id).Advise("%s", killAdvice(id)))
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // A replica's I/O thread stops permanently after SOURCE_RETRY_COUNT failed attempts to connect. So a source that was down for long has to
@@ -69,8 +69,8 @@ func (was savedState) startReceivers(ctx context.Context, own *server, connected
 		if problem == "" {
 			continue
 		}
-		if err := driver.Warn(notes, "its replica %s %s; %s", replicas[i], problem,
-			advice.New("to resume replication, run START REPLICA IO_THREAD there")); err != nil {
+		if err := driver.Warn(notes, reason.Errorf("its replica %s %s", replicas[i].as(reason.Named), problem).
+			Advise("to resume replication, run START REPLICA IO_THREAD there")); err != nil {
 			return err
 		}
 	}

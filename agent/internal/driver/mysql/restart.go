@@ -3,14 +3,14 @@ package mysql
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const noteBefore = "before"
@@ -51,12 +51,12 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if own.isGalera() {
 		m.adoptNextAddress(own)
 		if own.isLastNode() && findOtherComponent(own, m.askAbsent(asking, own)) == nil {
-			return errors.New(lastNode)
+			return reason.New(record.ReasonLastCopy, lastNode)
 		}
 		return nil
 	}
 	if err := own.exec(ctx, "SET GLOBAL read_only = @@global.read_only"); err != nil {
-		return fmt.Errorf("read_only could not be restored after the start: %w; %w", err, advice.New("see repliagent check"))
+		return reason.Errorf("read_only could not be restored after the start: %w", err).Advise("see repliagent check")
 	}
 	if earlier, err := notedState(notes); err != nil || earlier != nil && earlier.StartID != own.startID() {
 		return err
@@ -72,7 +72,7 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	}
 	was.Filters = filters.filtersFrom(fromSQL, fromUnknown)
 	if err := own.controlThreads(ctx, "START", was.Threads); err != nil {
-		return fmt.Errorf("replication could not be started after the start: %w; %w", err, advice.New("see repliagent check"))
+		return reason.Errorf("replication could not be started after the start: %w", err).Advise("see repliagent check")
 	}
 	text, _ := json.Marshal(was) // encoding plain values cannot fail
 	return notes.Set(noteBefore, string(text))
@@ -127,7 +127,7 @@ func (was savedState) startReplication(ctx context.Context, own *server, notes d
 	case blocks:
 		return problem
 	case problem != nil:
-		if err := driver.Warn(notes, "%s", problem); err != nil {
+		if err := driver.Warn(notes, problem); err != nil {
 			return err
 		}
 	}
@@ -152,8 +152,8 @@ func (s *server) turnOn(ctx context.Context, guard, value string, notes driver.N
 	at := slices.IndexFunc(s.names, func(name string) bool { return newWords.Replace(name) == guard })
 	switch {
 	case at < 0:
-		return driver.Warn(notes, "%s was on before the restart, and the server no longer knows it; %s", guard,
-			advice.New("load its plugin, and turn it on"))
+		return driver.Warn(notes, reason.Errorf("%s was on before the restart, and the server no longer knows it", guard).
+			Advise("load its plugin, and turn it on"))
 	case value == "":
 		return nil
 	}
@@ -170,7 +170,7 @@ func (m *mysql) checkPromoted(ctx context.Context, own *server, address string, 
 	defer cancel()
 	warning, err := judgePromotion(own, m.askServer(ctx, address))
 	if warning != nil {
-		return driver.Warn(notes, "%s", warning)
+		return driver.Warn(notes, warning)
 	}
 	return err
 }

@@ -2,10 +2,9 @@ package mysql
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // protectiveSettings are the settings that protect data. A restart must not silently turn them off.
@@ -123,15 +122,15 @@ func (was savedState) planThreads(own *server) (stop, start []string) {
 func judgePromotion(own *server, source reply) (warning, err error) {
 	switch answered := source.err() == nil; {
 	case source.Server != nil && !answered:
-		return nil, fmt.Errorf("it has started without its source %s, where %w", source.Address, source.err())
+		return nil, reason.Errorf("it has started without its source %s, where %w", reason.Named(source.Address), source.err())
 	case answered && source.Server.follows(own.id()):
 		return nil, nil
 	case answered && !source.Server.isReadOnly():
-		return nil, fmt.Errorf("it was a replica of %s, which is still writable, but this server restarted with no replication source; %w", source.Address,
-			advice.New("make one of the two a replica of the other"))
+		return nil, reason.Errorf("it was a replica of %s, which is still writable, but this server restarted with no replication source", reason.Named(source.Address)).
+			Advise("make one of the two a replica of the other")
 	}
-	return fmt.Errorf("it was a replica of %s, and has started without a source; %w", source.Address,
-		advice.New("unless it was promoted, make it a replica again")), nil
+	return reason.Errorf("it was a replica of %s, and has started without a source", reason.Named(source.Address)).
+		Advise("unless it was promoted, make it a replica again"), nil
 }
 
 // checkStillPrimary returns an error if a former replica may have been promoted during the primary's restart. The primary may already
@@ -142,19 +141,19 @@ func (was savedState) checkStillPrimary(own *server, connected []member, formerR
 		switch {
 		case r.Refused: // the replica is down
 		case r.Server != nil && r.Server.checkValues() != nil:
-			doubt = fmt.Errorf("on its replica %s, %w", r, r.Server.checkValues())
+			doubt = reason.Errorf("on its replica %s, %w", r.as(r.blame), r.Server.checkValues())
 		case r.err() != nil && r.isAmong(connected): // the replica has reconnected
 		case r.err() != nil:
-			doubt = fmt.Errorf("its replica %s has not reconnected, and cannot be queried (%w)", r, r.err())
+			doubt = reason.Errorf("its replica %s has not reconnected, and cannot be queried (%w)", r.as(r.blame), r.err())
 		case !r.Server.isReadOnly() && (slices.Contains(was.ReadOnly, r.ID) || !was.stillFollows(r, own)):
-			return fmt.Errorf("its replica %s has become writable; %w", r, advice.New("make one of the two a read-only replica of the other"))
+			return reason.Errorf("its replica %s has become writable", r.as(reason.Named)).Advise("make one of the two a read-only replica of the other")
 		case !was.stillFollows(r, own):
-			doubt = fmt.Errorf("its replica %s no longer replicates from this server", r)
+			doubt = reason.Errorf("its replica %s no longer replicates from this server", r.as(reason.Named))
 		}
 	}
 	if doubt != nil && own.isReadOnly() {
-		return fmt.Errorf("it stays read-only, because %w; %w", doubt,
-			advice.New("if no other server is the primary, run SET GLOBAL read_only = OFF"))
+		return reason.Errorf("it stays read-only, because %w", doubt).
+			Advise("if no other server is the primary, run SET GLOBAL read_only = OFF")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -9,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // fields maps column or variable names to values. Names are in lower case, and use MySQL 8.4's terms "source" and "replica".
@@ -161,6 +162,11 @@ func (r member) String() string {
 	return r.Address
 }
 
+// as returns String as an argument of a reason. The function state is reason.Named, reason.Down or reason.Unfit.
+func (r member) as(state func(string) reason.Member) *reason.Reason {
+	return reason.Text(r.String()).About(state(cmp.Or(r.Address, r.ID)))
+}
+
 func (r member) isAmong(members []member) bool {
 	return slices.ContainsFunc(members, func(other member) bool { return other.ID == r.ID })
 }
@@ -173,7 +179,22 @@ type reply struct {
 	Server  *server `json:",omitempty"` // nil if Error is set
 	Error   string  `json:",omitempty"`
 	Refused bool    `json:",omitempty"` // true if the connection was refused, which means that nothing listens at the address
+	Silent  bool    `json:",omitempty"` // see isSilence
 	Denied  bool    `json:",omitempty"` // see deniesAccess
+}
+
+func (r reply) down() bool { return r.Refused || r.Silent }
+
+// blame returns the member for a reason that follows from this reply. A server that fails the driver in another way than by being down
+// may be healthy, as may one at whose address another server answers.
+func (r reply) blame(name string) reason.Member {
+	switch {
+	case r.down():
+		return reason.Down(name)
+	case r.Server == nil, r.ID != "" && r.Server.id() != r.ID:
+		return reason.Named(name)
+	}
+	return reason.Unfit(name)
 }
 
 // err returns an error if the server could not be read, has another server_id than expected, or reports an unknown value.
@@ -181,11 +202,15 @@ func (r reply) err() error {
 	switch {
 	case r.Denied:
 		return &driver.LoginError{Err: errors.New(r.Error)}
+	case r.Refused:
+		return errors.New("connection refused")
+	case r.Silent:
+		return errors.New("no answer")
 	case r.Server == nil:
 		return errors.New(r.Error)
 	case r.ID != "" && r.Server.id() != r.ID:
-		return fmt.Errorf("the server at that address has server_id %s, not %s; %w", r.Server.id(), r.ID,
-			advice.New("correct report_host and report_port"))
+		return reason.Errorf("the server at that address has server_id %s, not %s", r.Server.id(), r.ID).
+			Advise("correct report_host and report_port")
 	}
 	return r.Server.checkValues()
 }

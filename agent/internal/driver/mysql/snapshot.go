@@ -70,7 +70,7 @@ func (m *mysql) askRelatives(ctx context.Context, own *server) fields {
 	chain := []*server{own}
 	for last := own; last.link() != nil; last = chain[len(chain)-1] {
 		source := m.askServer(ctx, last.sourceAddress())
-		if source.err() != nil || unsupportedSource(chain, source.Server) != "" {
+		if source.err() != nil || unsupportedSource(chain, source.Server) != nil {
 			return nil
 		}
 		chain = append(chain, source.Server)

@@ -3,10 +3,10 @@ package mysql
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -79,7 +79,7 @@ func mayBeNeeded(replica, source *server, healthy bool) bool {
 // judgeSpare checks that the source has enough other healthy replicas while this replica is down.
 func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.Facts) {
 	if a.ConnectedError != "" {
-		f.Mark(driver.Unsafe, "the driver cannot list the source's other replicas: %s", a.ConnectedError)
+		f.Mark(driver.Unsafe, reason.New(record.ReasonMembersUnknown, "the driver cannot list the source's other replicas: %s", a.ConnectedError))
 		return
 	}
 	for _, sibling := range a.Connected {
@@ -88,11 +88,11 @@ func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.
 	semiSync := acknowledges(a.Own, source)
 	h.siblings = h.siblings.recent(source.id(), now)
 	var healthy int64
-	var missed, silent []string
+	var missed, silent []*reason.Reason
 	for _, r := range a.Siblings {
-		name := r.String()
+		name := r.as(r.blame)
 		if r.Server != nil && r.Server.checkValues() != nil {
-			name += " (" + r.Server.checkValues().Error() + ")"
+			name = reason.Errorf("%w (%w)", name, r.Server.checkValues())
 		}
 		switch isHealthy, isMissed := h.siblings.note(r, semiSync, now); {
 		case isHealthy:
@@ -105,7 +105,7 @@ func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.
 	}
 	if !semiSync {
 		if healthy == 0 && len(missed) > 0 {
-			f.Mark(driver.Unsafe, "this node is the last healthy replica; waiting for %s", strings.Join(missed, ", "))
+			f.Mark(driver.Unsafe, reason.New(record.ReasonLastCopy, "this node is the last healthy replica; waiting for %w", reason.Join(missed, ", ")).Lacking(1))
 		}
 		return
 	}
@@ -118,9 +118,11 @@ func judgeSpare(a answers, source *server, h *history, now time.Time, f *driver.
 	switch {
 	case healthy >= needed:
 	case healthy+int64(len(missed)) >= needed:
-		f.Mark(driver.Unsafe, "the primary needs this replica to acknowledge semi-synchronous commits; waiting for replica %s", strings.Join(missed, ", "))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNeededForWrites, "the primary needs this replica to acknowledge semi-synchronous commits; waiting for replica %w",
+			reason.Join(missed, ", ")).Lacking(int(needed-healthy)))
 	default:
-		f.Mark(driver.Downtime, "the primary needs this replica to acknowledge semi-synchronous commits; without it, %s", source.withoutAcknowledgement())
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "the primary needs this replica to acknowledge semi-synchronous commits; without it, %s",
+			source.withoutAcknowledgement()))
 	}
 }
 

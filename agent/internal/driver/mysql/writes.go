@@ -1,11 +1,11 @@
 package mysql
 
 import (
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // writesHistory holds what earlier status checks have seen of the primary, or of the Galera cluster.
@@ -29,7 +29,7 @@ func judgeWrites(a answers, h *writesHistory, now time.Time, f *driver.Facts) {
 		h.judgeComponent(a, now, f)
 	case own.link() == nil:
 		if what, advice := a.Activity.readLock(); what != "" {
-			f.WritesDown("On the primary, "+what+".", advice)
+			f.WritesDown(driver.WorkReason(record.WorkLock, reason.Errorf("On the primary, %s.", what).Advise("%s", advice)))
 		}
 		if h.judgeCommits(own, now, f) && (a.Activity.Visible || logGrew) {
 			f.WritesUp()
@@ -47,12 +47,14 @@ func (h *writesHistory) judgeCommits(primary *server, now time.Time, f *driver.F
 	connected, needed := primary.number("rpl_semi_sync_source_clients"), max(1, primary.number("rpl_semi_sync_source_wait_for_replica_count"))
 	switch stalled := h.commits.Observe(waiting, primary.number("rpl_semi_sync_source_yes_tx"), now); {
 	case primary.isReadOnly():
-		f.WritesDown("The primary is read-only.", "If no other server has become the primary, run SET GLOBAL read_only = OFF on the primary. "+
-			"With two writable servers, the writes of one server get lost.")
+		f.WritesDown(reason.New(record.ReasonReadOnly, "The primary is read-only.").
+			Advise("If no other server has become the primary, run SET GLOBAL read_only = OFF on the primary. " +
+				"With two writable servers, the writes of one server get lost."))
 	case stalled >= driver.StalledAfter:
-		f.WritesDown(fmt.Sprintf("Commits are waiting for a semi-synchronous acknowledgement. Replicas needed: %d; connected: %d.", needed, connected),
-			"Check SHOW REPLICA STATUS on the replicas, and bring them back. "+
-				"Turning semi-synchronous replication off also releases the commits, but a crash of the primary can then lose them.")
+		f.WritesDown(reason.New(record.ReasonTooFewReplicas, "Commits are waiting for a semi-synchronous acknowledgement. Replicas needed: %d; connected: %d.", needed, connected).
+			Lacking(int(max(0, needed-connected))).
+			Advise("Check SHOW REPLICA STATUS on the replicas, and bring them back. " +
+				"Turning semi-synchronous replication off also releases the commits, but a crash of the primary can then lose them."))
 	default:
 		return stalled == 0 && (!waiting || connected >= needed)
 	}
@@ -68,7 +70,7 @@ func (h *writesHistory) judgeUpstream(a answers, now time.Time, f *driver.Facts)
 	}
 	switch {
 	case top.Refused && top.Address == h.primary && !below.link().is("replica_io_running"):
-		f.WritesDown("The primary "+top.Address+" is down.", "Writes resume when that server is back.")
+		f.WritesDown(reason.New(record.ReasonPrimaryLost, "The primary %s is down.", reason.Down(top.Address)).Advise("Writes resume when that server is back."))
 	case top.checkSourceOf(below) != nil:
 	case top.Server.link() == nil && !top.Server.isGalera():
 		h.primary = top.Address
@@ -84,14 +86,14 @@ func (h *writesHistory) judgeComponent(a answers, now time.Time, f *driver.Facts
 	lock, _ := a.Activity.readLock()
 	switch {
 	case !own.inPrimaryComponent():
-		if len(a.Nodes) > 0 && !slices.ContainsFunc(a.Nodes, func(r reply) bool { return r.Server != nil && r.Server.inPrimaryComponent() }) {
-			f.WritesDown("No Galera node that answers is in a primary component.", "Bring back the missing nodes, or repair the network. "+
-				"Forcing a primary component with pc.bootstrap loses writes if another node is further ahead or still takes writes.")
+		if lostQuorum(a.Nodes) {
+			f.WritesDown(outsideComponent(a.Nodes, "No Galera node that answers is in a primary component.").Advise("Bring back the missing nodes, or repair the network. " +
+				"Forcing a primary component with pc.bootstrap loses writes if another node is further ahead or still takes writes."))
 		}
 	case !own.isSynced():
 	case stalled >= driver.StalledAfter:
-		f.WritesDown("Galera's flow control has paused the cluster.",
-			"Find the node with the longest wsrep_local_recv_queue, and check what keeps that node from applying writes.")
+		f.WritesDown(reason.New(record.ReasonWritesPaused, "Galera's flow control has paused the cluster.").
+			Advise("Find the node with the longest wsrep_local_recv_queue, and check what keeps that node from applying writes."))
 	case stalled == 0 && lock == "" && !own.isReadOnly() && !summarizeNodes(own, a.Nodes).cutOff:
 		f.WritesUp()
 	}

@@ -13,9 +13,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // While a node is stopped, the cluster should not rebuild its replicas elsewhere. So the driver limits allocation to primaries. The same
@@ -119,12 +120,12 @@ func judgeAllocation(s *state, self string, f *driver.Facts) {
 	switch l := s.Settings.lease(); {
 	case !f.Knows(enableKey, value, "all", limited, "new_primaries", "none"):
 	case l != nil && l.Owner != self:
-		f.Mark(driver.Unsafe, "%s is out of service, and allocation is limited until it returns or until %s", l.Name, l.Until.Format(time.RFC3339))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonSettingInTheWay, "%s is out of service, and allocation is limited until it returns or until %s",
+			reason.Unfit(l.Name), l.Until.Format(time.RFC3339)).On(leaseKey))
 	case value != "all" && (l == nil || value != limited || l.Layer != layerName):
-		f.Mark(driver.Unsafe, "somebody has set the %s %s to %s; %s", layerName, enableKey, value,
-			advice.New("set it to null when that work is done"))
-		f.NeedsOperator(driver.Unsafe, fmt.Sprintf("somebody has set the %s %s to %s", layerName, enableKey, value),
-			"When the work that needed this limit is done, send "+removal(layerName, enableKey)+".")
+		why := reason.New(record.ReasonSettingInTheWay, "somebody has set the %s %s to %s", layerName, enableKey, value).On(enableKey)
+		f.Mark(driver.Unsafe, why.Advise("set it to null when that work is done"))
+		f.NeedsOperator(driver.Unsafe, why.Advise("When the work that needed this limit is done, send %s.", removal(layerName, enableKey)))
 	}
 }
 
@@ -146,8 +147,9 @@ func (s settings) archived() (cause, request string) {
 // judgeArchived reports that Prepare would fail. OpenSearch refuses every change of the settings while one is archived.
 func judgeArchived(a *answers, f *driver.Facts) {
 	if cause, request := a.State.Settings.archived(); cause != "" && a.Own.storesShards() {
-		f.Mark(driver.Unsafe, "%s; %s", cause, advice.New("remove it with %s", request))
-		f.NeedsOperator(driver.Unsafe, "the setting "+cause, "OpenSearch no longer uses it. To remove all such settings, send "+request+".")
+		why := reason.New(record.ReasonSettingInTheWay, "%s", cause).On("archived")
+		f.Mark(driver.Unsafe, why.Advise("remove it with %s", request))
+		f.NeedsOperator(driver.Unsafe, reason.Errorf("the setting %w", why).Advise("OpenSearch no longer uses it. To remove all such settings, send %s.", request))
 	}
 }
 
@@ -163,7 +165,7 @@ func (o *opensearch) change(ctx context.Context, now settings, u update) error {
 	err := o.call(ctx, http.MethodPut, "/_cluster/settings?timeout=2s", u, new(struct{}))
 	if refused, is := errors.AsType[*refusal](err); is && refused.code == http.StatusBadRequest {
 		if cause, request := now.archived(); cause != "" {
-			return fmt.Errorf("%w; %s; %w", err, cause, advice.New("remove it with %s", request))
+			return reason.Errorf("%w; %s", err, cause).Advise("remove it with %s", request)
 		}
 	}
 	return err
@@ -184,7 +186,7 @@ func (o *opensearch) Prepare(ctx context.Context, notes driver.Notes) error {
 	}
 	now, err := o.readSettings(ctx, false)
 	if l := now.lease(); l != nil && l.Owner != id {
-		return fmt.Errorf("%s is out of service, so this node was not stopped", l.Name)
+		return reason.Errorf("%s is out of service, so this node was not stopped", reason.Unfit(l.Name))
 	}
 	if err := cmp.Or(err, notes.Set(noteOwner, id)); err != nil {
 		return err

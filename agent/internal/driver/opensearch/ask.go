@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // answers holds what one status check has read from the server.
@@ -179,6 +180,7 @@ func (o *opensearch) ask(ctx context.Context) (a answers, err error) {
 type explanation struct {
 	Lasting  bool   // true if the cluster's layout or its versions leave no node for the copy
 	Obstacle string // otherwise OpenSearch's word for the cause, or the error of the request
+	Advice   string `json:",omitempty"` // the advice of that error
 }
 
 // explainMissing asks the manager about unassigned copies. It stops at the first copy that is worth waiting for. If the time runs out,
@@ -220,7 +222,8 @@ func (o *opensearch) explain(ctx context.Context, s shard) explanation {
 	var answer allocation
 	question := map[string]any{"index": s.index, "shard": s.number, "primary": !s.primary().started()}
 	if err := o.call(ctx, http.MethodPost, "/_cluster/allocation/explain", question, &answer); err != nil {
-		return explanation{Obstacle: err.Error()}
+		why := reason.Of(err).Value()
+		return explanation{Obstacle: why.Cause, Advice: why.Advice}
 	}
 	for _, n := range answer.Nodes {
 		refusals := slices.DeleteFunc(n.Deciders, func(v verdict) bool { return v.Decision != "NO" })

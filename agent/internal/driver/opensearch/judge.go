@@ -1,7 +1,6 @@
 package opensearch
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -9,9 +8,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -22,7 +21,7 @@ const allNodes = "nodes"
 // judge turns the answers of one status check into facts.
 func judge(a answers) (f driver.Facts) {
 	if !a.Own.supported() {
-		return driver.NotSupported("this server has the version %.20q, and the driver supports only OpenSearch 2 and 3", a.Own.Version)
+		return driver.NotSupported(reason.New(record.ReasonUnsupported, "this server has the version %.20q, and the driver supports only OpenSearch 2 and 3", a.Own.Version))
 	}
 	s := a.State
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: s.name(a.ID), StoreVersion: a.Own.Version, StartID: strconv.FormatInt(a.Own.JVM.Started, 10),
@@ -30,9 +29,10 @@ func judge(a answers) (f driver.Facts) {
 	f.SetProduct("OpenSearch", driver.Release(a.Own.Version))
 	f.MemberID, f.GoesLate = a.ID, a.Own.mayManage()
 	if s.Manager == "" {
-		f.Degrade(wire.StatusUnhealthy, "it knows no cluster manager")
-		f.Mark(driver.Unsafe, "without a cluster manager, the state of the other nodes is unknown")
-		f.WritesDown("The cluster has no manager.", "An election usually takes a few seconds. It needs a majority of the nodes that can be managers.")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNoLeader, "it knows no cluster manager"))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNoLeader, "without a cluster manager, the state of the other nodes is unknown"))
+		f.WritesDown(reason.New(record.ReasonNoLeader, "The cluster has no manager.").
+			Advise("An election usually takes a few seconds. It needs a majority of the nodes that can be managers."))
 		return f
 	}
 	f.Role, f.Marks = "SECONDARY", []string{s.ClusterUUID}
@@ -44,19 +44,19 @@ func judge(a answers) (f driver.Facts) {
 	judgeAllocation(s, a.ID, &f)
 	judgeArchived(&a, &f)
 	if a.AboveWatermark {
-		const cause = "its disk is above the low watermark, so it would not get its replicas back"
-		f.Mark(driver.Unsafe, "%s; %s", cause, advice.New("make room, or raise %s", lowWatermark))
-		f.NeedsOperator(driver.Unsafe, cause, makeRoom)
+		why := reason.New(record.ReasonDiskFull, "its disk is above the low watermark, so it would not get its replicas back").On(lowWatermark)
+		f.Mark(driver.Unsafe, why.Advise("make room, or raise %s", lowWatermark))
+		f.NeedsOperator(driver.Unsafe, why.Advise(makeRoom))
 	}
 	shards := s.shards()
 	judgeShards(&a, shards, &f)
 	judgeUnassigned(&a, shards, &f)
 	judgeWrites(&a, shards, &f)
 	for _, job := range s.Snapshots.Running {
-		f.AddWork(record.WorkBackup, time.UnixMilli(job.Started), "snapshot "+job.Name+" is being taken", "GET _snapshot/_status shows what is left.")
+		f.AddWork(record.WorkBackup, time.UnixMilli(job.Started), reason.Errorf("snapshot %s is being taken", job.Name).Advise("GET _snapshot/_status shows what is left."))
 	}
 	for _, job := range s.Restores.Running {
-		f.AddWork(record.WorkBackup, time.Time{}, "snapshot "+job.Name+" is being restored", "GET _cat/recovery?active_only shows what is left.")
+		f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("snapshot %s is being restored", job.Name).Advise("GET _cat/recovery?active_only shows what is left."))
 	}
 	return f
 }
@@ -82,7 +82,7 @@ func judgeNodes(a *answers, f *driver.Facts) {
 		}
 	}
 	if len(silent) > 0 {
-		f.Mark(driver.Unsafe, "it gets no answer from %s", machine.Some(silent))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonMembersUnknown, "it gets no answer from %s", machine.Some(silent)).About(a.down(slices.Sorted(maps.Keys(a.State.Nodes)))...))
 	}
 	voters := a.State.Metadata.Coordination.Voters
 	others := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return id == a.ID || !a.answers(id) })
@@ -91,10 +91,21 @@ func judgeNodes(a *answers, f *driver.Facts) {
 		f.NotKnown("the list of voters", "")
 	case len(others) >= majority || !slices.Contains(voters, a.ID):
 	case len(others) == len(voters)-1:
-		f.Mark(driver.Downtime, "without it, the cluster cannot elect a manager, and takes no writes")
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "without it, the cluster cannot elect a manager, and takes no writes"))
 	default:
-		f.Mark(driver.Unsafe, "a cluster manager needs %d of %d votes, and only %d would be left", majority, len(voters), len(others))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonQuorumAtRisk, "a cluster manager needs %d of %d votes, and only %d would be left", majority, len(voters), len(others)).
+			About(a.down(voters)...).Lacking(min(majority, len(voters)-1)-len(others)))
 	}
+}
+
+// down returns those of the other nodes that do not answer.
+func (a *answers) down(ids []string) (members []reason.Member) {
+	for _, id := range ids {
+		if id != a.ID && !a.answers(id) {
+			members = append(members, reason.Down(a.State.name(id)))
+		}
+	}
+	return members
 }
 
 // diskBlock is the ID of the block that an index gets when a disk exceeds the flood-stage watermark.
@@ -105,12 +116,13 @@ func judgeWrites(a *answers, shards []shard, f *driver.Facts) {
 	blocks := a.State.Blocks
 	for _, id := range slices.Sorted(maps.Keys(blocks.Global)) {
 		if b := blocks.Global[id]; slices.Contains(b.Levels, "write") {
-			f.WritesDown("The cluster blocks writes: "+b.Description+".", "GET _cluster/state/blocks shows the block.")
-			f.Mark(driver.Unsafe, "the cluster is blocked: %s", b.Description)
+			f.WritesDown(reason.New(record.ReasonAlarm, "The cluster blocks writes: %s.", b.Description).On(id).Advise("GET _cluster/state/blocks shows the block."))
+			f.Mark(driver.Unsafe, reason.New(record.ReasonAlarm, "the cluster is blocked: %s", b.Description).On(id))
 		}
 	}
 	if full := slices.Sorted(maps.Keys(blocks.Indices)); len(full) > 0 {
-		f.WritesDown("A full disk has made these indices read-only: "+machine.Some(full)+".", "GET _cat/allocation shows which node needs room.")
+		f.WritesDown(reason.New(record.ReasonDiskFull, "A full disk has made these indices read-only: %s.", machine.Some(full)).
+			Advise("GET _cat/allocation shows which node needs room."))
 	}
 	known := true
 	for _, s := range shards {
@@ -119,10 +131,12 @@ func judgeWrites(a *answers, shards []shard, f *driver.Facts) {
 		case (lost || silent >= 0) && !s.hasReplicas(): // the plan announces this downtime
 			known = false
 		case lost:
-			f.WritesDown("Shard "+s.id()+" has no primary.", "Bring back a node that has a copy. GET _cluster/allocation/explain gives the cause.")
+			awaited := a.awaited(s)
+			f.WritesDown(reason.New(record.ReasonUnassigned, "Shard %s has no primary.", s.id()).About(awaited...).Lacking(min(1, len(awaited))).
+				Advise("Bring back a node that has a copy. GET _cluster/allocation/explain gives the cause."))
 		case silent >= 0:
-			f.WritesDown(fmt.Sprintf("Node %s does not answer, and writes to %s wait for it.", a.State.name(s.copies[silent].Node), s.id()),
-				"By default, the cluster goes on without that node after about 30 seconds.")
+			f.WritesDown(reason.New(record.ReasonMembersUnknown, "Node %s does not answer, and writes to %s wait for it.", reason.Down(a.State.name(s.copies[silent].Node)), s.id()).
+				Advise("By default, the cluster goes on without that node after about 30 seconds."))
 		}
 	}
 	if known {

@@ -13,10 +13,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/duration"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Kind describes the driver.
@@ -68,7 +69,7 @@ func (o *opensearch) Close() { o.client.CloseIdleConnections() }
 func (o *opensearch) Status(ctx context.Context) (f driver.Facts, err error) {
 	a, err := o.ask(ctx)
 	if refused, is := errors.AsType[*refusal](err); is && refused.uninitialized {
-		f.Degrade(wire.StatusJoining, "its security plugin has not read its configuration from the cluster yet")
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "its security plugin has not read its configuration from the cluster yet"))
 		return f, nil
 	}
 	if err != nil {
@@ -107,19 +108,15 @@ type refusal struct {
 }
 
 func (r *refusal) Error() string {
-	text := fmt.Sprintf("OpenSearch answers %d (%.80s)", r.code, cmp.Or(r.kind, http.StatusText(r.code)))
-	if remedy := r.Unwrap(); remedy != nil {
-		text += "; " + remedy.Error()
-	}
-	return text
+	return fmt.Sprintf("OpenSearch answers %d (%.80s)", r.code, cmp.Or(r.kind, http.StatusText(r.code)))
 }
 
-// Unwrap returns the advice, or nil.
-func (r *refusal) Unwrap() error {
+// explained adds the key and the advice of a missing right.
+func (r *refusal) explained() error {
 	if r.kind != "security_exception" {
-		return nil
+		return r
 	}
-	return advice.New("repliagent check lists the required privileges")
+	return reason.New(record.ReasonMissingRight, "%w", r).Advise("repliagent check lists the required privileges")
 }
 
 // call sends a request to this node's server, and decodes the response. The body may be nil.
@@ -161,5 +158,6 @@ func (o *opensearch) exchange(request *http.Request, into any) error {
 	}
 	var problem struct{ Error struct{ Type string } }
 	_ = json.Unmarshal(text, &problem) // the security plugin answers with plain text
-	return &refusal{answer.StatusCode, problem.Error.Type, bytes.Contains(text, []byte("Security not initialized"))}
+	refused := &refusal{answer.StatusCode, problem.Error.Type, bytes.Contains(text, []byte("Security not initialized"))}
+	return refused.explained()
 }

@@ -1,14 +1,15 @@
 package opensearch
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -81,9 +82,55 @@ func (a *answers) recovers(s shard) bool {
 
 // lacksNodeOf reports whether a copy is unassigned because its node has left, and that node is still away.
 func (s *state) lacksNodeOf(c shardCopy) bool {
-	_, id, _ := strings.Cut(c.Unassigned.Details, "[")
-	_, back := s.Nodes[strings.TrimSuffix(id, "]")]
+	_, back := s.Nodes[c.formerNode()]
 	return c.Unassigned.Reason == "NODE_LEFT" && !back
+}
+
+// formerNode returns the ID of the node that has left, if that is why the copy is unassigned.
+func (c shardCopy) formerNode() string {
+	_, id, _ := strings.Cut(c.Unassigned.Details, "[")
+	return strings.TrimSuffix(id, "]")
+}
+
+// awaited returns the other nodes whose copies of these shards do not serve: they are away, do not answer, or are recovering.
+func (a *answers) awaited(shards ...shard) (members []reason.Member) {
+	for _, s := range shards {
+		for _, c := range s.copies {
+			id := cmp.Or(c.Node, c.formerNode())
+			var m reason.Member
+			switch {
+			case id == "" || id == a.ID:
+				continue
+			case c.unassigned() && a.State.lacksNodeOf(c), !c.unassigned() && !a.answers(id):
+				m = reason.Down(a.State.name(id))
+			case c.recovers(), c.unassigned() && c.Unassigned.Reason == "NODE_LEFT":
+				m = reason.Unfit(a.State.name(id))
+			default:
+				continue
+			}
+			if !slices.Contains(members, m) {
+				members = append(members, m)
+			}
+		}
+	}
+	return members
+}
+
+// waitsFor gives a reason the cause that keeps copies of these shards from starting. The members count unless a person has to act.
+func (a *answers) waitsFor(shards []shard, members []reason.Member, why *reason.Reason) *reason.Reason {
+	for _, s := range shards {
+		explained := a.Explained[s.id()]
+		why = why.Advise("%s", explained.Advice)
+		switch {
+		case explained.Obstacle == "disk_threshold":
+			return reason.New(record.ReasonDiskFull, "%w", why).On(lowWatermark)
+		case explained.Obstacle == "max_retry":
+			return reason.New(record.ReasonUnassigned, "%w", why).On(explained.Obstacle)
+		case explained.Obstacle == "enable" && a.State.Settings.lease() == nil:
+			return reason.New(record.ReasonSettingInTheWay, "%w", why).On(enableKey)
+		}
+	}
+	return reason.New(record.ReasonUnassigned, "%w", why).About(members...)
 }
 
 // lacksCopy reports whether a shard has an unassigned copy that is worth waiting for. A replica needs a node that has no copy yet, and
@@ -111,6 +158,8 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		incomplete []string // shards that wait for any copy
 		last       []string // shards whose only started copy is on this node
 		offline    []string // indices that can have no other copy
+
+		behindShards, incompleteShards, lastShards []shard
 	)
 	held, dataNodes := 0, a.countDataNodes()
 	for _, s := range shards {
@@ -124,9 +173,9 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 			if obstacle := a.Explained[name].Obstacle; obstacle != "" && obstacle != "yes" { // "yes" means that nothing is in the way
 				name += " (" + obstacle + ")"
 			}
-			incomplete = append(incomplete, name)
+			incomplete, incompleteShards = append(incomplete, name), append(incompleteShards, s)
 			if a.awaitsOwnCopy(s, dataNodes) {
-				behind = append(behind, name)
+				behind, behindShards = append(behind, name), append(behindShards, s)
 			}
 		}
 		if !s.has(func(c shardCopy) bool { return c.started() && c.Node == a.ID }) {
@@ -140,21 +189,23 @@ func judgeShards(a *answers, shards []shard, f *driver.Facts) {
 		case !s.hasReplicas() || dataNodes == 1 && !s.has(func(c shardCopy) bool { return c.Unassigned.Reason == "NODE_LEFT" }):
 			offline = append(offline, s.index)
 		default:
-			last = append(last, s.id())
+			last, lastShards = append(last, s.id()), append(lastShards, s)
 		}
 	}
 	f.Attributes["shards"] = held
 	if len(behind) > 0 {
-		f.Degrade(wire.StatusUnhealthy, "it has not recovered its copies of %s", machine.Some(behind))
+		f.Degrade(wire.StatusUnhealthy, a.waitsFor(behindShards, nil, reason.Errorf("it has not recovered its copies of %s", machine.Some(behind))))
 	}
 	if len(last) > 0 {
-		f.Mark(driver.Unsafe, "it has the last started copy of %s", machine.Some(last))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonLastCopy, "it has the last started copy of %s", machine.Some(last)).About(a.awaited(lastShards...)...))
 	} else if len(incomplete) > 0 {
-		f.Mark(driver.Unsafe, "the cluster is waiting for copies of %s; %s", machine.Some(incomplete),
-			advice.New("see _cluster/allocation/explain"))
+		f.Mark(driver.Unsafe, a.waitsFor(incompleteShards, a.awaited(incompleteShards...),
+			reason.Errorf("the cluster is waiting for copies of %s", machine.Some(incomplete))).
+			Advise("see _cluster/allocation/explain"))
 	}
 	if len(offline) > 0 {
-		f.Mark(driver.Offline, "these indices would be offline, because they have no replica: %s", machine.Some(slices.Compact(offline)))
+		f.Mark(driver.Offline, reason.New(record.ReasonNoSpare, "these indices would be offline, because they have no replica: %s",
+			machine.Some(slices.Compact(offline))).On("number_of_replicas"))
 	}
 }
 

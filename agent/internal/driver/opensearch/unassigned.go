@@ -3,9 +3,9 @@ package opensearch
 import (
 	"slices"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -20,10 +20,10 @@ func judgeUnassigned(a *answers, shards []shard, f *driver.Facts) {
 		switch why := a.Explained[s.id()]; {
 		case !s.has(shardCopy.unassigned) || a.recovers(s):
 		case why.Obstacle == "disk_threshold":
-			f.NeedsOperator(driver.Unsafe, "a copy of "+s.id()+" stays unassigned, because a disk is too full", makeRoom)
+			f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonDiskFull, "a copy of %s stays unassigned, because a disk is too full", s.id()).On(lowWatermark).Advise(makeRoom))
 		case why.Obstacle == "max_retry":
-			f.NeedsOperator(driver.Unsafe, "OpenSearch has given up assigning a copy of "+s.id(),
-				"GET _cluster/allocation/explain shows the failure. Remove its cause, and send POST _cluster/reroute?retry_failed.")
+			f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonUnassigned, "OpenSearch has given up assigning a copy of %s", s.id()).On(why.Obstacle).
+				Advise("GET _cluster/allocation/explain shows the failure. Remove its cause, and send POST _cluster/reroute?retry_failed."))
 		case !a.lacksCopy(s) && !a.inTransition():
 			unplaced = append(unplaced, s.index)
 			if s.primary().unassigned() {
@@ -38,12 +38,13 @@ func judgeUnassigned(a *answers, shards []shard, f *driver.Facts) {
 		}
 	}
 	if len(unplaced) > 0 {
-		f.Mark(record.ObstacleRisk, "the cluster stays %s, because no node can take some copies of these indices: %s; %s", colour, machine.Some(slices.Compact(unplaced)),
-			advice.New("add a node, lower number_of_replicas, or loosen the allocation rules"))
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonUnassigned, "the cluster stays %s, because no node can take some copies of these indices: %s",
+			colour, machine.Some(slices.Compact(unplaced))).On("layout").
+			Advise("add a node, lower number_of_replicas, or loosen the allocation rules"))
 	}
 	if len(last) > 0 {
-		f.NeedsOperator(driver.Unsafe, "it has the last started copy of "+machine.Some(slices.Compact(last))+", and no other node may take a replica",
-			"Loosen the rule that GET _cluster/allocation/explain names. Or set number_of_replicas to 0, and accept that the index is offline during a restart.")
+		f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonLastCopy, "it has the last started copy of %s, and no other node may take a replica", machine.Some(slices.Compact(last))).
+			Advise("Loosen the rule that GET _cluster/allocation/explain names. Or set number_of_replicas to 0, and accept that the index is offline during a restart."))
 	}
 }
 

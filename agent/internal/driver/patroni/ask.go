@@ -15,10 +15,12 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // ask collects the answers for one status check. It fails if Patroni rejects the login, or if the state of PostgreSQL is unknown.
@@ -70,7 +72,7 @@ func (p *patroni) findPostmaster(address string) int {
 func (p *patroni) askCluster(ctx context.Context, a *answers) {
 	c, err := p.api.survey(ctx, a.Own, p.edits.last)
 	if err != nil {
-		a.ClusterError = err.Error()
+		a.ClusterError, a.ClusterFault = pg.Split(err)
 		return
 	}
 	a.Edited = p.noteEdits(c.settings, a.Own, c.asked)
@@ -105,12 +107,12 @@ func (p *patroni) measureReplicas(ctx context.Context, a *answers) {
 	err := c.checkFollows(c.self)
 	if err == nil {
 		if a.Lag, err = p.measure(ctx, c, c.self); err != nil {
-			a.Behind = err.Error()
+			a.Behind, a.BehindFault = pg.Split(err)
 		}
 	}
 	syncCandidates, _ := c.syncCandidates()
 	a.StandInsBehind = p.findBehind(ctx, c, syncCandidates, c.checkFollows)
-	if err == nil && whyNoneReady(syncCandidates, c.checkFollows, a.StandInsBehind) == "" {
+	if err == nil && whyNoneReady(syncCandidates, c.checkFollows, a.StandInsBehind).Empty() {
 		a.OthersBehind = p.findBehind(ctx, c, c.fallbacks(), c.checkFollows)
 	}
 }
@@ -156,7 +158,7 @@ func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.La
 	case err != nil:
 		return nil, fmt.Errorf("its lag cannot be measured: %w", err)
 	case behind != "" && c.fromArchive(m):
-		return lag, errors.New(behind + "; its WAL comes from the archive, so check archive_command and restore_command")
+		return lag, reason.Text(behind).Advise("its WAL comes from the archive, so check archive_command and restore_command")
 	case behind != "":
 		return lag, errors.New(behind)
 	}
@@ -184,7 +186,7 @@ func (p *patroni) remember(c *cluster) (away []*member) {
 	maps.DeleteFunc(p.known, func(_ string, k *known) bool { return c.asked.Sub(k.at) > rememberFor })
 	for _, name := range slices.Sorted(maps.Keys(p.known)) {
 		if m := p.known[name].member; p.known[name].at != c.asked {
-			m.status, m.err = nil, errors.New("it has left the cluster")
+			m.status, m.err = nil, errVanished
 			away = append(away, m)
 		}
 	}
@@ -208,8 +210,8 @@ func (p *patroni) checkLogin(ctx context.Context) error {
 // PostgreSQL keeps running after its Patroni has died, even as the primary.
 func (p *patroni) confirmDown(ctx context.Context, why string) (*answers, error) {
 	if p.listens == "" {
-		return nil, fmt.Errorf("%s, and PostgreSQL may still be serving clients; %w", why,
-			advice.New("to let the driver find out, set datastore.options.postgresql"))
+		return nil, reason.Errorf("%s, and PostgreSQL may still be serving clients", why).
+			Advise("to let the driver find out, set datastore.options.postgresql")
 	}
 	conn, err := (&net.Dialer{}).DialContext(ctx, driver.Network(p.listens), p.listens)
 	switch {
@@ -265,7 +267,7 @@ func (a *api) survey(ctx context.Context, own *status, last settings) (*cluster,
 		err = a.get(ctx, a.own+"/config", &c.settings)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("its Patroni cannot read the cluster state from its DCS: %w", err)
+		return nil, reason.New(record.ReasonManagerLost, "its Patroni cannot read the cluster state from its DCS: %w", pg.Brief(err))
 	}
 	c.asked = time.Now()
 	driver.Each(c.Members, func(m *member) error {

@@ -9,7 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // status is a member's response to GET /patroni.
@@ -115,6 +117,26 @@ func (m *member) postgresql() string {
 	return net.JoinHostPort(m.Host, strconv.Itoa(m.Port))
 }
 
+var errVanished = errors.New("it has left the cluster")
+
+// faulty returns a member that does not do its job, in the state that its answer proves. See unreadable for mayServe.
+func (m *member) faulty(mayServe bool) reason.Member {
+	switch {
+	case m.err == nil && m.status.stateKey() == record.ReasonServerDown:
+		return reason.Down(m.Name)
+	case m.err == nil:
+		return reason.Unfit(m.Name)
+	}
+	named := pg.Failed(m.Name, m.err)
+	if errors.Is(m.err, errVanished) {
+		named = reason.Down(m.Name)
+	}
+	if named.State == record.MemberDown && mayServe {
+		return reason.Unfit(m.Name)
+	}
+	return named
+}
+
 // isSet reads a tag or a setting as Patroni does: it is on unless it is absent, false, 0 or empty.
 func isSet(value any) bool { return value != nil && value != false && value != 0.0 && value != "" }
 
@@ -185,7 +207,7 @@ func (c *cluster) link(own *status) error {
 		}
 	}
 	if c.self == nil {
-		return fmt.Errorf("its Patroni does not list this node as a cluster member; %w", advice.New("see restapi.connect_address"))
+		return reason.New(record.ReasonNotMember, "its Patroni does not list this node as a cluster member").Advise("see restapi.connect_address")
 	}
 	c.self.status = own
 	return nil
@@ -200,24 +222,41 @@ func (c *cluster) replicas() []*member {
 }
 
 // checkLeader returns an error unless the leader is reachable and runs as a primary.
-func (c *cluster) checkLeader() error {
+func (c *cluster) checkLeader() error { return c.checkLeaderWith(nil) }
+
+// checkLeaderWith is checkLeader with writeEvidence.Outages, which can prove that a silent leader is down.
+func (c *cluster) checkLeaderWith(outages map[string]string) error {
 	if c.leader == nil {
-		return errors.New("the cluster has no leader")
+		return reason.New(record.ReasonNoLeader, "the cluster has no leader")
 	}
-	switch err := c.leader.unreadable(); {
+	switch err := c.leader.unreadable(outages[c.leader.Name] == ""); {
 	case err != nil:
-		return fmt.Errorf("its leader %w", err)
-	case !c.leader.status.runs() || !c.leader.status.isPrimary():
-		return fmt.Errorf("its leader %s does not run as a primary", c.leader.Name)
+		return reason.New(record.ReasonPrimaryLost, "its leader %w", err)
+	case !c.leader.status.runs():
+		return reason.New(record.ReasonPrimaryLost, "its leader %s does not run as a primary", c.blame(c.leader))
+	case !c.leader.status.isPrimary():
+		return reason.New(record.ReasonRoleMoving, "its leader %s does not run as a primary", reason.Named(c.leader.Name))
 	}
 	return nil
+}
+
+// blame returns a member as the cause of a reason. This node's own member is merely named. A member to which the leader streams is not down.
+func (c *cluster) blame(m *member) reason.Member {
+	if m == c.self {
+		return reason.Named(m.Name)
+	}
+	return m.faulty(c.streamsTo(m))
+}
+
+func (c *cluster) streamsTo(m *member) bool {
+	return c.leader != nil && c.leader.status != nil && c.leader.status.streamTo(m.Name).Name != ""
 }
 
 // fromArchive reports whether m gets its WAL from the archive, because m or a member above it has the tag nostream. Old versions of
 // Patroni ignore that tag, so a member that streams from the leader does not count.
 func (c *cluster) fromArchive(m *member) bool {
 	for range c.Members { // the tags may form a cycle
-		if m == c.leader || c.leader != nil && c.leader.status != nil && c.leader.status.streamTo(m.Name).Name != "" {
+		if m == c.leader || c.streamsTo(m) {
 			return false
 		}
 		if isOn(m.Tags["nostream"]) {
@@ -248,11 +287,11 @@ func (c *cluster) progress(m *member) func(*status, int64) bool {
 // checkFollows returns an error unless m streams from the leader, or gets its WAL as its tags replicatefrom and nostream say. Call it only
 // after checkLeader() has returned nil.
 func (c *cluster) checkFollows(m *member) error {
-	switch err := m.unreadable(); {
+	switch err := m.unreadable(c.streamsTo(m)); {
 	case err != nil:
 		return err
 	case !m.status.runs() || m.status.isPrimary():
-		return fmt.Errorf("%s does not run as a replica", m.Name)
+		return reason.New(record.ReasonNotReplicating, "%s does not run as a replica", c.blame(m))
 	}
 	for _, from := range c.Members {
 		if (from == c.leader || from.Name == m.Tags["replicatefrom"]) && from.status != nil && from.status.streamTo(m.Name).Name != "" {
@@ -261,10 +300,10 @@ func (c *cluster) checkFollows(m *member) error {
 	}
 	switch {
 	case !isOn(m.Tags["nostream"]):
-		return fmt.Errorf("%s does not stream", m.Name)
+		return reason.New(record.ReasonNotReplicating, "%s does not stream", c.blame(m))
 	case m.status.Source != "in archive recovery":
-		return fmt.Errorf("%s has the tag nostream, but its replication_state is %.64q; %w", m.Name, m.status.Source,
-			advice.New("check that it has a restore_command"))
+		return reason.New(record.ReasonNotReplicating, "%s has the tag nostream, but its replication_state is %.64q", c.blame(m), m.status.Source).
+			Advise("check that it has a restore_command")
 	}
 	return nil
 }
@@ -273,26 +312,26 @@ func (c *cluster) checkFollows(m *member) error {
 // returned nil.
 func (c *cluster) checkEligible(m *member) error {
 	if m.priority() == 0 {
-		return fmt.Errorf("the tags of %s forbid its promotion", m.Name)
+		return reason.Errorf("the tags of %s forbid its promotion", reason.Named(m.Name))
 	}
 	if err := c.checkFollows(m); err != nil {
 		return err
 	}
 	switch to := c.leader.status.streamTo(m.Name); {
 	case to.Name == "": // a stopping primary waits only for its direct replicas to receive all WAL
-		return fmt.Errorf("%s does not stream directly from the leader", m.Name)
+		return reason.Errorf("%s does not stream directly from the leader", reason.Named(m.Name))
 	case c.settings.synchronous() && (!m.synchronous() || !to.confirmsCommits()):
-		return fmt.Errorf("%s is not a synchronous standby", m.Name)
+		return reason.Errorf("%s is not a synchronous standby", reason.Named(m.Name))
 	case m.status.Log.Paused:
-		return fmt.Errorf("%s has paused its replay", m.Name)
+		return reason.Errorf("%s has paused its replay", reason.Unfit(m.Name))
 	case m.status.NoWatchdog:
-		return fmt.Errorf("the watchdog of %s has failed", m.Name)
+		return reason.Errorf("the watchdog of %s has failed", reason.Unfit(m.Name))
 	}
 	return nil
 }
 
-var errPaused = fmt.Errorf("somebody has paused Patroni, so nothing would fail over; %w",
-	advice.New("run patronictl resume when that work is done"))
+var errPaused = reason.New(record.ReasonFailoverPaused, "somebody has paused Patroni, so nothing would fail over").
+	Advise("run patronictl resume when that work is done")
 
 // busy returns an error if a switchover would interfere with a pause or a scheduled switchover.
 func (c *cluster) busy() error {
@@ -300,7 +339,8 @@ func (c *cluster) busy() error {
 	case c.Pause:
 		return errPaused
 	case c.Scheduled != nil:
-		return fmt.Errorf("somebody has scheduled a switchover for %s, and a new switchover would cancel the scheduled one", c.Scheduled.At)
+		return reason.New(record.ReasonOtherWork, "somebody has scheduled a switchover for %s, and a new switchover would cancel the scheduled one",
+			c.Scheduled.At).On("scheduled switchover")
 	}
 	return nil
 }

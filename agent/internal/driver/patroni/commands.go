@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -62,7 +63,7 @@ func (p *patroni) CheckHandOver(ctx context.Context) error {
 }
 
 // checkWork returns an error if other work has begun since the last status check, or if a consumer has yet to show progress.
-func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.Obstacle) (err error) {
+func (p *patroni) checkWork(ctx context.Context, c *cluster, accepted []record.NodeReason) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	if c.self.status, err = p.api.ownStatus(ctx); err != nil {
@@ -87,7 +88,10 @@ func (p *patroni) requestSwitchover(ctx context.Context, notes driver.Notes, fro
 		request["candidate"] = to
 	}
 	err := p.api.post(asking, "/switchover", request)
-	failed := fmt.Errorf("switch over to %s: %w", cmp.Or(to, "a synchronous standby"), err)
+	failed := fmt.Errorf("switch over to a synchronous standby: %w", err)
+	if to != "" {
+		failed = reason.Errorf("switch over to %s: %w", reason.Named(to), err)
+	}
 	_, unreachable := errors.AsType[*net.OpError](err)
 	switch refused, answered := errors.AsType[*refusal](err); {
 	case unreachable && !connected.Load(), answered && refused.code >= http.StatusBadRequest && refused.code < http.StatusInternalServerError:
@@ -124,19 +128,29 @@ func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, succes
 	}
 	replicas := slices.DeleteFunc(c.byPriority(), func(m *member) bool { return wanted != "" && m.Name != wanted })
 	w := p.askWork(ctx, c, 0)
-	var reasons []string
+	var reasons []error
+	lacksSlot := false
 	for i, err := range driver.Each(replicas, func(m *member) error { return p.ready(ctx, c, m) }) {
 		switch lost := w.leftBehind(c, replicas[i]); {
 		case err != nil:
-			reasons = append(reasons, err.Error())
+			reasons = append(reasons, err)
 		case len(lost) > len(w.leastLoss(c)):
-			reasons = append(reasons, replicas[i].Name+" lacks the logical slot "+lost[0])
+			lacksSlot = true
+			reasons = append(reasons, reason.Errorf("%s lacks the logical slot %s", reason.Named(replicas[i].Name), lost[0]))
 		default:
 			successors = append(successors, replicas[i])
 		}
 	}
+	if len(replicas) == 0 {
+		reasons = []error{errors.New("there is no other")}
+	}
 	if len(successors) == 0 {
-		return nil, nil, fmt.Errorf("no member can take over now: %s", cmp.Or(strings.Join(reasons, ", "), "there is no other"))
+		key := record.ReasonNoCandidate
+		// Patroni could still fail over to a member that is not the wanted one, or that only lacks a slot.
+		if wanted != "" || lacksSlot {
+			key = record.ReasonHandOverRefused
+		}
+		return nil, nil, reason.New(key, "no member can take over now: %s", anyOf(reasons))
 	}
 	return c, successors, nil
 }
@@ -163,7 +177,7 @@ func (p *patroni) ready(ctx context.Context, c *cluster, m *member) error {
 	}
 	return driver.Await(ctx, timeout, func(ctx context.Context) error {
 		if now, err := p.api.status(ctx, m.URL); err != nil || !now.applied(c.leader.status.Log.Written) {
-			return fmt.Errorf("%s is behind", m.Name)
+			return reason.Errorf("%s is behind", reason.Unfit(m.Name))
 		}
 		return nil
 	})

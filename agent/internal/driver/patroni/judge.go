@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -27,9 +28,11 @@ type answers struct {
 	// These fields are set only while PostgreSQL is running. A leader that has stopped also sets Cluster.
 	Cluster      *cluster   `json:",omitempty"`
 	ClusterError string     `json:",omitempty"` // why Cluster is nil
+	ClusterFault pg.Fault   `json:",omitzero"`  // the other parts of ClusterError
 	Citus        bool       `json:",omitempty"`
 	Lag          *agent.Lag `json:",omitempty"` // the lag of this replica; nil if unknown
 	Behind       string     `json:",omitempty"` // describes this replica's lag; empty if the lag is within max_lag
+	BehindFault  pg.Fault   `json:",omitzero"`  // the other parts of Behind
 	// Edited names the parameters that need a restart, and whose change Patroni may not have processed yet.
 	Edited []string `json:",omitempty"`
 	// OthersBehind names the other members that exceed max_lag. A primary checks only its possible successors, and a replica checks
@@ -42,14 +45,17 @@ type answers struct {
 	Limits, LeaderLimits map[string]int64 `json:",omitempty"`
 }
 
+func (a *answers) pause() pg.Pause { return pg.Pause{Own: a.Limits, Primary: a.LeaderLimits} }
+
 // judge turns the answers of a status check into facts. It sends no requests.
 func judge(a *answers) driver.Facts {
 	f := judgeMember(a)
 	if a.mayResume() {
-		f.NeedsOperator(driver.Unsafe, "Patroni is paused, so nothing would fail over", "When the work that needed the pause is done, run patronictl resume.")
+		f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonFailoverPaused, "Patroni is paused, so nothing would fail over").
+			Advise("When the work that needed the pause is done, run patronictl resume."))
 	}
 	switch {
-	case a.Own == nil || f.Cause(driver.Unsupported) != "":
+	case a.Own == nil || f.Has(driver.Unsupported):
 	case a.Cluster != nil && a.Own.runs():
 		a.Cluster.checkValues(&f)
 	default:
@@ -72,10 +78,10 @@ func judgeMember(a *answers) (f driver.Facts) {
 	own, c := a.Own, a.Cluster
 	switch {
 	case a.Down != "":
-		f.Degrade(wire.StatusUnavailable, "%s, and nothing listens at %s", a.Down, a.Listens)
+		f.Degrade(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "%s, and nothing listens at %s", a.Down, a.Listens))
 		return f
 	case !own.supported():
-		return driver.NotSupported("this is Patroni %s, and the driver supports only versions 3 and 4", own.Patroni.Version)
+		return driver.NotSupported(reason.New(record.ReasonUnsupported, "this is Patroni %s, and the driver supports only versions 3 and 4", own.Patroni.Version))
 	case !own.runs():
 		return judgeNotRunning(own)
 	}
@@ -83,14 +89,15 @@ func judgeMember(a *answers) (f driver.Facts) {
 	f.Listens, f.Side = a.Listens, a.side()
 	own.reportBackups(&f, "")
 	if c == nil {
-		f.Degrade(wire.StatusUnhealthy, "%s", a.ClusterError)
-		f.Mark(driver.Unsafe, "the status of the other members is unknown")
+		why := a.ClusterFault.Or(record.ReasonManagerLost).Reason(a.ClusterError)
+		f.Degrade(wire.StatusUnhealthy, why)
+		f.Mark(driver.Unsafe, pg.Consequence(why, "the status of the other members is unknown"))
 		return f
 	}
 	f.StoreID, f.Attributes["failover_priority"] = c.self.Name, c.self.priority()
 	if len(a.Edited) > 0 {
 		f.NeedsRestart = cmp.Or(f.NeedsRestart, "these settings wait for a restart: "+strings.Join(a.Edited, ", "))
-		f.Mark(driver.Unsafe, unprocessed)
+		f.Mark(driver.Unsafe, reason.New(record.ReasonSettingInTheWay, unprocessed).On("latest change"))
 	}
 	a.Work.report(c, &f)
 	a.Work.addCaveats(c, &f)
@@ -100,16 +107,17 @@ func judgeMember(a *answers) (f driver.Facts) {
 	}
 	switch {
 	case c.settings.standby():
-		f.Mark(driver.Unsupported, "this is a standby cluster, and the driver supports only clusters that have a primary")
+		f.Mark(driver.Unsupported, reason.New(record.ReasonUnsupported, "this is a standby cluster, and the driver supports only clusters that have a primary").
+			On("standby_cluster"))
 	case a.Citus:
-		f.Mark(driver.Unsupported, "the server has loaded Citus, and the driver does not support Citus groups")
+		f.Mark(driver.Unsupported, reason.New(record.ReasonUnsupported, "the server has loaded Citus, and the driver does not support Citus groups").On("citus"))
 	case own.isPrimary():
 		judgePrimary(a, &f)
 		c.barSuccessors(&f.Switchover)
 	default:
 		judgeReplica(a, &f)
 		if own.Log.Paused {
-			pg.ExplainPause(&f, a.Limits, a.LeaderLimits)
+			a.pause().Explain(&f, a.Behind)
 		}
 	}
 	return f
@@ -153,64 +161,85 @@ func (a *answers) side() *record.Side {
 func judgeNotRunning(own *status) (f driver.Facts) {
 	f.StartFailed = strings.Contains(own.State, "start failed") // includes "restart failed"
 	if slices.Contains(joiningStates, own.State) {
-		f.Degrade(wire.StatusJoining, "Patroni reports PostgreSQL as %s", own.State)
-		f.Mark(driver.Unsafe, "it is starting or copying its data")
+		f.Degrade(wire.StatusJoining, reason.New(own.stateKey(), "Patroni reports PostgreSQL as %s", own.State))
+		f.Mark(driver.Unsafe, reason.New(own.stateKey(), "it is starting or copying its data"))
 	} else {
-		f.Degrade(wire.StatusUnavailable, "Patroni reports PostgreSQL as %s", own.State)
+		f.Degrade(wire.StatusUnavailable, reason.New(own.stateKey(), "Patroni reports PostgreSQL as %s", own.State))
 	}
 	if own.Pause {
-		f.Mark(driver.Unsafe, "%s", errPaused)
+		f.Mark(driver.Unsafe, errPaused)
 	}
 	return f
 }
 
 // whyNoneReady describes why each replica is not ready. A replica is ready if it passes check() and is not in the "behind" list. The
-// result is "" if at least one replica is ready, or if there are no replicas.
-func whyNoneReady(replicas []*member, check func(*member) error, behind []string) string {
-	var reasons []string
+// result is empty if at least one replica is ready, or if there are no replicas. It lacks one member if repairing a replica would help.
+func whyNoneReady(replicas []*member, check func(*member) error, behind []string) *reason.Reason {
+	var reasons []error
 	for _, m := range replicas {
 		switch err := check(m); {
 		case err != nil:
-			reasons = append(reasons, err.Error())
+			reasons = append(reasons, err)
 		case slices.Contains(behind, m.Name):
-			reasons = append(reasons, m.Name+" is behind")
+			reasons = append(reasons, reason.Errorf("%s is behind", reason.Unfit(m.Name)))
 		default:
-			return ""
+			return nil
 		}
 	}
-	return strings.Join(reasons, ", ")
+	return anyOf(reasons)
+}
+
+// anyOf joins the reasons against several members, of which one would be enough.
+func anyOf(reasons []error) *reason.Reason {
+	why := reason.Join(reasons, ", ")
+	if slices.ContainsFunc(why.Value().Members, func(m record.NamedMember) bool { return m.State != "" }) {
+		return why.Lacking(1)
+	}
+	return why
 }
 
 // judgePrimary judges the health of a primary, and whether another member can take over.
 func judgePrimary(a *answers, f *driver.Facts) {
 	c, others := a.Cluster, a.Cluster.others()
 	if c.leader != c.self {
-		f.Degrade(wire.StatusUnhealthy, "it is a primary without the leader lock")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonRoleConflict, "it is a primary without the leader lock"))
 		if !c.Pause || c.leader == nil {
-			f.Mark(driver.Unsafe, "Patroni is about to demote it")
+			f.Mark(driver.Unsafe, reason.New(record.ReasonRoleConflict, "Patroni is about to demote it"))
 			return
 		}
 		// A paused Patroni leaves a second primary alone, so a person has to stop it. It has no lock to hand over.
 		f.HandOverMode = driver.Alone
-		if err := c.checkLeader(); err != nil {
-			f.Mark(driver.Unsafe, "%s", err)
+		if err := c.checkLeaderWith(a.Signs.Outages); err != nil {
+			f.Mark(driver.Unsafe, reason.Of(err))
 		}
 		return
 	}
 	if c.lacksStandby() {
-		f.Degrade(wire.StatusUnhealthy, "commits are blocked: synchronous_mode_strict is on, and there is no synchronous standby")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonTooFewReplicas,
+			"commits are blocked: synchronous_mode_strict is on, and there is no synchronous standby").
+			Lacking(1))
 	}
 	if err := c.busy(); err != nil {
-		f.Mark(driver.Unsafe, "%s", err)
+		f.Mark(driver.Unsafe, reason.Of(err))
+	}
+	var tagged []string
+	for _, m := range others {
+		if !c.maySucceed(m) {
+			tagged = append(tagged, m.Name)
+		}
 	}
 	switch successors := c.successors(others); {
 	case len(others) == 0:
 		f.HandOverMode = driver.Alone
 	case len(successors) == 0:
 		f.HandOverMode = driver.CannotHandOver
+		f.Mark(driver.NoSuccessor, reason.New(record.ReasonNoCandidate, "tags rule out the promotion of %s", reason.List(reason.Named, tagged)))
 	default:
-		if why := whyNoneReady(successors, c.checkEligible, a.OthersBehind); why != "" {
-			f.Mark(driver.Unsafe, "no member can take over now: %s", why)
+		if why := whyNoneReady(successors, c.checkEligible, a.OthersBehind); !why.Empty() {
+			for _, name := range tagged {
+				why = why.About(reason.Named(name))
+			}
+			f.Mark(driver.Unsafe, reason.New(record.ReasonNoCandidate, "no member can take over now: %s", why))
 		}
 	}
 }
@@ -261,44 +290,47 @@ func (c *cluster) fallbacks() []*member {
 func judgeReplica(a *answers, f *driver.Facts) {
 	c := a.Cluster
 	if c.Pause {
-		f.Mark(driver.Unsafe, "%s", errPaused)
+		f.Mark(driver.Unsafe, errPaused)
 	}
 	if a.Work.Delay != "" && !c.fromArchive(c.self) {
 		pg.AddDelayRisk(f, a.Work.Delay)
 	}
 	if c.self.status.Log.Paused {
-		f.Mark(driver.Unsafe, "WAL replay is paused on this replica, and a restart would resume it")
+		f.Mark(driver.Unsafe, a.pause().Objection())
 	}
-	if err := c.checkLeader(); err != nil {
-		f.Degrade(wire.StatusUnhealthy, "%s", err)
-		f.Mark(driver.Unsafe, "the cluster has no working leader, so this member may have writes that no other member has")
+	if err := c.checkLeaderWith(a.Signs.Outages); err != nil {
+		f.Degrade(wire.StatusUnhealthy, reason.Of(err))
+		f.Mark(driver.Unsafe, pg.Consequence(err, "the cluster has no working leader, so this member may have writes that no other member has"))
 		return
 	}
 	toSelf := c.leader.status.streamTo(c.self.Name)
 	f.Attributes["leader"], f.Attributes["sync"] = c.leader.Name, toSelf.confirmsCommits()
 	f.Shards[0].Lag = a.Lag
 	if err := c.checkFollows(c.self); err != nil {
-		f.Degrade(wire.StatusUnhealthy, "%s", err)
+		f.Degrade(wire.StatusUnhealthy, reason.Of(err))
+	} else if a.Behind != "" && c.self.status.Log.Paused {
+		f.Status = wire.StatusUnhealthy // pg.Pause.Explain adds the reason
 	} else if a.Behind != "" {
-		f.Degrade(wire.StatusUnhealthy, "%s", a.Behind)
+		f.Degrade(wire.StatusUnhealthy, a.BehindFault.Or(record.ReasonLag).Reason(a.Behind))
 	}
 
 	if syncCandidates, needed := c.syncCandidates(); needed && len(syncCandidates) == 0 {
-		f.Mark(driver.Downtime, "commits block while this standby is down, because synchronous_mode_strict is on and no other member can be synchronous")
-	} else if why := whyNoneReady(syncCandidates, c.checkFollows, a.StandInsBehind); why != "" {
-		f.Mark(driver.Unsafe, "commits would block without this standby: %s", why)
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare,
+			"commits block while this standby is down, because synchronous_mode_strict is on and no other member can be synchronous"))
+	} else if why := whyNoneReady(syncCandidates, c.checkFollows, a.StandInsBehind); !why.Empty() {
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNeededForWrites, "commits would block without this standby: %s", why))
 		return
 	}
 	if f.Status != wire.StatusHealthy {
 		return
 	}
-	if why := whyNoneReady(c.fallbacks(), c.checkFollows, a.OthersBehind); why != "" {
-		f.Mark(driver.Unsafe, "no other replica is ready to cover for this replica: %s", why)
+	if why := whyNoneReady(c.fallbacks(), c.checkFollows, a.OthersBehind); !why.Empty() {
 		if slices.ContainsFunc(c.successors(c.replicas()), func(m *member) bool {
 			return slices.Contains(a.OthersBehind, m.Name) && m.status.Log.Received > m.status.Log.Replayed
 		}) {
-			f.Mark(driver.Unsafe, "if a member is delayed on purpose, give it the tag nofailover")
+			why = why.Advise("if a member is delayed on purpose, give it the tag nofailover")
 		}
+		f.Mark(driver.Unsafe, reason.New(record.ReasonLastCopy, "no other replica is ready to cover for this replica: %s", why))
 	}
 }
 
@@ -315,7 +347,7 @@ func (c *cluster) needsSwitchover() (bool, error) {
 		return false, err
 	}
 	if c.leader != c.self {
-		return false, errors.New("it is a primary without the leader lock")
+		return false, reason.New(record.ReasonRoleConflict, "it is a primary without the leader lock")
 	}
 	return true, nil
 }

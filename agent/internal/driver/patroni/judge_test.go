@@ -3,8 +3,11 @@ package patroni
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -56,6 +59,9 @@ func load(t *testing.T, name string, change func(*recording)) *answers {
 		for _, m := range c.Members {
 			if m.status = r.Statuses[m.Name]; m.status == nil {
 				m.err = errors.New(r.Errors[m.Name])
+				if before, refused := strings.CutSuffix(r.Errors[m.Name], syscall.ECONNREFUSED.Error()); refused {
+					m.err = fmt.Errorf("%s%w", before, syscall.ECONNREFUSED)
+				}
 			}
 		}
 		if err := c.link(r.Own); err != nil {

@@ -43,7 +43,7 @@ type patroni struct {
 	// justEdited is true if the last status check found a change of /config that Patroni may not have processed.
 	justEdited atomic.Bool
 	pid        atomic.Int64           // see postmaster()
-	reported   atomic.Value           // the []record.Obstacle of the last status check
+	reported   atomic.Value           // the []record.NodeReason of the last status check
 	sqlAddress atomic.Pointer[string] // a copy of listens; nil until it is known
 	watch      workWatch
 
@@ -89,8 +89,8 @@ func (p *patroni) Close() {
 // postmaster returns the PID that a status check has last found for PostgreSQL, or 0.
 func (p *patroni) postmaster() int { return int(p.pid.Load()) }
 
-func (p *patroni) reportedWork() []record.Obstacle {
-	work, _ := p.reported.Load().([]record.Obstacle)
+func (p *patroni) reportedWork() []record.NodeReason {
+	work, _ := p.reported.Load().([]record.NodeReason)
 	return work
 }
 
@@ -103,7 +103,7 @@ func (p *patroni) Status(ctx context.Context) (driver.Facts, error) {
 	f := judge(a)
 	judgeWrites(a, &f)
 	if a.ClusterError == "" { // an unreadable DCS is not part of a healthy switchover, and the alarm has to name it
-		p.writes.dropAdviceIfBrief(f.Writes, p.handsOver(), time.Now())
+		p.writes.dropAdviceIfBrief(&f, p.handsOver(), time.Now())
 	}
 	p.reported.Store(f.OtherWork())
 	if p.listens != "" {

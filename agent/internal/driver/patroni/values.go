@@ -7,6 +7,8 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // These are the values of Patroni 3.0 to 4.1.
@@ -22,6 +24,21 @@ var (
 
 // isOn parses a boolean setting. Patroni accepts the same spellings as postgresql.conf.
 func isOn(value any) bool { return slices.Contains(onValues, strings.ToLower(fmt.Sprint(value))) }
+
+// stateKey returns the key for the state of a server that does not run.
+func (s *status) stateKey() record.ReasonKey {
+	switch {
+	case s.State == "creating replica":
+		return record.ReasonSyncing
+	case slices.Contains(joiningStates, s.State):
+		return record.ReasonStarting
+	case s.State == "stopping", s.State == "restarting":
+		return record.ReasonStopping
+	case s.State == "running", s.State == stateUnknown, s.State == "stop failed":
+		return record.ReasonNoAnswer
+	}
+	return record.ReasonServerDown
+}
 
 // checkValues reports the values of a status that the driver does not know.
 func (s *status) checkValues(f *driver.Facts) {
@@ -63,13 +80,14 @@ func (c *cluster) checkValues(f *driver.Facts) {
 	}
 }
 
-// unreadable returns an error if the member has not answered, or has answered with a value that the driver does not know.
-func (m *member) unreadable() error {
+// unreadable returns an error if the member has not answered, or has answered with a value that the driver does not know. PostgreSQL can
+// outlive its Patroni, so a member that may still serve does not count as down.
+func (m *member) unreadable(mayServe bool) error {
 	if m.err != nil {
-		return fmt.Errorf("%s cannot be queried: %w", m.Name, m.err)
+		return reason.Errorf("%s cannot be queried: %w", m.faulty(mayServe), pg.Brief(m.err))
 	}
 	if err := driver.UnknownIn(m.checkValues); err != nil {
-		return fmt.Errorf("%s cannot be judged: %w", m.Name, err)
+		return reason.Errorf("%s cannot be judged: %w", reason.Unfit(m.Name), err)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -152,7 +153,7 @@ func (s *status) reportBackups(f *driver.Facts, name string) {
 }
 
 // refuseNew returns an error if there is work of a kind that is not among the accepted work.
-func (w work) refuseNew(c *cluster, accepted []record.Obstacle) error {
+func (w work) refuseNew(c *cluster, accepted []record.NodeReason) error {
 	if w.Stale {
 		return errors.New("PostgreSQL has not answered the query for backups and consumers")
 	}
@@ -160,8 +161,8 @@ func (w work) refuseNew(c *cluster, accepted []record.Obstacle) error {
 	c.self.status.reportBackups(&f, "")
 	w.report(c, &f)
 	for _, found := range f.OtherWork() {
-		if !slices.ContainsFunc(accepted, func(old record.Obstacle) bool { return old.Work == found.Work }) {
-			return errors.New(found.Cause)
+		if !slices.ContainsFunc(accepted, func(old record.NodeReason) bool { return old.Work == found.Work }) {
+			return pg.Consequence(reason.Wrap(found), found.Cause)
 		}
 	}
 	return nil
@@ -181,7 +182,7 @@ func (w work) addCaveats(c *cluster, f *driver.Facts) {
 			"and the agent can check for that only with a working login in datastore.sql", machine.Some(externalClients)))
 	}
 	if len(risks) > 0 {
-		f.Mark(record.ObstacleRisk, "%s", strings.Join(risks, "; "))
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMissingRight, "%s", strings.Join(risks, "; ")).On("datastore.sql"))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -50,8 +51,8 @@ func (c *cluster) silentPrimaries() []*member {
 	})
 }
 
-// suspectStandbys names the synchronous standbys that may not be confirming commits. The leader must be serving.
-func (a *answers) suspectStandbys() (names []string) {
+// suspectStandbys returns the synchronous standbys that may not be confirming commits. The leader must be serving.
+func (a *answers) suspectStandbys() (suspects []*member) {
 	c := a.Cluster
 	for _, m := range slices.Concat(c.Members, c.vanished) {
 		to := c.leader.status.streamTo(m.Name)
@@ -70,10 +71,10 @@ func (a *answers) suspectStandbys() (names []string) {
 			doubtful = m.status.Log.Received < c.leader.status.Log.Written
 		}
 		if doubtful {
-			names = append(names, m.Name)
+			suspects = append(suspects, m)
 		}
 	}
-	return names
+	return suspects
 }
 
 // askWriteEvidence completes the answers of a status check.
@@ -125,10 +126,11 @@ func judgeWrites(a *answers, f *driver.Facts) {
 	case c != nil && c.leader != nil && c.leader.status.servesAsPrimary():
 		judgeCommits(a, f)
 	case evidence.Shutdown.WaitsFor != "":
-		f.WritesDown(evidence.Shutdown.Cause(), evidence.Shutdown.Advice)
+		f.WritesDown(reason.New(record.ReasonStopping, "%s", evidence.Shutdown.Cause()).Advise("%s", evidence.Shutdown.Advice))
 	case c == nil:
 		if evidence.Led && !a.Own.servesAsPrimary() {
-			f.WritesDown("The leader no longer runs as a primary, and its Patroni cannot read the DCS.", "Repair the DCS, such as etcd. Patroni then elects a leader.")
+			f.WritesDown(reason.New(record.ReasonManagerLost, "The leader no longer runs as a primary, and its Patroni cannot read the DCS.").
+				Advise("Repair the DCS, such as etcd. Patroni then elects a leader."))
 		}
 	case slices.ContainsFunc(c.Members, func(m *member) bool { return m.status.servesAsPrimary() }): // a primary without the lock
 	case slices.ContainsFunc(c.silentPrimaries(), mayServe):
@@ -137,25 +139,34 @@ func judgeWrites(a *answers, f *driver.Facts) {
 		}
 	case c.leader == nil && c.Pause: // the primary may run without its Patroni, and so be unlisted
 	case c.leader == nil:
-		f.WritesDown("The cluster has no leader.", readLog)
+		f.WritesDown(reason.New(record.ReasonNoLeader, "The cluster has no leader.").Advise(readLog))
 	case c.leader.silent():
-		f.WritesDown(fmt.Sprintf("PostgreSQL on the leader %s %s.", c.leader.Name, evidence.Outages[c.leader.Name]), readLog)
+		f.WritesDown(reason.New(record.ReasonPrimaryLost, "PostgreSQL on the leader %s %s.", c.blame(c.leader), evidence.Outages[c.leader.Name]).Advise(readLog))
 	case c.leader.status.runs():
-		f.WritesDown(fmt.Sprintf("The leader %s has not been promoted yet.", c.leader.Name), "Read the logs of Patroni and PostgreSQL on that member.")
+		f.WritesDown(reason.New(record.ReasonRoleMoving, "The leader %s has not been promoted yet.", reason.Named(c.leader.Name)).
+			Advise("Read the logs of Patroni and PostgreSQL on that member."))
 	default:
-		f.WritesDown(fmt.Sprintf("Patroni reports PostgreSQL on the leader %s as %s.", c.leader.Name, c.leader.status.State), readLog)
+		key := record.ReasonPrimaryLost
+		if c.leader == c.self {
+			key = a.Own.stateKey()
+		}
+		f.WritesDown(reason.New(key, "Patroni reports PostgreSQL on the leader %s as %s.", c.blame(c.leader), c.leader.status.State).Advise(readLog))
 	}
 }
 
 // judgeCommits reports whether a serving leader can finish its commits.
 func judgeCommits(a *answers, f *driver.Facts) {
 	c, doubtful, hang := a.Cluster, a.suspectStandbys(), a.Signs.CommitsHang
+	var standbys []error
+	for _, m := range doubtful {
+		standbys = append(standbys, reason.Errorf("%s", c.blame(m)))
+	}
 	switch {
 	case c.lacksStandby() && pg.WaitsForStandbys(fmt.Sprint(c.settings.PostgreSQL.Parameters["synchronous_commit"])):
-		pg.CommitsWait(f, "synchronous_mode_strict", doubtful)
+		f.WritesDown(pg.CommitsWait("synchronous_mode_strict", reason.Join(standbys, ", ")).Lacking(1))
 	case hang != nil && *hang:
-		pg.CommitsWait(f, "synchronous_mode", doubtful)
-	case slices.ContainsFunc(doubtful, func(name string) bool { return a.Signs.Outages[name] != "" }):
+		f.WritesDown(pg.CommitsWait("synchronous_mode", reason.Join(standbys, ", ")))
+	case slices.ContainsFunc(doubtful, func(m *member) bool { return a.Signs.Outages[m.Name] != "" }):
 		// No commit hangs just now, but the clients may only have given up.
 	case hang != nil || len(doubtful) == 0:
 		f.WritesUp()
@@ -169,19 +180,20 @@ func (c *cluster) lacksStandby() bool {
 
 // dropAdviceIfBrief removes the advice from a write outage that is as short as that of a healthy switchover. Only the old leader knows
 // that the outage belongs to a hand-over.
-func (m *writesMemory) dropAdviceIfBrief(report *record.WritesReport, handsOver bool, now time.Time) {
+func (m *writesMemory) dropAdviceIfBrief(f *driver.Facts, handsOver bool, now time.Time) {
 	const usualPause = 8 * time.Second
-	if report.Is(record.WritesUp) {
+	if f.Writes.Is(record.WritesUp) {
 		m.downSince = time.Time{}
 	}
-	if !report.Is(record.WritesDown) {
+	if !f.Writes.Is(record.WritesDown) {
 		return
 	}
 	m.downSince = cmp.Or(m.downSince, now)
 	if now.Sub(m.downSince) < usualPause {
-		report.Advice = ""
+		f.NoWrites.Advice = ""
 		if handsOver {
-			report.Cause = "Writes are paused for a hand-over."
+			f.NoWrites = record.NodeReason{Kind: record.ReasonNoWrites, Key: record.ReasonWritesPaused, Cause: "Writes are paused for a hand-over."}
 		}
+		f.Writes.Cause, f.Writes.Advice = f.NoWrites.Cause, ""
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func all(changes ...func(*recording)) func(*recording) {
@@ -57,9 +59,10 @@ func TestOnlyALongPauseGetsAdvice(t *testing.T) {
 	var seen writesMemory
 	for i, want := range []string{"hand-over.|.", "hand-over.|.", "cause|advice."} {
 		var f driver.Facts
-		f.WritesDown("cause", "advice")
-		seen.dropAdviceIfBrief(f.Writes, true, time.Unix(int64(5*i), 0))
+		f.WritesDown(reason.New(record.ReasonNoLeader, "cause").Advise("advice"))
+		seen.dropAdviceIfBrief(&f, true, time.Unix(int64(5*i), 0))
 		recorded.Text(t, "the report", f.Writes.Cause+"|"+f.Writes.Advice+".", want)
+		recorded.Text(t, "the reason", f.NoWrites.Cause+"|"+f.NoWrites.Advice+".", want)
 	}
 }
 
@@ -79,9 +82,9 @@ func TestWorkAndSlotsAreFactsOfTheirOwn(t *testing.T) {
 		want            string
 	}{
 		{"nothing", "leader", nil, none},
-		{"a backup of the leader", "leader", startBackup, "[{work…from it… backup []}] []"},
-		{"a backup of the replica", "replica", startBackup, "[{work…from it… backup []}] []"},
-		{"a backup of a successor", "leader", func(r *recording) { r.Statuses["pg-2"].Streams = []stream{{State: "backup"}} }, "[{work…from pg-2… backup []}"},
+		{"a backup of the leader", "leader", startBackup, "[{work…from it… backup}] []"},
+		{"a backup of the replica", "replica", startBackup, "[{work…from it… backup}] []"},
+		{"a backup of a successor", "leader", func(r *recording) { r.Statuses["pg-2"].Streams = []stream{{State: "backup"}} }, "[{work…from pg-2… backup}"},
 		{"a slot", "leader", slot, "[{lost_slot…cdc"},
 		{"a slot without a hand-over", "leader", all(slot, tagged("nofailover", true, "pg-2", "pg-3")), none},
 		{"a permanent slot", "leader", all(slot, permanent), none},
@@ -94,7 +97,7 @@ func TestWorkAndSlotsAreFactsOfTheirOwn(t *testing.T) {
 		{"a refused login", "leader", func(r *recording) { r.Work.Refused = "28P01" }, "[{risk…28P01"},
 	} {
 		f := judge(load(t, row.recording, row.change))
-		recorded.Text(t, row.name, fmt.Sprint(f.OtherWork(), f.Caveats()), row.want)
+		recorded.Text(t, row.name, fmt.Sprint(described(f.OtherWork()), described(f.Caveats())), row.want)
 		recorded.Text(t, row.name, f.UnsafeToStop(), "")
 	}
 }
@@ -104,4 +107,12 @@ func TestTheLastCheckAcceptsOverriddenWork(t *testing.T) {
 	recorded.Error(t, a.Work.refuseNew(a.Cluster, nil), "base backup")
 	recorded.Error(t, a.Work.refuseNew(a.Cluster, judge(a).OtherWork()), "")
 	recorded.Error(t, work{Stale: true}.refuseNew(a.Cluster, judge(a).OtherWork()), "has not answered")
+}
+
+// described shows each obstacle as "{KIND CAUSE WORK}".
+func described(obstacles []record.NodeReason) (all []string) {
+	for _, o := range obstacles {
+		all = append(all, fmt.Sprintf("{%s %s %s}", o.Obstacle, o.Cause, o.Work))
+	}
+	return all
 }

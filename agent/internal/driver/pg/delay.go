@@ -7,13 +7,14 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // AddDelayRisk warns of the restart of a delayed standby, which connects only after it has replayed the WAL on its disk.
 func AddDelayRisk(f *driver.Facts, delay string) {
-	f.Mark(record.ObstacleRisk, "after a restart, this delayed standby receives no WAL until its delay of %s has passed; "+
-		"meanwhile it has no copy of new writes, and a slot, wal_keep_size or an archive must keep the WAL for it", delay)
+	f.Mark(record.ObstacleRisk, reason.New(record.ReasonMayNotCatchUp, "after a restart, this delayed standby receives no WAL until its delay of %s has passed; "+
+		"meanwhile it has no copy of new writes, and a slot, wal_keep_size or an archive must keep the WAL for it", delay).On("recovery_min_apply_delay"))
 }
 
 var delayLine = regexp.MustCompile(`(?m)^recovery_min_apply_delay = '([\d.]*[1-9][\d.]*) *(ms|s|min|h|d)?'`)

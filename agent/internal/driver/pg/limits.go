@@ -7,8 +7,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -78,25 +80,65 @@ func AwaitReplay(ctx context.Context, replayed func(context.Context) bool) error
 		if replayed(ctx) {
 			return nil
 		}
-		return fmt.Errorf("the standby cannot start with a lower limit until it replays the WAL in which the primary lowered that limit; %w",
-			advice.New("retry when it has caught up"))
+		return reason.Errorf("the standby cannot start with a lower limit until it replays the WAL in which the primary lowered that limit").
+			Advise("retry when it has caught up")
 	})
 }
 
-// ExplainPause adds the cause of a paused replay to a standby's facts. PostgreSQL itself pauses the replay if a limit is lower than
-// the primary's. The maps lack the limits that are unknown.
-func ExplainPause(f *driver.Facts, own, primary map[string]int64) {
-	why := "its replay is paused"
+// Pause describes the paused replay of a standby. PostgreSQL itself pauses the replay if a limit is lower than the primary's. All reasons
+// of one pause have the same key and subject.
+type Pause struct {
+	Own, Primary map[string]int64 // the limits; a limit is absent if it is unknown
+}
+
+// TooLow returns the name of a limit that is lower than the primary's, or "".
+func (p Pause) TooLow() string {
 	for _, name := range LimitNames {
-		if has, known := own[name]; known && has < primary[name] {
-			why = fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d): raise the setting, and restart this standby by hand", name, has, primary[name])
-			f.Mark(driver.Unsafe, "%s", why)
-			f.NeedsOperator(driver.Unsafe, fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d)", name, has, primary[name]),
-				fmt.Sprintf("Set %s to %d on this standby, and restart it by hand.", name, primary[name]))
-			break
+		if has, known := p.Own[name]; known && has < p.Primary[name] {
+			return name
 		}
 	}
-	if f.Reason != "" {
-		f.Degrade(f.Status, "%s", why)
+	return ""
+}
+
+func (p Pause) reason(cause string) *reason.Reason {
+	why := reason.New(record.ReasonReplayPaused, "%s", cause)
+	if name := p.TooLow(); name != "" {
+		return why.On(name)
 	}
+	return why
+}
+
+// Objection returns why the standby must not restart.
+func (p Pause) Objection() *reason.Reason {
+	return p.reason("WAL replay is paused on this replica, and a restart would resume it")
+}
+
+// Explain adds the cause of the pause to a standby's facts, after all other work has been added. The argument "behind" describes a lag
+// that exceeds max_lag, and may be empty. That lag is a symptom of the pause, so the caller does not report it.
+//
+// Resuming shuts the standby down if a limit is too low. A backup job may pause the replay for its dump, and resumes it afterwards.
+func (p Pause) Explain(f *driver.Facts, behind string) {
+	const resume = "when nobody needs the standby's present data any more, run SELECT pg_wal_replay_resume() on it"
+	cause, advice := "its replay is paused", resume
+	switch name := p.TooLow(); {
+	case name != "":
+		cause = fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d)", name, p.Own[name], p.Primary[name])
+		advice = "raise the setting, and restart this standby by hand"
+		f.Mark(driver.Unsafe, p.reason(cause).Advise("%s", advice))
+		f.NeedsOperator(driver.Unsafe, p.reason(cause).Advise("Set %s to %d on this standby, and restart it by hand.", name, p.Primary[name]))
+	case len(f.OtherWork()) > 0:
+		advice = "wait for the other work on this standby, because a backup job may have paused the replay"
+	case slices.ContainsFunc(LimitNames, p.unknown):
+		advice = "if its log reports insufficient parameter settings, raise them and restart it; otherwise, " + resume
+	}
+	if behind != "" || f.Status != wire.StatusHealthy {
+		f.Degrade(wire.StatusUnhealthy, p.reason(agent.JoinReasons(behind, cause)).Advise("%s", advice))
+	}
+}
+
+func (p Pause) unknown(limit string) bool {
+	_, own := p.Own[limit]
+	_, primary := p.Primary[limit]
+	return !own || !primary
 }

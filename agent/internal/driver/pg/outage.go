@@ -11,6 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Ping returns nil if the server at an address would check a login now. Like pg_isready, it sends no password.
@@ -62,11 +64,9 @@ func WaitsForStandbys(value string) bool {
 	return value != "local" && value != "off" && value != "false"
 }
 
-// CommitsWait reports that writes are down for lack of a synchronous standby. The setting is what demands such a standby.
-func CommitsWait(f *driver.Facts, setting string, standbys []string) {
-	cause := "Commits wait for a synchronous standby"
-	if len(standbys) > 0 {
-		cause += ": " + strings.Join(standbys, ", ")
-	}
-	f.WritesDown(cause+".", "Start or repair a standby. You can also relax "+setting+", but a failover can then lose acknowledged writes.")
+// CommitsWait returns why writes are down for lack of a synchronous standby. The setting is what demands such a standby. The list of
+// standbys may be empty.
+func CommitsWait(setting string, standbys *reason.Reason) *reason.Reason {
+	return reason.New(record.ReasonTooFewReplicas, "%w.", reason.Join([]error{reason.Text("Commits wait for a synchronous standby"), standbys}, ": ")).
+		Advise("Start or repair a standby. You can also relax %s, but a failover can then lose acknowledged writes.", setting)
 }

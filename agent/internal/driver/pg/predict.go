@@ -21,6 +21,7 @@ type Prediction struct {
 	manager Manager
 	next    values          // the values after a restart; lacks those that are in doubt
 	lines   map[string]line // the line that decides each setting
+	doubts  []string        // the parts of NotChecked
 }
 
 // Manager describes a program that writes postgresql.conf and the command line anew at each start, as Patroni does. The zero value
@@ -42,7 +43,8 @@ func FileHarms() []record.HarmKind {
 
 // AddNotChecked adds a reason why the prediction is incomplete, unless the report has that reason already.
 func (p *Prediction) AddNotChecked(reason string) {
-	if !strings.Contains(p.NotChecked, reason) {
+	if !slices.Contains(p.doubts, reason) {
+		p.doubts = append(p.doubts, reason)
 		p.NotChecked = agent.JoinReasons(p.NotChecked, reason)
 	}
 }

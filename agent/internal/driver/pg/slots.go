@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -38,7 +38,9 @@ func LeftBehind(slots []Slot, kept func(Slot) bool) (names []string) {
 // AddLostSlots adds the caveat for the result of LeftBehind, unless that result is empty.
 func AddLostSlots(f *driver.Facts, names []string, remedy string) {
 	if len(names) > 0 {
-		f.Mark(record.ObstacleLostSlot, "consumers would miss changes, because the next primary lacks these logical slots: %s; %s", machine.Some(names), advice.New("%s", remedy))
+		f.Mark(record.ObstacleLostSlot, reason.New(record.ReasonLostSlot,
+			"consumers would miss changes, because the next primary lacks these logical slots: %s", machine.Some(names)).
+			Advise("%s", remedy))
 	}
 }
 

@@ -1,13 +1,12 @@
 package pg
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -62,20 +61,21 @@ func (a Activity) Report(f *driver.Facts) {
 	for _, s := range a.Sessions {
 		switch who := s.Tool + at(s.Host); s.Tool {
 		case "pg_rewind":
-			f.AddWork(record.WorkRewind, s.Since, who+" is copying from it", "If the run goes on now, the rewound server may need a new base backup.")
+			f.AddWork(record.WorkRewind, s.Since, reason.Errorf("%s is copying from it", who).
+				Advise("If the run goes on now, the rewound server may need a new base backup."))
 		case "pg_dump", "pg_dumpall":
-			f.AddWork(record.WorkBackup, s.Since, who+" is taking a dump of it", breaksBackup)
+			f.AddWork(record.WorkBackup, s.Since, reason.Errorf("%s is taking a dump of it", who).Advise(breaksBackup))
 		default:
-			f.AddWork(record.WorkBackup, s.Since, who+" is taking a backup of it with pg_backup_start()", breaksBackup)
+			f.AddWork(record.WorkBackup, s.Since, reason.Errorf("%s is taking a backup of it with pg_backup_start()", who).Advise(breaksBackup))
 		}
 	}
 	for _, s := range a.Slots {
 		if s.Unconfirmed == "" {
 			continue
 		}
-		f.AddWork(record.WorkConsumer, time.Time{}, fmt.Sprintf("the consumer of the logical slot %s%s has not confirmed %s", s.Name, at(s.Host), s.Unconfirmed),
-			"A shutdown would wait for this consumer, and the server would serve nobody meanwhile. If the consumer is stuck, repair it or stop it. "+
-				"A stopped consumer loses no change as long as the primary has its slot.")
+		f.AddWork(record.WorkConsumer, time.Time{}, reason.Errorf("the consumer of the logical slot %s%s has not confirmed %s", s.Name, at(s.Host), s.Unconfirmed).
+			Advise("A shutdown would wait for this consumer, and the server would serve nobody meanwhile. If the consumer is stuck, repair it or stop it. "+
+				"A stopped consumer loses no change as long as the primary has its slot."))
 	}
 }
 
@@ -86,7 +86,11 @@ func CheckSender(f *driver.Facts, client, state string) {
 
 // AddBaseBackup reports a base backup. The source is the name of another member, or "" for this server.
 func AddBaseBackup(f *driver.Facts, client, source string) {
-	f.AddWork(record.WorkBackup, time.Time{}, client+" is taking a base backup from "+cmp.Or(source, "it"), breaksBackup)
+	var from any = "it"
+	if source != "" {
+		from = reason.Named(source)
+	}
+	f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("%s is taking a base backup from %s", client, from).Advise(breaksBackup))
 }
 
 func at(host string) string {

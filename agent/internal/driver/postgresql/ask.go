@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // ask collects the answers for one status check. It fails only if this node's own server cannot be queried.
@@ -57,7 +57,8 @@ func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	}
 	var err error
 	if a.Chain, err = p.chainAbove(peerCtx, a.Own); err != nil {
-		a.ChainError, a.Advice, a.Outage = err.Error(), advice.In(err), p.primaryOutage(err)
+		a.ChainError, a.ChainFault = pg.Split(err)
+		a.Outage = p.primaryOutage(err)
 		return
 	}
 	primary := a.Chain[len(a.Chain)-1]
@@ -89,7 +90,7 @@ func (p *postgresql) chainAbove(ctx context.Context, standby *server) (chain []*
 			return chain, nil
 		}
 	}
-	return nil, fmt.Errorf("none of the %d servers upstream of this replica is a primary", longestChain)
+	return nil, reason.New(record.ReasonNoLeader, "none of the %d servers upstream of this replica is a primary", longestChain)
 }
 
 // measure returns the lag of this standby. The result "behind" describes the lag for operators, and is empty if the lag is within
@@ -164,7 +165,7 @@ func readServer(ctx context.Context, c *pg.Client) (*server, error) {
 		return nil, fmt.Errorf("read its answer: %w", err)
 	}
 	if !s.Allowed {
-		return nil, errors.New("the user needs the roles pg_read_all_stats and pg_read_all_settings")
+		return nil, reason.New(record.ReasonMissingRight, "the user needs the roles pg_read_all_stats and pg_read_all_settings")
 	}
 	return s, nil
 }

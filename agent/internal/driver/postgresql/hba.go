@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // adviseRule adds the missing line to the error if pg_hba.conf of the server at this address has rejected the driver. It returns any
@@ -39,8 +39,8 @@ func (p *postgresql) adviseRule(ctx context.Context, address string, err error) 
 	if strings.HasPrefix(rule, "host ") {
 		more += " (or set datastore.tls, if a hostssl line already admits the user)"
 	}
-	return fmt.Errorf("%w; %w", err, advice.New("add the line `%s %s` at the top of pg_hba.conf on %s, then run SELECT pg_reload_conf() there%s",
-		rule, method, where, more))
+	return reason.Errorf("%w", err).Advise("add the line `%s %s` at the top of pg_hba.conf on %s, then run SELECT pg_reload_conf() there%s",
+		rule, method, where, more)
 }
 
 var (

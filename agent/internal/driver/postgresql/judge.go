@@ -2,7 +2,6 @@ package postgresql
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,9 +9,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -29,11 +28,28 @@ type answers struct {
 	// These fields are set only for a standby.
 	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
 	ChainError string     `json:",omitempty"` // why Chain is empty
-	Advice     []string   `json:",omitempty"` // the clauses of ChainError that are advice
+	ChainFault pg.Fault   `json:",omitzero"`  // the other parts of ChainError
 	Outage     string     `json:",omitempty"` // a sentence; set if ChainError proves that the primary accepts no connections
 	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
 	Behind     string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
 	OldestWAL  int64      `json:",omitempty"` // the first position that the upstream server keeps; asked only if isWaitingForWAL() is true
+}
+
+func (a *answers) chainError() *reason.Reason {
+	return a.ChainFault.Or(record.ReasonPrimaryLost).Reason(a.ChainError)
+}
+
+// splitBrain returns a sentence whose cause is the second primary.
+func (a *answers) splitBrain(sentence string) *reason.Reason {
+	return reason.New(record.ReasonRoleConflict, "%s", sentence).About(reason.Named(a.Rival))
+}
+
+// pause may be called only for a standby. Without its primary's limits, the cause of the pause is unknown.
+func (a *answers) pause() pg.Pause {
+	if len(a.Chain) == 0 {
+		return pg.Pause{}
+	}
+	return pg.Pause{Own: a.Own.Limits, Primary: a.Chain[len(a.Chain)-1].Limits}
 }
 
 // rejection is the error of a server that is running but accepts no connections.
@@ -50,7 +66,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	}
 	own := a.Own
 	if why := own.unsupported(); why != nil {
-		return driver.NotSupported("%s", why)
+		return driver.NotSupported(why)
 	}
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: "SECONDARY", StartID: own.Started, StoreID: c.Address, StoreVersion: own.Version,
 		Shards:     []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
@@ -70,7 +86,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	if own.Standby {
 		judgeStandby(a, &f)
 		if own.Paused && len(a.Chain) > 0 {
-			explainPause(own, a.Chain[len(a.Chain)-1], &f)
+			explainPause(a, &f)
 		}
 	} else {
 		f.Role, f.Shards[0].Lag = record.RolePrimary, driver.Seconds(0)
@@ -105,12 +121,12 @@ func checkValues(a *answers, f *driver.Facts) {
 func judgeRejection(message, detail string) (f driver.Facts) {
 	switch {
 	case strings.Contains(message, "shutting down"):
-		f.Degrade(wire.StatusUnavailable, "%s", message)
+		f.Degrade(wire.StatusUnavailable, reason.New(record.ReasonStopping, "%s", message))
 	case strings.Contains(detail, "Hot standby mode is disabled"):
-		f.Mark(driver.Unsupported, "this standby does not accept connections; %s", advice.New("set hot_standby = on"))
+		f.Mark(driver.Unsupported, reason.New(record.ReasonUnsupported, "this standby does not accept connections").Advise("set hot_standby = on"))
 	default:
-		f.Degrade(wire.StatusJoining, "%s", message)
-		f.Mark(driver.Unsafe, "it is starting or recovering, and its role is not known")
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "%s", message))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonStarting, "it is starting or recovering, and its role is not known"))
 	}
 	return f
 }
@@ -127,41 +143,45 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 		f.HandOverMode = driver.CannotHandOver
 	}
 	if confirming := len(own.confirming()); confirming < needed {
-		f.Degrade(wire.StatusUnhealthy, "commits are blocked: %d of the %d required synchronous standbys are connected", confirming, needed)
+		blocked := fmt.Sprintf("commits are blocked: %d of the %d required synchronous standbys are connected", confirming, needed)
 		if a.Rival != "" { // no standby will reconnect, and repairing the split brain needs a stop
-			f.Degrade(wire.StatusUnhealthy, "%s is a primary too", a.Rival)
+			f.Degrade(wire.StatusUnhealthy, a.splitBrain(blocked+"; "+a.Rival+" is a primary too"))
 		} else {
-			f.Mark(driver.Unsafe, "it has commits that no standby has confirmed")
+			awaited := reason.New(record.ReasonTooFewReplicas, "%w", reason.Join(own.awaited(nil), ", ")).Lacking(needed - confirming)
+			f.Degrade(wire.StatusUnhealthy, pg.Consequence(awaited, blocked))
+			f.Mark(driver.Unsafe, pg.Consequence(awaited, "it has commits that no standby has confirmed"))
 		}
 	}
 	_, behind := a.splitSenders(standbys)
 	for _, to := range behind {
-		f.Mark(driver.Unsafe, "standby %s is lagging or not responding, and a shutdown would wait for it", to)
+		f.Mark(driver.Unsafe, reason.New(record.ReasonFeedsMember, "standby %s is lagging or not responding, and a shutdown would wait for it",
+			reason.Unfit(to.String())).On(to.String()))
 	}
 }
 
 // judgeStandby judges the health of a standby, and whether its primary can do without it.
 func judgeStandby(a *answers, f *driver.Facts) {
 	own, chain := a.Own, a.Chain
+	f.Aliases = []string{own.name()} // as in synchronous_standby_names
 	if own.delay() > 0 {
 		f.Attributes["delay_seconds"] = own.delay().Seconds()
 		pg.AddDelayRisk(f, cmp.Or(a.Activity.Delay, own.delay().String()))
 	}
 	if own.Paused {
-		f.Mark(driver.Unsafe, "WAL replay is paused on this replica, and a restart would resume it")
+		f.Mark(driver.Unsafe, a.pause().Objection())
 	}
 	if len(chain) == 0 {
-		f.Degrade(wire.StatusUnhealthy, "%s", a.ChainError)
-		f.Advice = slices.Concat(f.Advice, a.Advice)
-		f.Mark(driver.Unsafe, "the primary cannot be queried, so this replica may have writes that no other server has")
+		f.Degrade(wire.StatusUnhealthy, a.chainError())
+		f.Mark(driver.Unsafe, pg.Consequence(a.chainError(), "the primary cannot be queried, so this replica may have writes that no other server has"))
 		return
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
 	f.Attributes["primary"], f.Attributes["upstream"] = primary.Address, upstream.Address
 	f.MemberID, f.Members = own.idAt(upstream), append(upstream.selfAndStandbys(), own.selfAndStandbys()[1:]...)
 	if own.Receiver != nil && own.Receiver.Slot == "" && !own.Restores && upstream.KeepsNoWAL {
-		f.Mark(record.ObstacleRisk, "it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop; %s", upstream.Address,
-			advice.New("set wal_keep_size on that server, or create a slot there and name it in primary_slot_name"))
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMayNotCatchUp,
+			"it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop", reason.Named(upstream.Address)).
+			Advise("set wal_keep_size on that server, or create a slot there and name it in primary_slot_name"))
 	}
 	switch {
 	case own.Receiver == nil && own.Waits == waitsForDelay:
@@ -169,19 +189,24 @@ func judgeStandby(a *answers, f *driver.Facts) {
 		f.Shards[0].Lag = driver.Seconds(own.delay())
 		return
 	case own.Receiver == nil && own.Flushed < a.OldestWAL:
-		f.Degrade(wire.StatusUnhealthy, "it cannot stream, because %s no longer has the WAL that it needs; %s", upstream.Address,
-			advice.New("give it a restore_command if you have an archive, or else a new base backup"))
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLogGone,
+			"it cannot stream, because %s no longer has the WAL that it needs", reason.Named(upstream.Address)).
+			Advise("give it a restore_command if you have an archive, or else a new base backup"))
 		f.Explained = true
 		return
 	case own.Receiver == nil:
-		f.Degrade(wire.StatusUnhealthy, "it does not stream from %s", upstream.Address)
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from %s", reason.Named(upstream.Address)))
 		return
 	case own.Receiver.Timeline != primary.Timeline:
-		f.Degrade(wire.StatusUnhealthy, "it is on timeline %d, and its primary on %d", own.Receiver.Timeline, primary.Timeline)
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating,
+			"it is on timeline %d, and its primary on %d", own.Receiver.Timeline, primary.Timeline).
+			On("timeline"))
 	default:
 		f.Shards[0].Lag = a.Lag
-		if a.Behind != "" {
-			f.Degrade(wire.StatusUnhealthy, "%s", a.Behind)
+		if a.Behind != "" && own.Paused {
+			f.Status = wire.StatusUnhealthy // explainPause adds the reason
+		} else if a.Behind != "" {
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLag, "%s", a.Behind))
 		}
 	}
 	if upstream == primary {
@@ -189,13 +214,12 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 }
 
-// explainPause says how a paused replay can end. It advises resuming only if no limit is too low, because the standby would then shut
-// down. A backup job may pause the replay for its dump, and resumes it afterwards.
-func explainPause(own, primary *server, f *driver.Facts) {
-	pg.ExplainPause(f, own.Limits, primary.Limits)
-	if len(f.Lasting) == 0 && len(f.OtherWork()) == 0 {
-		f.NeedsOperator(driver.Unsafe, "WAL replay is paused on this replica",
-			"When nobody needs the standby's present data any more, run SELECT pg_wal_replay_resume() on it.")
+// explainPause says how a paused replay can end. See pg.Pause.Explain.
+func explainPause(a *answers, f *driver.Facts) {
+	a.pause().Explain(f, a.Behind)
+	if a.pause().TooLow() == "" && len(f.OtherWork()) == 0 {
+		f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonReplayPaused, "WAL replay is paused on this replica").
+			Advise("When nobody needs the standby's present data any more, run SELECT pg_wal_replay_resume() on it."))
 	}
 }
 
@@ -209,7 +233,7 @@ func judgeSpare(a *answers, f *driver.Facts) {
 	} else if at := primary.find(own, behind); at >= 0 {
 		self, behind = behind[at], slices.Delete(slices.Clone(behind), at, at+1)
 	} else {
-		f.Degrade(wire.StatusUnhealthy, "the primary does not list this standby as %s in pg_stat_replication", own.name())
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotListed, "the primary does not list this standby as %s in pg_stat_replication", own.name()))
 		return
 	}
 	f.Attributes["synchronous"] = self.Priority > 0
@@ -220,20 +244,24 @@ func judgeSpare(a *answers, f *driver.Facts) {
 		switch needed := primary.synchronous().needed; {
 		case confirming >= needed:
 		case confirming+len(awaited) >= needed:
-			f.Mark(driver.Unsafe, "commits would block without this standby, because these synchronous standbys are disconnected or lagging: %s", strings.Join(awaited, ", "))
+			f.Mark(driver.Unsafe, reason.New(record.ReasonNeededForWrites,
+				"commits would block without this standby, because these synchronous standbys are disconnected or lagging: %s",
+				reason.Join(awaited, ", ")).Lacking(needed-confirming))
 			return
 		default:
-			f.Mark(driver.Downtime, "commits block while this standby is down, because synchronous_standby_names has no standby to spare")
+			f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare,
+				"commits block while this standby is down, because synchronous_standby_names has no standby to spare"))
 		}
 	}
 	missing := primary.idleSlots()
 	for _, to := range behind {
 		if to.Replays {
-			missing = append(missing, to.String())
+			missing = append(missing, unfit(to.String()))
 		}
 	}
 	if f.Status == wire.StatusHealthy && len(missing) > 0 && !slices.ContainsFunc(caughtUp, func(to sender) bool { return to.Replays }) {
-		f.Mark(driver.Unsafe, "this node is the last standby that is caught up; disconnected or lagging: %s", strings.Join(missing, ", "))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonLastCopy, "this node is the last standby that is caught up; disconnected or lagging: %s",
+			reason.Join(missing, ", ")).Lacking(1))
 	}
 }
 
@@ -254,7 +282,8 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 		case a.err != nil:
 			failure = &upstreamError{a.address, a.err}
 		case a.server.System != standby.System:
-			failure = fmt.Errorf("%s, from which it replicates, has a different system identifier", a.address)
+			failure = reason.New(record.ReasonNotReplicating, "%s, from which it replicates, has a different system identifier", reason.Named(a.address)).
+				On("system identifier")
 		case !a.server.Standby:
 			return a.server, nil
 		case found == nil && !a.server.is(standby):
@@ -262,7 +291,8 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 		}
 	}
 	if found == nil {
-		return nil, cmp.Or(failure, errors.New("this standby is not streaming, and primary_conninfo names no other host"))
+		return nil, cmp.Or[error](failure, reason.New(record.ReasonNotReplicating, "this standby is not streaming, and primary_conninfo names no other host").
+			On("primary_conninfo"))
 	}
 	return found, nil
 }
@@ -277,9 +307,10 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 	var unknown error
 	for _, a := range members {
 		if a.err != nil {
-			unknown = fmt.Errorf("%s cannot be queried: %w", a.address, a.err)
+			unknown = reason.Errorf("%s cannot be queried: %w", pg.Failed(a.address, a.err), pg.Brief(a.err))
 		} else if a.isSecondPrimary(own) {
-			return nil, fmt.Errorf("%s is a primary too; %w", a.address, advice.New("stop one of the two, and make it a standby of the other"))
+			return nil, reason.New(record.ReasonRoleConflict, "%s is a primary too", reason.Named(a.address)).
+				Advise("stop one of the two, and make it a standby of the other")
 		}
 	}
 	switch back := len(own.standbys()); {
@@ -290,7 +321,7 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 	case own.Uptime < timeout.Seconds():
 		return nil, fmt.Errorf("%d of its %d standbys have connected again", back, had)
 	default:
-		return fmt.Errorf("only %d of its %d standbys have connected again; %w", back, had,
-			advice.New("check that the others are neither down nor promoted")), nil
+		return reason.Errorf("only %d of its %d standbys have connected again", back, had).
+			Advise("check that the others are neither down nor promoted"), nil
 	}
 }

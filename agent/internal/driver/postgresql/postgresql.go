@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -160,7 +160,7 @@ func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
 	wasStandby := notes.Get(noteStandbys) == ""
 	warning, err := judgeOnlyPrimary(own, p.askAll(ctx, members), wasStandby, had)
 	if warning != nil {
-		return driver.Warn(notes, "%s", warning)
+		return driver.Warn(notes, warning)
 	}
 	return err
 }
@@ -184,8 +184,8 @@ func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {
 		case a.server.is(own):
 			continue
 		}
-		if a.err != nil && guessed && advice.In(a.err) == nil {
-			a.err = fmt.Errorf("%w; %w", a.err, advice.New("if the standby has another address, list the members in datastore.options.peers"))
+		if a.err != nil && guessed && reason.Of(a.err).Value().Advice == "" {
+			a.err = reason.Errorf("%w", a.err).Advise("if the standby has another address, list the members in datastore.options.peers")
 		}
 		peers[a.address] = a.err
 	}

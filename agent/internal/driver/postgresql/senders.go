@@ -3,6 +3,8 @@ package postgresql
 import (
 	"slices"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // senderFlushed reports whether a WAL sender's client has flushed the WAL up to the given position. The PID identifies the sender.
@@ -46,13 +48,13 @@ func sameName(given, listed string) bool {
 	return listed == given[:min(len(given), longest)]
 }
 
-// awaited names the standbys that could confirm commits once they are back or have caught up.
-func (s *server) awaited(behind []sender) (names []string) {
-	var absent []string
+// awaited describes the standbys that could confirm commits once they are back or have caught up.
+func (s *server) awaited(behind []sender) (standbys []*reason.Reason) {
+	var absent []*reason.Reason
 	listed := s.synchronous().names
 	for _, name := range listed {
 		if name != "*" && !slices.ContainsFunc(s.Senders, func(to sender) bool { return to.Priority > 0 && strings.EqualFold(to.Name, name) }) {
-			absent = append(absent, name)
+			absent = append(absent, unfit(name))
 		}
 	}
 	if slots := s.idleSlots(); slices.Contains(listed, "*") && len(slots) > len(absent) {
@@ -60,18 +62,21 @@ func (s *server) awaited(behind []sender) (names []string) {
 	}
 	for _, to := range behind {
 		if to.Priority > 0 {
-			names = append(names, to.String())
+			standbys = append(standbys, unfit(to.String()))
 		}
 	}
-	return append(names, absent...)
+	return append(standbys, absent...)
 }
 
-// idleSlots describes the members that have a replication slot but are not connected.
-func (s *server) idleSlots() (names []string) {
+// unfit names a standby that lags or is disconnected. The primary cannot tell whether that standby is down.
+func unfit(name string) *reason.Reason { return reason.Errorf("%s", reason.Unfit(name)) }
+
+// idleSlots describes the members that have a replication slot but are not connected. The primary does not know their names.
+func (s *server) idleSlots() (users []*reason.Reason) {
 	for _, one := range s.Slots {
 		if one.PID == 0 {
-			names = append(names, "the user of slot "+one.Name)
+			users = append(users, reason.Text("the user of slot "+one.Name))
 		}
 	}
-	return names
+	return users
 }

@@ -3,15 +3,14 @@ package postgresql
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -123,18 +122,17 @@ type slot struct {
 
 // unsupported returns why the driver must leave the server alone, or nil.
 func (s *server) unsupported() error {
-	byHand := advice.New("use the driver service, with a probe and the commands of that tool in datastore.replace")
+	const byHand = "use the driver service, with a probe and the commands of that tool in datastore.replace"
 	libraries := strings.FieldsFunc(s.Settings["shared_preload_libraries"], func(r rune) bool { return strings.ContainsRune(`, "/.`, r) })
 	switch {
 	case s.Patroni:
-		//lint:ignore ST1005 Patroni is a name
-		return fmt.Errorf("Patroni runs this server; %w", advice.New("use the driver patroni, with the address of its REST API"))
+		return reason.Errorf("Patroni runs this server").Advise("use the driver patroni, with the address of its REST API")
 	case slices.Contains(libraries, "repmgr"):
-		return fmt.Errorf("the server has loaded repmgr, whose daemon may mistake a restart for a failure; %w", byHand)
+		return reason.Errorf("the server has loaded repmgr, whose daemon may mistake a restart for a failure").Advise(byHand)
 	case s.AutoFailover:
-		return fmt.Errorf("pg_auto_failover runs this server; %w", byHand)
+		return reason.Errorf("pg_auto_failover runs this server").Advise(byHand)
 	case s.Major < oldest:
-		return fmt.Errorf("this is PostgreSQL %s, and the driver needs %d or newer; %w", s.Version, oldest, advice.New("use postgresql-probe"))
+		return reason.Errorf("this is PostgreSQL %s, and the driver needs %d or newer", s.Version, oldest).Advise("use postgresql-probe")
 	case s.Standby && s.Settings["primary_conninfo"] == "":
 		return errors.New("it is in recovery without primary_conninfo, and the driver supports only streaming replication")
 	}

@@ -105,7 +105,9 @@ func TestAStandbyExplainsItsTrouble(t *testing.T) {
 	primary := l.members[0]
 	standby := l.standby(primary.address, false, "")
 	top, below := primary.driver(), standby.driver()
-	below.Await("has a risk", func(f driver.Facts) bool { return len(f.Caveats()) == 1 && f.Caveats()[0].Kind == record.ObstacleRisk })
+	below.Await("has a risk", func(f driver.Facts) bool {
+		return len(f.Caveats()) == 1 && f.Caveats()[0].Obstacle == record.ObstacleRisk
+	})
 	primary.set("wal_keep_size", "64MB")
 	below.Await("has no risk", func(f driver.Facts) bool { return len(f.Caveats()) == 0 })
 

@@ -9,6 +9,8 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // upstreamError is the error of an upstream server that cannot be queried.
@@ -17,11 +19,17 @@ type upstreamError struct {
 	err     error
 }
 
-func (e *upstreamError) Error() string {
-	return e.address + ", from which it replicates, cannot be queried: " + e.err.Error()
-}
+func (e *upstreamError) Error() string { return e.Unwrap().Error() }
 
-func (e *upstreamError) Unwrap() error { return e.err }
+// Unwrap returns the reason, which wraps e.err.
+func (e *upstreamError) Unwrap() error {
+	member := pg.Failed(e.address, e.err)
+	why := reason.New(record.ReasonPrimaryLost, "%s, from which it replicates, cannot be queried: %w", member, pg.Brief(e.err))
+	if member.State == "" {
+		return why.On("query")
+	}
+	return why
+}
 
 // primaryOutage returns a sentence if the error of chainAbove() proves that the last known primary accepts no connections, or else "".
 func (p *postgresql) primaryOutage(err error) string {
@@ -48,9 +56,9 @@ func (p *postgresql) Stopping(_ context.Context, pid int) string { return pg.Sto
 func judgeWrites(a *answers, f *driver.Facts) {
 	switch {
 	case a.Shutdown != nil:
-		f.WritesDown(a.Shutdown.Cause(), a.Shutdown.Advice)
+		f.WritesDown(reason.New(record.ReasonStopping, "%s", a.Shutdown.Cause()).Advise("%s", a.Shutdown.Advice))
 	case a.Outage != "":
-		f.WritesDown(a.Outage, "Writes resume when the primary is back. If it stays away, read its log.")
+		f.WritesDown(pg.Consequence(a.chainError(), a.Outage).Advise("Writes resume when the primary is back. If it stays away, read its log."))
 	case a.Own == nil:
 	case !a.Own.Standby:
 		judgeCommits(a, a.Own, f)
@@ -67,7 +75,11 @@ func judgeCommits(a *answers, primary *server, f *driver.Facts) {
 	tooFew := len(confirming) < needed
 	switch {
 	case tooFew && pg.WaitsForStandbys(primary.Settings["synchronous_commit"]), primary.CommitWaits && (tooFew || len(behind) > 0):
-		pg.CommitsWait(f, "synchronous_standby_names", primary.awaited(behind))
+		why := pg.CommitsWait("synchronous_standby_names", reason.Join(primary.awaited(behind), ", ")).Lacking(max(1, needed-len(caughtUp)))
+		if a.Rival != "" {
+			why = a.splitBrain(why.Value().Cause).Advise("%s", why.Value().Advice)
+		}
+		f.WritesDown(why)
 	case len(caughtUp) >= needed || !pg.WaitsForStandbys(primary.Settings["synchronous_commit"]):
 		f.WritesUp()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func TestWritesWorkAndCaveatsNeedEvidence(t *testing.T) {
@@ -26,7 +27,7 @@ func TestWritesWorkAndCaveatsNeedEvidence(t *testing.T) {
 		{"synchronous", func(a *answers) { a.Chain[0].CommitWaits = true }, "{up"},
 		{"synchronous", func(a *answers) { a.CaughtUp = nil }, "<nil>"},
 		{"synchronous-other-hung", func(a *answers) { a.Chain[0].CommitWaits = true }, "{down…pg-3"},
-		{"alone", func(a *answers) { a.Own.Senders = []sender{{Name: "pg_basebackup", State: "backup"}} }, "[{work…taking a base backup… backup []}"},
+		{"alone", func(a *answers) { a.Own.Senders = []sender{{Name: "pg_basebackup", State: "backup"}} }, "[{work…taking a base backup… backup}"},
 		{"standby", slotless, "[{risk"},
 		{"standby", func(a *answers) { slotless(a); a.Own.Restores = true }, "[] []"},
 		{"primary", func(a *answers) { a.Activity.Slots = []pg.Slot{{Name: "cdc", Lasting: true}} }, "[{lost_slot…cdc"},
@@ -36,7 +37,7 @@ func TestWritesWorkAndCaveatsNeedEvidence(t *testing.T) {
 			row.change(a)
 		}
 		f := judge(driver.Config{CustomHandOver: true}, a, rememberFor)
-		recorded.Text(t, row.recording, fmt.Sprint(f.Writes, f.OtherWork(), f.Caveats()), row.want)
+		recorded.Text(t, row.recording, fmt.Sprint(f.Writes, described(f.OtherWork()), described(f.Caveats())), row.want)
 	}
 }
 
@@ -47,4 +48,12 @@ func TestAStandbyReportsOnlyAProvenOutageOfItsPrimary(t *testing.T) {
 	} {
 		recorded.Text(t, err.Error(), p.primaryOutage(err), want)
 	}
+}
+
+// described shows each obstacle as "{KIND CAUSE WORK}".
+func described(obstacles []record.NodeReason) (all []string) {
+	for _, o := range obstacles {
+		all = append(all, fmt.Sprintf("{%s %s %s}", o.Obstacle, o.Cause, o.Work))
+	}
+	return all
 }

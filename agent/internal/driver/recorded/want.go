@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -33,30 +33,46 @@ func (w Want) Check(t testing.TB, f driver.Facts) {
 	if err := w.Compare(f); err != nil {
 		t.Error(err)
 	}
-	adviceFits(t, f)
+	reasonsAreWhole(t, f)
 }
 
-// adviceFits fails the test if the control plane would shorten some advice in the facts, or would get it as part of a cause.
-func adviceFits(t testing.TB, f driver.Facts) {
+// reasonsAreWhole fails the test if a reason lacks its key, or if the control plane would shorten its advice.
+func reasonsAreWhole(t testing.TB, f driver.Facts) {
+	t.Helper()
+	all := slices.Concat(f.Reasons, f.Obstacles, f.Lasting)
+	if f.Writes.Is(record.WritesDown) {
+		all = append(all, f.NoWrites)
+	}
+	for _, r := range all {
+		if r.Key == "" {
+			t.Errorf("want a key for each reason; got none for %q", r)
+		}
+		if len(r.Advice) > record.MaxAdvice {
+			t.Errorf("want advice of at most %d bytes; got %d: %s", record.MaxAdvice, len(r.Advice), r.Advice)
+		}
+	}
+	if want := record.JoinReasons(f.Reasons...).String(); f.Reason != want {
+		t.Errorf("want the reason that Degrade has made, %q; got %q", want, f.Reason)
+	}
+}
+
+// Values checks the keys and members of reasons against a pattern. A reason has the form "key", or "key(down a, unfit b, c; lacks 1)".
+func Values(t testing.TB, reasons []record.NodeReason, want string) {
 	t.Helper()
 	var all []string
-	if f.Writes != nil {
-		all = append(all, f.Writes.Advice)
-	}
-	messages := []string{f.Reason, f.UnsafeToStop()}
-	for _, o := range slices.Concat(f.Obstacles, f.Lasting) {
-		all, messages = append(all, o.Advice), append(messages, o.Cause)
-	}
-	for _, text := range all {
-		if len(text) > record.MaxAdvice {
-			t.Errorf("want advice of at most %d bytes; got %d: %s", record.MaxAdvice, len(text), text)
+	for _, r := range reasons {
+		var members []string
+		for _, m := range r.Members {
+			members = append(members, strings.TrimSpace(string(m.State)+" "+m.Name))
 		}
-	}
-	for _, message := range messages {
-		cause := advice.Split(message, f.Advice).Cause
-		if slices.ContainsFunc(f.Advice, func(clause string) bool { return strings.Contains(cause, clause) }) {
-			t.Errorf("want a cause without advice; got %q", cause)
+		about := strings.Join(members, ", ")
+		if r.Lacks > 0 {
+			about = agent.JoinReasons(about, fmt.Sprint("lacks ", r.Lacks))
 		}
+		all = append(all, strings.TrimSuffix(string(r.Key)+"("+about+")", "()"))
+	}
+	if got := strings.Join(all, " "); !matches("<"+got+">", "<"+want+">") {
+		t.Errorf("want the reasons %q; got %q", want, got)
 	}
 }
 
@@ -143,7 +159,7 @@ func Lasting(t testing.TB, f driver.Facts, pattern string) {
 	t.Helper()
 	var all []string
 	for _, o := range f.Lasting {
-		all = append(all, fmt.Sprintf("%s: %s. %s", o.Kind, o.Cause, o.Advice))
+		all = append(all, fmt.Sprintf("%s: %s. %s", o.Obstacle, o.Cause, o.Advice))
 	}
 	Text(t, "Lasting", strings.Join(all, " "), pattern)
 }

@@ -13,11 +13,12 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // ask collects the answers for one status check. It fails only if this node's own server cannot be queried.
@@ -86,7 +87,8 @@ func (r *redis) askPrimary(ctx context.Context, a *answers) {
 	asked := time.Now()
 	var err error
 	if a.Primary, err = r.primaryOf(ctx, a.Own); err != nil {
-		a.PrimaryError = err.Error()
+		a.PrimaryError, a.PrimaryDetails = split(err)
+		a.PrimaryGone = isGone(err)
 		return
 	}
 	if !a.Own.streams() {
@@ -115,14 +117,18 @@ func (r *redis) primaryOf(ctx context.Context, replica *server) (*server, error)
 			err = driver.UnknownIn(upstream.checkReplication)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("its primary %s cannot be queried: %w", replica.upstream(), err)
+			why := unreachable("its primary", replica.upstream(), err)
+			if memberAfter(replica.upstream(), err).State == "" { // the primary may be sound
+				return nil, reason.New(record.ReasonQueryFailed, "%w", why).On("primary")
+			}
+			return nil, reason.New(record.ReasonPrimaryLost, "%w", why)
 		}
 		if upstream.isPrimary() {
 			return upstream, nil
 		}
 		replica = upstream
 	}
-	return nil, fmt.Errorf("none of the %d servers upstream of this replica is a primary", longestChain)
+	return nil, reason.New(record.ReasonNoLeader, "none of the %d servers upstream of this replica is a primary", longestChain)
 }
 
 // readInfo fails if the server has an unknown role, so that no caller takes such a server for a replica.
@@ -150,7 +156,7 @@ func readServer(ctx context.Context, client *goredis.Client) (*server, error) {
 	if _, err := pipe.Exec(ctx); info.Err() != nil || info.Val() == "" {
 		return nil, withKeys(cmp.Or(info.Err(), err, errors.New("INFO is empty")), "datastore")
 	}
-	s := &server{Address: client.Options().Addr, Info: parseFields(info.Val(), "\n", ":"), Watched: listeners.Val()[hello] > 0}
+	s := &server{Address: client.Options().Addr, Info: parseFields(info.Val(), "\n", ":"), Watched: listeners.Val()[hello] > 0, Watchers: int(listeners.Val()[hello])}
 	s.Blocked = readBlocked(ctx, client, s)
 	if err := listeners.Err(); err != nil {
 		s.WatchedError = err.Error()
@@ -187,7 +193,7 @@ func rejectsLogin(err error) bool {
 // withKeys extends an authentication error with the config keys that the operator should check. Other errors pass unchanged.
 func withKeys(err error, below string) error {
 	if rejectsLogin(err) {
-		return fmt.Errorf("%w; %w", err, advice.New("check %s.user and %s.password", below, below))
+		return reason.Errorf("%w", err).Advise("check %s.user and %s.password", below, below)
 	}
 	return err
 }
@@ -236,7 +242,8 @@ func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sen
 	}
 	var err error
 	if s.Group, err = r.sentinel.group(ctx); err != nil {
-		s.Error, s.LastName = err.Error(), cmp.Or(r.sentinel.lastName, r.sentinel.name)
+		s.Error, s.Details = split(err)
+		s.LastName = cmp.Or(r.sentinel.lastName, r.sentinel.name)
 		return s
 	}
 	r.sentinel.lastName = s.Group.Primary.text("name")
@@ -300,7 +307,11 @@ type sentinel struct {
 func (s *sentinel) list(ctx context.Context, args ...any) (all []fields, err error) {
 	command := goredis.NewMapStringStringSliceCmd(ctx, append([]any{"SENTINEL"}, args...)...)
 	if err := s.client.Process(ctx, command); err != nil {
-		return nil, fmt.Errorf("the Sentinel at %s cannot be queried: %w", s.address, withKeys(err, "datastore.sentinel"))
+		why := reason.New(record.ReasonQueryFailed, "%w", withKeys(err, "datastore.sentinel")).On("sentinel")
+		if silent := silence(err); silent != nil {
+			why = reason.New(record.ReasonSentinelDown, "%w", silent)
+		}
+		return nil, fmt.Errorf("the Sentinel at %s cannot be queried: %w", s.address, why)
 	}
 	for _, item := range command.Val() {
 		all = append(all, item)
@@ -319,7 +330,7 @@ func (s *sentinel) group(ctx context.Context) (*group, error) {
 	}
 	primaries = slices.DeleteFunc(primaries, func(f fields) bool { return s.name != "" && f["name"] != s.name })
 	if len(primaries) != 1 {
-		return nil, fmt.Errorf("the Sentinel at %s watches %q; %w", s.address, names, ErrSentinelName)
+		return nil, reason.New(record.ReasonQueryFailed, "the Sentinel at %s watches %q%w", s.address, names, ErrSentinelName).On("sentinel.name")
 	}
 	g := &group{Primary: primaries[0]}
 	if g.Replicas, err = s.list(ctx, "REPLICAS", g.Primary.text("name")); err != nil {

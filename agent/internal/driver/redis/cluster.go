@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -31,6 +31,21 @@ type member struct {
 func (m *member) has(flag string) bool { return slices.Contains(m.flags, flag) }
 
 func (m *member) down() bool { return m.has("fail") || m.has("fail?") || m.has("noaddr") }
+
+// missing returns a member that is down. The cluster does not know the state of a member whose address it has lost.
+func (m *member) missing() reason.Member {
+	if m.has("noaddr") {
+		return reason.Unfit(short(m.id))
+	}
+	return reason.Down(m.address)
+}
+
+func allMissing(down []member) (members []reason.Member) {
+	for _, m := range down {
+		members = append(members, m.missing())
+	}
+	return members
+}
 
 func (m *member) forget() string {
 	return "run CLUSTER FORGET " + m.id + " on all members within a minute"
@@ -146,16 +161,16 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing downReplicaSet) {
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
 	c.identify(f)
 	if len(c.members) == 1 && c.self.firstSlot < 0 {
-		f.Degrade(wire.StatusNotInCluster, "this server has not joined a Redis Cluster, and has no slots")
+		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this server has not joined a Redis Cluster, and has no slots"))
 	} else if c.state != "ok" {
-		f.Degrade(wire.StatusUnhealthy, "cluster_state is %s, so clients get CLUSTERDOWN", c.state)
+		f.Degrade(wire.StatusUnhealthy, c.outage("cluster_state is %s, so clients get CLUSTERDOWN", c.state))
 	}
 	// Right after a start, INFO wrongly reports a replica as a master, until the server's periodic task has run once.
 	if f.Role == record.RolePrimary && c.self.has("slave") {
 		f.Role, f.HandOverMode = roleSecondary, driver.NoHandOverNeeded
 		f.Remove(driver.Loss)
 		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
-		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary yet")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it is not connected to its primary yet"))
 	}
 	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
 	if len(owners) == 0 {
@@ -183,7 +198,7 @@ func (c *cluster) downReplicaSet(owner string) downReplicaSet {
 	if len(down) == 0 {
 		return downReplicaSet{}
 	}
-	return downReplicaSet{len(down), advice.New("if replica %s is gone for good, %s", down[0].address, down[0].forget())}
+	return downReplicaSet{len(down), allMissing(down), fmt.Sprintf("if replica %s is gone for good, %s", down[0].address, down[0].forget())}
 }
 
 // judgeOwner judges a primary that owns hash slots.
@@ -193,12 +208,16 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 		f.Shards = append(f.Shards, agent.Shard{ID: f.VotingShard, Role: f.Role, Lag: driver.Seconds(0), MinHealthyCopies: len(voters)/2 + 1})
 	}
 	if err := c.obstacle(); err != nil {
-		f.Mark(driver.Unsafe, "%s", err)
+		f.Mark(driver.Unsafe, reason.Of(err))
 	}
 	f.HandOverMode = driver.Alone
 	if len(c.where(func(m *member) bool { return m.primary == c.self.id })) > 0 {
 		f.HandOverMode = driver.CannotHandOver
-		f.Mark(driver.NoSuccessor, allPriorityZero+" or cluster-replica-no-failover yes")
+		key := record.ReasonNoCandidate
+		if len(c.promotable()) > 0 { // the cluster's own failover ignores replica-priority
+			key = record.ReasonNoHandOver
+		}
+		f.Mark(driver.NoSuccessor, reason.New(key, allPriorityZero+" or cluster-replica-no-failover yes"))
 	}
 	for _, m := range c.where(func(m *member) bool {
 		return m.primary == c.self.id && (m.has("nofailover") || c.Priorities[m.address] == "0")
@@ -212,10 +231,34 @@ func (c *cluster) judgeOwner(f *driver.Facts) {
 	}
 }
 
+// downOwners returns the primaries with slots that are down.
+func (c *cluster) downOwners() []member {
+	return c.where(func(m *member) bool { return m.firstSlot >= 0 && m.down() })
+}
+
+// outage returns a reason with the key and the members that explain why cluster_state is not ok.
+func (c *cluster) outage(format string, args ...any) *reason.Reason {
+	voters, down := len(c.where(func(m *member) bool { return m.firstSlot >= 0 })), c.downOwners()
+	switch lacks := voters/2 + 1 - (voters - len(down)); {
+	case len(down) > 0 && lacks > 0:
+		return reason.New(record.ReasonNoQuorum, format, args...).About(allMissing(down)...).Lacking(lacks)
+	case slices.ContainsFunc(down, func(m member) bool { return m.has("fail") }):
+		return reason.New(record.ReasonPrimaryLost, format, args...).About(allMissing(down)...)
+	case !c.covered:
+		return reason.New(record.ReasonUnassigned, format, args...)
+	}
+	return reason.New(record.ReasonStarting, format, args...).On("cluster_state")
+}
+
 // obstacle returns an error if it is currently unsafe for a primary to stop or to hand over its role.
 func (c *cluster) obstacle() error {
-	if down := c.where(func(m *member) bool { return m.firstSlot >= 0 && m.down() }); len(down) > 0 {
-		return fmt.Errorf("primary %s is down, and its failover needs the votes of the other primaries", down[0].address)
+	const cause = "primary %s is down, and its failover needs the votes of the other primaries"
+	down := c.downOwners()
+	if len(down) == 0 {
+		return nil
 	}
-	return nil
+	if why := c.outage(cause, down[0].address); c.state != "ok" && len(why.Value().Members) > 0 {
+		return why
+	}
+	return reason.New(record.ReasonQuorumAtRisk, cause, down[0].address).About(allMissing(down)...)
 }

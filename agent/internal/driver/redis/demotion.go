@@ -3,11 +3,10 @@ package redis
 import (
 	"context"
 	"errors"
-	"fmt"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -45,8 +44,8 @@ func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Not
 	if r.secondPrimary(ctx, own, false) == nil {
 		return nil
 	}
-	return driver.Warn(notes, "CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that; %s", err,
-		advice.New("add replicaof to its configuration file"))
+	return driver.Warn(notes, reason.Errorf("CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that", err).
+		Advise("add replicaof to its configuration file"))
 }
 
 // secondPrimary returns why the server would start as a primary, or nil. Any replicaof will do, because a replica takes no writes, and
@@ -65,8 +64,8 @@ func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) erro
 	case file == "":
 		return errors.New(harm + "; it has no configuration file in which to save replicaof")
 	default:
-		return fmt.Errorf("%s; %w", harm,
-			advice.New("add replicaof %s %s to %s", own.Info.text("master_host"), own.Info.text("master_port"), file))
+		return reason.Text(harm).
+			Advise("add replicaof %s %s to %s", own.Info.text("master_host"), own.Info.text("master_port"), file)
 	}
 }
 
@@ -87,8 +86,7 @@ func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Fact
 		why = r.secondPrimary(ctx, own, false)
 	}
 	if why != nil {
-		f.NoteAdvice(why)
-		f.Add(record.Obstacle{Kind: record.ObstacleDataLoss, Cause: why.Error(), Actions: record.StopActions})
+		f.Mark(record.ObstacleDataLoss, reason.New(record.ReasonLosesData, "%w", why).On("second primary"), record.StopActions...)
 	}
 }
 

@@ -20,10 +20,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 )
@@ -214,8 +214,8 @@ func (p *prediction) warnOfRepeats(notes driver.Notes) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return driver.Warn(notes, "the failover copies %s into the main file of each replica; a replica that also has those lines in %s cannot start again "+
-		"until you remove one of the copies; replictl plan names the line", strings.Join(names, " and "), cmp.Or(first.File, first.String()))
+	return driver.Warn(notes, reason.Errorf("the failover copies %s into the main file of each replica; a replica that also has those lines in %s cannot start again "+
+		"until you remove one of the copies", strings.Join(names, " and "), cmp.Or(first.File, first.String())).Advise("replictl plan names the line"))
 }
 
 // warnOfReplicas warns if a replica has yet to apply a setting that was edited in the primary's files. Sentinel rewrites the file of
@@ -235,8 +235,8 @@ func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *predi
 		}
 		theirs := replica.values()
 		if pending := slices.DeleteFunc(slices.Clone(edited), func(name string) bool { return theirs[name].Text != p.now[name].Text }); len(pending) > 0 {
-			errs = append(errs, driver.Warn(notes, "Sentinel rewrites the file of replica %s, which still has the old value of %s; %s", address, machine.Some(pending),
-				advice.New("if you have edited that file too, repeat the edit")))
+			errs = append(errs, driver.Warn(notes, reason.Errorf("Sentinel rewrites the file of replica %s, which still has the old value of %s",
+				reason.Named(address), machine.Some(pending)).Advise("if you have edited that file too, repeat the edit")))
 		}
 	}
 	return errors.Join(errs...)
@@ -305,7 +305,7 @@ func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
 		return err
 	}
 	if _, err := os.Readlink(f.Path); err != nil && f.Link {
-		return driver.Warn(notes, "CONFIG REWRITE has replaced the symbolic link %s with a file; that file has your edits", f.Path)
+		return driver.Warn(notes, reason.Errorf("CONFIG REWRITE has replaced the symbolic link %s with a file; that file has your edits", f.Path))
 	}
 	return nil
 }
@@ -320,8 +320,8 @@ func (r *redis) leaveFile(f *savedFile, why error, notes driver.Notes) error {
 	if err := atomicfile.Write(kept, f.Text, 0o600); err != nil {
 		return fmt.Errorf("keep the saved copy of %s: %w", f.Path, err)
 	}
-	return driver.Warn(notes, "the driver has not put %s back after the failover (%s), and has kept its copy as %s; %s", f.Path, why, kept,
-		advice.New("check %s in both files", cmp.Or(machine.Some(f.Edited), "your edits")))
+	return driver.Warn(notes, reason.Errorf("the driver has not put %s back after the failover (%s), and has kept its copy as %s", f.Path, why, kept).
+		Advise("check %s in both files", cmp.Or(machine.Some(f.Edited), "your edits")))
 }
 
 // restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. It forgets the saved text only after

@@ -3,7 +3,6 @@ package redis
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -57,7 +56,7 @@ func (r *redis) awaitCandidate(ctx context.Context, own *server, address string)
 	err := driver.Await(ctx, timeout, func(ctx context.Context) error {
 		replica, err := readInfo(ctx, r.servers.Get(address))
 		if err != nil {
-			return fmt.Errorf("replica %s cannot be queried: %w", address, err)
+			return unreachable("replica", address, err)
 		}
 		c = judgeCandidate(own, replica, address)
 		return c.err

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -64,6 +64,9 @@ func (r *redis) checkClusterHandOver(ctx context.Context, own *server, to string
 	}
 	wanted := slices.DeleteFunc(c.promotable(), func(m member) bool { return to != "" && short(m.id) != to })
 	successor, err = bestCandidate(driver.Each(wanted, func(m member) candidate { return r.awaitCandidate(ctx, own, m.address) }))
+	if err != nil && !slices.ContainsFunc(c.promotable(), func(m member) bool { return !m.down() }) {
+		err = reason.New(record.ReasonNoCandidate, "%w", err)
+	}
 	return c, successor, c.downReplicaSet(c.self.id).explain(err)
 }
 
@@ -79,7 +82,7 @@ func (r *redis) handOverInCluster(ctx context.Context, own *server, notes driver
 		return err
 	})
 	if err == nil && last.own.isPrimary() {
-		return fmt.Errorf("%s has not taken over; %s; %w", e.Successor, last.whyLost(e), advice.New("see its log"))
+		return reason.Errorf("%s has not taken over; %s", reason.Named(e.Successor), last.whyLost(e)).Advise("see its log")
 	}
 	return err
 }
@@ -109,7 +112,7 @@ func (r *redis) requestElection(ctx context.Context, own *server, notes driver.N
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := r.servers.Get(successor).ClusterFailover(ctx).Err(); isRefusal(err) {
-		return nil, errors.Join(fmt.Errorf("CLUSTER FAILOVER on %s: %w", successor, err), notes.Set(noteElection, ""))
+		return nil, errors.Join(reason.Errorf("CLUSTER FAILOVER on %s: %w", reason.Named(successor), err), notes.Set(noteElection, ""))
 	}
 	return e, nil
 }
@@ -121,7 +124,7 @@ func (r *redis) failoverLimit(ctx context.Context, replica string) (time.Duratio
 	defer cancel()
 	values, err := r.servers.Get(replica).ConfigGet(ctx, setting).Result()
 	if err != nil && !isRefusal(err) {
-		return 0, fmt.Errorf("replica %s cannot be queried: %w", replica, err)
+		return 0, unreachable("replica", replica, err)
 	}
 	return cmp.Or(time.Duration(fields(values).number(setting))*time.Millisecond, 5*time.Second), nil
 }
@@ -197,9 +200,9 @@ func (e *election) judge(a electionAnswers) *stall {
 	case !e.concerns(a.own):
 		return nil
 	case a.at.Before(e.Until):
-		return &stall{cause: e.Successor + " has not taken over yet"}
+		return &stall{cause: reason.Errorf("%s has not taken over yet", reason.Named(e.Successor))}
 	case a.successor != nil && a.successor.self.firstSlot >= 0:
-		return &stall{cause: e.Successor + " has taken over, but this server has not heard of it",
+		return &stall{cause: reason.Errorf("%s has taken over, but this server has not heard of it", reason.Named(e.Successor)),
 			advice: "Repair this server's connections on the cluster bus port. Any write that it took now would be lost."}
 	case a.successor != nil, len(a.view.where(func(m *member) bool { return m.address == e.Successor })) == 0:
 		return nil
@@ -209,24 +212,24 @@ func (e *election) judge(a electionAnswers) *stall {
 	if mayHaveVoted := slices.DeleteFunc(voters, func(c *cluster) bool { return c != nil && c.epoch() <= e.Epoch }); len(mayHaveVoted) < majority {
 		return nil
 	}
-	return &stall{cause: e.Successor + " cannot be queried, and may have won its election",
+	return &stall{cause: reason.Errorf("%s cannot be queried, and may have won its election", reason.Unfit(e.Successor)),
 		advice: "Bring that server back. If it is gone for good, remove it with CLUSTER FORGET on all members. " +
 			"If it ever starts again with its old files, all writes since now can be lost."}
 }
 
 // whyLost returns the likely reason why an election has ended without a new primary.
-func (a electionAnswers) whyLost(e *election) string {
+func (a electionAnswers) whyLost(e *election) *reason.Reason {
 	switch silent := slices.Index(a.voters, nil); {
 	case a.view == nil:
-		return "this server has restarted meanwhile"
+		return reason.Text("this server has restarted meanwhile")
 	case a.successor == nil:
-		return "that replica cannot be queried"
+		return reason.Text("that replica cannot be queried")
 	case a.successor.epoch() <= e.Epoch:
-		return "that replica did not catch up in time"
+		return reason.Text("that replica did not catch up in time")
 	case silent >= 0:
-		return "it needs the votes of most primaries, and " + a.view.otherOwners()[silent] + " cannot be queried"
+		return reason.Errorf("it needs the votes of most primaries, and %s cannot be queried", reason.Unfit(a.view.otherOwners()[silent]))
 	}
-	return "too few primaries have voted for it, perhaps because they have voted less than two cluster-node-timeouts ago"
+	return reason.Text("too few primaries have voted for it, perhaps because they have voted less than two cluster-node-timeouts ago")
 }
 
 // judgeElectionWrites reports the pause of this agent's hand-over. The argument why is nil unless the driver has extended that pause.
@@ -234,8 +237,8 @@ func judgeElectionWrites(e *election, why *stall, own *server, now time.Time, f 
 	switch {
 	case e == nil || !e.concerns(own):
 	case why != nil && why.advice != "":
-		f.Writes = &record.WritesReport{State: record.WritesDown, Cause: "Writes are paused for a hand-over: " + why.cause + ".", Advice: why.advice}
+		reportPause(f, reason.New(record.ReasonWritesPaused, "Writes are paused for a hand-over: %s.", why.cause), why.advice)
 	case why != nil || now.Before(e.Until):
-		f.Writes = &record.WritesReport{State: record.WritesDown, Cause: "Writes are paused for a hand-over."}
+		reportPause(f, reason.New(record.ReasonWritesPaused, "Writes are paused for a hand-over."), "")
 	}
 }

@@ -10,9 +10,10 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // handOverBySentinel fails over without losing writes. With SENTINEL FAILOVER alone, the old primary would keep acknowledging writes
@@ -52,7 +53,7 @@ func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *grou
 		return nil, nil, err
 	}
 	if r.find(ctx, []fields{g.Primary}, own) < 0 {
-		return nil, nil, fmt.Errorf("this server is not the primary according to Sentinel, which names %s", g.Primary.address())
+		return nil, nil, reason.New(record.ReasonRoleConflict, "this server is not the primary according to Sentinel, which names %s", reason.Named(g.Primary.address()))
 	}
 	r.addUnannounced(ctx, g, own)
 	if err := r.sentinel.checkReady(ctx, g); err != nil {
@@ -103,8 +104,8 @@ func (r *redis) preparePause(ctx context.Context, own *server, notes driver.Note
 	defer cancel()
 	// Without ACL DRYRUN, only the command itself shows whether the driver may send it.
 	if err := r.own().Do(ctx, "CLIENT", "UNPAUSE").Err(); err != nil {
-		return nil, fmt.Errorf("the driver did not pause writes, because it would be unable to resume them: %w; %w", err,
-			advice.New("repliagent check lists the required privileges"))
+		return nil, reason.Errorf("the driver did not pause writes, because it would be unable to resume them: %w", err).
+			Advise("repliagent check lists the required privileges")
 	}
 	r.stall.Store(nil)
 	r.quietSince = time.Time{}
@@ -126,7 +127,7 @@ func (r *redis) checkWhilePaused(ctx context.Context, p *pause) error {
 	case view.err != nil:
 		return view.err
 	case view.named != p.address:
-		return fmt.Errorf("the Sentinel has meanwhile promoted %s", view.named)
+		return reason.Errorf("the Sentinel has meanwhile promoted %s", reason.Named(view.named))
 	default:
 		return cmp.Or(driver.UnknownIn(view.group.checkValues), view.group.obstacle())
 	}
@@ -158,19 +159,19 @@ func (r *redis) requestFailover(ctx context.Context, p *pause, notes driver.Note
 func (r *redis) awaitSuccessor(ctx context.Context, p *pause) error {
 	const timeout = 30 * time.Second
 	var last outcome
-	var cause string
+	var cause *reason.Reason
 	_ = driver.Await(ctx, timeout, func(context.Context) error { // the timeout must not interrupt a query, and so change the cause
 		last = r.askOutcome(ctx, p)
 		if last.stall == nil {
 			return nil
 		}
 		if last.stall.advice != "" && ctx.Err() == nil {
-			cause = cmp.Or(cause, ": "+last.stall.cause)
+			cause = cmp.Or(cause, reason.Errorf(": %s", last.stall.cause))
 		}
 		return last.stall
 	})
 	if last.successor != "" {
 		return nil
 	}
-	return cmp.Or(ctx.Err(), fmt.Errorf("the Sentinel has promoted no replica%s; %w", cause, advice.New("see its log")))
+	return cmp.Or[error](ctx.Err(), reason.Errorf("the Sentinel has promoted no replica%s", cmp.Or(cause, reason.Text(""))).Advise("see its log"))
 }

@@ -3,15 +3,14 @@ package redis
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -22,11 +21,13 @@ type answers struct {
 	File fields `json:",omitempty"` // the settings in redis.conf; read only for a primary
 
 	// These fields are set only for a replica.
-	Primary       *server    `json:",omitempty"` // nil if the primary is unreachable
-	PrimaryError  string     `json:",omitempty"` // why the primary is unreachable
-	Lag           *agent.Lag `json:",omitempty"` // nil if the lag is unknown
-	Behind        string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
-	LoginRejected bool       `json:",omitempty"` // true if the primary rejects the replica's login
+	Primary        *server    `json:",omitempty"` // nil if the primary is unreachable
+	PrimaryError   string     `json:",omitempty"` // why the primary is unreachable
+	PrimaryDetails details    `json:",omitzero"`
+	PrimaryGone    bool       `json:",omitempty"` // true if the primary's machine has refused the connection
+	Lag            *agent.Lag `json:",omitempty"` // nil if the lag is unknown
+	Behind         string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
+	LoginRejected  bool       `json:",omitempty"` // true if the primary rejects the replica's login
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
@@ -50,8 +51,8 @@ func (a *answers) chained() bool { return a.Primary != nil && a.Primary.Address 
 func judge(c driver.Config, a *answers) driver.Facts {
 	own := a.Own
 	if own.isSentinel() {
-		return driver.NotSupported("this is a Sentinel; %s",
-			advice.New("write the Redis server's address into datastore.address, and the Sentinel's into datastore.sentinel"))
+		return driver.NotSupported(reason.New(record.ReasonUnsupported, "this is a Sentinel").
+			Advise("write the Redis server's address into datastore.address, and the Sentinel's into datastore.sentinel"))
 	}
 	var f driver.Facts
 	own.checkRole(&f)
@@ -68,10 +69,10 @@ func judge(c driver.Config, a *answers) driver.Facts {
 	case a.Sentinel != nil:
 		missing = judgeSentinel(a, &f)
 	case own.Watched:
-		f.Mark(driver.Unsupported, "%s", errWatched)
+		f.Mark(driver.Unsupported, errWatched)
 	case own.WatchedError != "" && f.HandOverMode == driver.CannotHandOver:
-		f.Mark(driver.Loss, "the agent cannot tell whether a Sentinel would replace this primary (%s); %s", own.WatchedError,
-			advice.New("allow PUBSUB NUMSUB for the driver"))
+		f.Mark(driver.Loss, reason.New(record.ReasonMissingRight, "the agent cannot tell whether a Sentinel would replace this primary (%s)", own.WatchedError).
+			On("PUBSUB NUMSUB").Advise("allow PUBSUB NUMSUB for the driver"))
 	}
 	if own.Info.is("cluster_enabled") {
 		judgeClusterWrites(a, &f)
@@ -98,7 +99,7 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 		Shards:       []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
 		Attributes:   map[string]any{"topology": "replication", "persistence": own.persistence()}}
 	if own.Info.is("loading") {
-		f.Degrade(wire.StatusJoining, "it is loading its data")
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "it is loading its data"))
 	}
 	own.judgePersistence(&f)
 	if own.isPrimary() {
@@ -116,18 +117,18 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 func (s *server) judgePrimary(file fields, f *driver.Facts) {
 	f.HandOverMode = driver.Alone
 	if loss := s.loss(file); loss != nil {
-		f.Mark(driver.Loss, "%s", loss)
+		f.Mark(driver.Loss, reason.Of(loss))
 	}
 	if len(s.replicas()) > 0 || s.Info.is("repl_backlog_active") { // Redis keeps the backlog after the last replica disconnects, by default for an hour
 		f.HandOverMode = driver.CannotHandOver
 	}
 	for _, replica := range s.replicas() {
 		if replica["state"] != "online" {
-			f.Mark(driver.Unsafe, "replica %s is doing a full sync from this server", replica.address())
+			f.Mark(driver.Unsafe, reason.New(record.ReasonFeedsMember, "replica %s is doing a full sync from this server", reason.Unfit(replica.address())))
 		}
 	}
 	if s.failsOver() {
-		f.Mark(driver.Unsafe, "a FAILOVER command is in progress")
+		f.Mark(driver.Unsafe, reason.New(record.ReasonWritesPaused, "a FAILOVER command is in progress").On("FAILOVER"))
 	}
 }
 
@@ -137,19 +138,23 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	f.Attributes["primary"], f.Attributes["priority"] = own.upstream(), own.Info.number("slave_priority")
 	switch {
 	case a.Primary == nil:
-		f.Degrade(wire.StatusUnhealthy, "%s", a.PrimaryError)
-		f.Mark(driver.Unsafe, "its primary cannot be queried, so it may have writes that no other server has")
+		f.Degrade(wire.StatusUnhealthy, a.PrimaryDetails.with(a.PrimaryError))
+		f.Mark(driver.Unsafe, a.PrimaryDetails.consequence("its primary cannot be queried, so it may have writes that no other server has"))
 	case own.Info.is("master_sync_in_progress"):
-		f.Degrade(wire.StatusJoining, "this replica is doing a full sync from %s", own.upstream())
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "this replica is doing a full sync from %s", reason.Named(own.upstream())))
 	case !own.streams():
-		f.Degrade(wire.StatusUnhealthy, "it is not connected to its primary %s", own.upstream())
+		key := record.ReasonNotReplicating
 		if a.LoginRejected {
-			f.Degrade(wire.StatusUnhealthy, "the primary refuses the login in masteruser and masterauth")
+			key = record.ReasonReplicationLogin
+		}
+		f.Degrade(wire.StatusUnhealthy, reason.New(key, "it is not connected to its primary %s", reason.Named(own.upstream())))
+		if a.LoginRejected {
+			f.Degrade(wire.StatusUnhealthy, reason.New(key, "the primary refuses the login in masteruser and masterauth"))
 		}
 	default:
 		f.Shards[0].Lag = a.Lag
 		if a.Behind != "" {
-			f.Degrade(wire.StatusUnhealthy, "%s", a.Behind)
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLag, "%s", a.Behind))
 		}
 	}
 }
@@ -157,36 +162,45 @@ func judgeReplica(a *answers, f *driver.Facts) {
 // downReplicaSet describes the replicas that Sentinel or Cluster reports as down. Both keep a retired replica until they are told to
 // forget it.
 type downReplicaSet struct {
-	count  int
-	advice error // names the first replica, and the command that removes its entry
+	count   int
+	members []reason.Member // those with a known address
+	advice  string          // names the first replica, and the command that removes its entry
 }
 
 // explain adds the advice to an error. It returns nil for nil.
 func (a downReplicaSet) explain(err error) error {
-	if err == nil || a.advice == nil {
-		return err
+	if err == nil {
+		return nil
 	}
-	return fmt.Errorf("%w; %w", err, a.advice)
+	return reason.Errorf("%w", err).Advise("%s", a.advice)
 }
 
 // judgeSpare judges whether the primary s can do without one of its healthy, direct replicas. It reports whether the stop has to wait.
 func (s *server) judgeSpare(f *driver.Facts, down downReplicaSet, maxLag time.Duration) (waits bool) {
-	others, unhealthy := -1, 0
+	others, unhealthy, awaited := -1, 0, slices.Clone(down.members)
 	for _, replica := range s.replicas() {
 		if replica["state"] == "online" && replica.number("lag") <= max(1, int64(maxLag.Seconds())) {
 			others++
 		} else {
 			unhealthy++
+			if !slices.ContainsFunc(awaited, func(m reason.Member) bool { return m.Name == replica.address() }) {
+				awaited = append(awaited, reason.Unfit(replica.address()))
+			}
 		}
 	}
 	others, missing := max(others, 0), max(down.count, unhealthy)
 	needed := int(s.Settings.number("min-replicas-to-write"))
 	switch {
 	case missing > 0 && others < max(needed, 1):
-		f.Mark(driver.Unsafe, "%s", down.explain(fmt.Errorf("the primary needs this replica (other replicas: %d healthy, %d down or behind)", others, missing)))
+		key := record.ReasonLastCopy
+		if needed > 0 {
+			key = record.ReasonNeededForWrites
+		}
+		f.Mark(driver.Unsafe, reason.New(key, "the primary needs this replica (other replicas: %d healthy, %d down or behind)", others, missing).
+			About(awaited...).Lacking(max(needed, 1)-others).Advise("%s", down.advice))
 		return true
 	case others < needed:
-		f.Mark(driver.Downtime, "its primary has min-replicas-to-write %d, and refuses writes without it", needed)
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "its primary has min-replicas-to-write %d, and refuses writes without it", needed).On("min-replicas-to-write"))
 	}
 	return false
 }
@@ -206,14 +220,14 @@ func judgeCandidate(primary, replica *server, address string) candidate {
 	c := candidate{address: address, priority: replica.Info.number("slave_priority"), offset: replica.Info.number("slave_repl_offset")}
 	switch unknown := driver.UnknownIn(replica.checkValues); {
 	case unknown != nil:
-		c.err = fmt.Errorf("replica %s: %w", address, unknown)
+		c.err = reason.Errorf("replica %s: %w", reason.Named(address), unknown)
 	case replica.isPrimary() || replica.Info.text("master_link_status") != "up" || replica.Info.text("master_replid") != primary.Info.text("master_replid"):
-		c.err = fmt.Errorf("replica %s is not connected", address)
+		c.err = reason.Errorf("replica %s is not connected", reason.Unfit(address))
 	case c.offset < primary.Info.number("master_repl_offset"):
-		c.err = fmt.Errorf("replica %s is behind", address)
+		c.err = reason.Errorf("replica %s is behind", reason.Unfit(address))
 	case replica.outOfMemory() && !primary.outOfMemory():
-		c.err = fmt.Errorf("replica %s holds more than its maxmemory, and would refuse writes as the primary; %w", address,
-			advice.New("raise maxmemory there with CONFIG SET, and in its file"))
+		c.err = reason.New(record.ReasonOutOfMemory, "replica %s holds more than its maxmemory, and would refuse writes as the primary", reason.Named(address)).
+			Advise("raise maxmemory there with CONFIG SET, and in its file")
 	}
 	return c
 }
@@ -276,11 +290,11 @@ func bestCandidate(candidates []candidate) (string, error) {
 		} else if c.priority > 0 {
 			eligible = append(eligible, c)
 		} else {
-			reasons = append(reasons, fmt.Errorf("replica %s has replica-priority 0", c.address))
+			reasons = append(reasons, reason.Errorf("replica %s has replica-priority 0", reason.Named(c.address)))
 		}
 	}
 	if len(eligible) == 0 {
-		return "", errors.Join(reasons...)
+		return "", reason.Errorf("%w", errors.Join(reasons...)).Lacking(1)
 	}
 	return slices.MinFunc(eligible, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(b.offset, a.offset))

@@ -21,7 +21,7 @@ const noPersistence = "a primary without persistence"
 var states = map[string]recorded.Want{
 	"primary":                {Role: "PRIMARY", HandOverMode: driver.CannotHandOver},
 	"primary-syncing":        {HandOverMode: driver.CannotHandOver, UnsafeToStop: "is doing a full sync from this server"},
-	"primary-without-rights": {HandOverMode: driver.CannotHandOver, Loss: "allow CONFIG GET…NOPERM…allow PUBSUB NUMSUB"},
+	"primary-without-rights": {HandOverMode: driver.CannotHandOver, Loss: "NOPERM…allow CONFIG GET…allow PUBSUB NUMSUB"},
 	"replica":                {Role: "SECONDARY"},
 	"replica-behind":         {Status: wire.StatusUnhealthy, Reason: "has not yet applied"},
 	"replica-syncing":        {Status: wire.StatusJoining, Reason: "doing a full sync from"},

@@ -11,8 +11,9 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // This file checks that the servers have the version and the commands that a hand-over needs. No check changes a server.
@@ -57,21 +58,28 @@ const noSuchName = "replicante-only-checks-its-rights"
 func (n requiredCommand) judge(answer string) error {
 	switch name, _, _ := strings.Cut(n.command, " "); {
 	case strings.HasPrefix(answer, "ERR unknown command"), strings.HasPrefix(answer, "ERR Command '"):
-		return fmt.Errorf("has no command %s, which a hand-over needs; %w", name,
-			advice.New("write its new name into datastore.renamed_commands, or enable the command"))
+		return reason.New(record.ReasonUnsupported, "has no command %s, which a hand-over needs", name).On(name).
+			Advise("write its new name into datastore.renamed_commands, or enable the command")
 	case strings.Contains(answer, "no permissions") && !n.bySentinel:
-		return fmt.Errorf("refuses %s (NOPERM), which a hand-over needs; %w", n.command,
-			advice.New("give the driver's user the right +%s", strings.ToLower(strings.ReplaceAll(n.command, " ", "|"))))
+		return reason.New(record.ReasonMissingRight, "refuses %s (NOPERM), which a hand-over needs", n.command).On(n.command).
+			Advise("give the driver's user the right +%s", strings.ToLower(strings.ReplaceAll(n.command, " ", "|")))
 	}
 	return nil
 }
 
 // requirement lists the commands that a hand-over needs from one process.
 type requirement struct {
-	who    string
+	who    *reason.Reason
 	client *goredis.Client
 	names  renames
 	needs  []requiredCommand
+}
+
+// id tells the requirements apart, even those of one process in two roles.
+func (d requirement) id() string { return fmt.Sprint(d.client.Options().Addr, d.needs) }
+
+func (r *redis) ofReplica(address string, needs []requiredCommand) requirement {
+	return requirement{reason.Errorf("replica %s", reason.Named(address)), r.servers.Get(address), r.names, needs}
 }
 
 // finding is the result of checking a requirement.
@@ -104,7 +112,7 @@ func (d requirement) check(ctx context.Context) finding {
 			break
 		}
 		if unmet := n.judge(answer); unmet != nil {
-			return finding{fmt.Errorf("%s %w", d.who, unmet), time.Now().Add(whileLacking)}
+			return finding{reason.Errorf("%s %w", d.who, unmet), time.Now().Add(whileLacking)}
 		}
 	}
 	return finding{until: time.Now().Add(validFor)}
@@ -119,8 +127,8 @@ func arguments(command string) (args []any) {
 
 // findings caches the latest finding about each process.
 type findings struct {
-	mu     sync.Mutex // no other lock is taken while mu is held
-	latest map[string]finding
+	mu     sync.Mutex         // no other lock is taken while mu is held
+	latest map[string]finding // by requirement.id
 }
 
 // unmet returns the first unmet requirement, or nil.
@@ -130,12 +138,12 @@ func (f *findings) unmet(ctx context.Context, requirements []requirement) error 
 	f.mu.Unlock()
 	latest, unmet := map[string]finding{}, error(nil)
 	for i, found := range driver.Each(requirements, func(d requirement) finding {
-		if known := cached[d.who]; time.Now().Before(known.until) {
+		if known := cached[d.id()]; time.Now().Before(known.until) {
 			return known
 		}
 		return d.check(ctx)
 	}) {
-		latest[requirements[i].who], unmet = found, cmp.Or(unmet, found.unmet)
+		latest[requirements[i].id()], unmet = found, cmp.Or(unmet, found.unmet)
 	}
 	f.replace(latest)
 	return unmet
@@ -150,12 +158,15 @@ func (f *findings) replace(latest map[string]finding) {
 // unmetUnderSentinel returns what this primary, its Sentinel or a possible successor lacks for a hand-over, or nil.
 func (r *redis) unmetUnderSentinel(ctx context.Context, own *server, g *group) error {
 	if v := own.version(); v.Major > 0 && v.Major < 7 {
-		return fmt.Errorf("a hand-over under Sentinel needs Redis 7.0 or newer, and this server has %d.%d; %w", v.Major, v.Minor,
-			advice.New("name an action in replace.hand_over"))
+		return reason.New(record.ReasonUnsupported, "a hand-over under Sentinel needs Redis 7.0 or newer, and this server has %d.%d", v.Major, v.Minor).
+			On("version").Advise("name an action in replace.hand_over")
 	}
-	requirements := []requirement{{"this server", r.own(), r.names, primaryNeeds}, {"the Sentinel at " + r.sentinel.address, r.sentinel.client, nil, sentinelNeeds}}
+	requirements := []requirement{
+		{reason.Text("this server"), r.own(), r.names, primaryNeeds},
+		{reason.Errorf("the Sentinel at %s", r.sentinel.address), r.sentinel.client, nil, sentinelNeeds},
+	}
 	for _, replica := range slices.DeleteFunc(g.promotable(), isDown) {
-		requirements = append(requirements, requirement{"replica " + replica.address(), r.servers.Get(replica.address()), r.names, successorNeeds})
+		requirements = append(requirements, r.ofReplica(replica.address(), successorNeeds))
 	}
 	return r.findings.unmet(ctx, requirements)
 }
@@ -165,7 +176,7 @@ func (r *redis) unmetInCluster(ctx context.Context, c *cluster) error {
 	var requirements []requirement
 	for _, m := range c.promotable() {
 		if !m.down() && c.Priorities[m.address] != "0" {
-			requirements = append(requirements, requirement{"replica " + m.address, r.servers.Get(m.address), r.names, clusterSuccessorNeeds})
+			requirements = append(requirements, r.ofReplica(m.address, clusterSuccessorNeeds))
 		}
 	}
 	return r.findings.unmet(ctx, requirements)

@@ -3,8 +3,6 @@ package redis
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -30,7 +29,7 @@ type workAnswers struct {
 
 // otherWork returns the work that a hand-over or a stop would break. The argument c is nil outside Cluster. Of the other primaries, it
 // asks only those at the given addresses, and the primary that last had an open slot.
-func (r *redis) otherWork(ctx context.Context, own *server, c *cluster, primaries ...string) []record.Obstacle {
+func (r *redis) otherWork(ctx context.Context, own *server, c *cluster, primaries ...string) []record.NodeReason {
 	var a workAnswers
 	if own.isPrimary() {
 		if open := r.work.openAt(); open != "" {
@@ -83,7 +82,8 @@ func (r *redis) refuseNewWork(ctx context.Context, began time.Time) error {
 		primaries = c.otherOwners()
 	}
 	if work := r.otherWork(ctx, own, c, primaries...); len(work) > 0 && r.work.beganAfter(began.Add(-sinceAgentsCheck)) {
-		return errors.New(work[0].Cause)
+		work[0].Advice = "" // it has whole sentences, and the node's report shows it
+		return reason.Errorf("%w", reason.Wrap(work[0]))
 	}
 	return nil
 }
@@ -100,16 +100,16 @@ func (w *workWatch) beganAfter(t time.Time) bool {
 	return w.since.After(t)
 }
 
-func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time) []record.Obstacle {
+func (w *workWatch) judge(own *server, c *cluster, a workAnswers, now time.Time) []record.NodeReason {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var f driver.Facts
 	if c != nil {
 		c.migrates = c.migrates || own.migratesSlots()
 		// redis-cli tells every primary about each moved slot, and gives up if any of them has stopped or become a replica.
-		if what := w.resharding.observe(c, a.primaries, now); what != "" && c.self.has("master") {
-			f.AddWork(record.WorkResharding, time.Time{}, what,
-				"If no resharding is running any more, list the open slots with redis-cli --cluster check, and finish their move.")
+		if what := w.resharding.observe(c, a.primaries, now); what != nil && c.self.has("master") {
+			f.AddWork(record.WorkResharding, time.Time{}, what.
+				Advise("If no resharding is running any more, list the open slots with redis-cli --cluster check, and finish their move."))
 		}
 	}
 	if c == nil || !c.migrates || !own.isPrimary() { // Redis reports the snapshot of a migration as a BGSAVE
@@ -132,13 +132,13 @@ type resharding struct {
 	near    int       // the first border that this resharding has shifted
 	movedAt time.Time // when a check last found other borders
 
-	open     string // describes the slot that was last seen open
+	open     *reason.Reason // describes the slot that was last seen open
 	openSeen time.Time
 	openAt   string // the address of the primary with that slot; empty if that is this server
 }
 
-// observe describes the resharding that is under way, or returns "".
-func (r *resharding) observe(own *cluster, others []*cluster, now time.Time) string {
+// observe describes the resharding that is under way, or returns nil.
+func (r *resharding) observe(own *cluster, others []*cluster, now time.Time) *reason.Reason {
 	recent := func(t time.Time) bool { return now.Sub(t) < reshardingQuiet }
 	if borders := own.borders(); own.covered { // during a failover, slots can be without an owner for a moment
 		if slot, moved := shiftedBorder(r.borders, borders); moved && r.borders != nil {
@@ -153,20 +153,20 @@ func (r *resharding) observe(own *cluster, others []*cluster, now time.Time) str
 		r.openAt = ""
 	}
 	for _, c := range others {
-		if c != nil && c.openSlot() != "" {
-			r.open, r.openSeen, r.openAt = "on the primary "+c.self.address+", "+c.openSlot(), now, c.self.address
+		if c != nil && c.openSlot() != nil {
+			r.open, r.openSeen, r.openAt = reason.Errorf("on the primary %s, %s", reason.Named(c.self.address), c.openSlot()), now, c.self.address
 		}
 	}
-	if slot := own.openSlot(); slot != "" {
-		r.open, r.openSeen, r.openAt = "hash slots are migrating to or from this server: "+slot, now, ""
+	if slot := own.openSlot(); slot != nil {
+		r.open, r.openSeen, r.openAt = reason.Errorf("hash slots are migrating to or from this server: %s", slot), now, ""
 	}
 	switch {
 	case recent(r.movedAt): // unlike the open slot, this text does not change with each check
-		return fmt.Sprintf("a resharding has moved slots within the last %s, first near slot %d", reshardingQuiet, r.near)
+		return reason.Errorf("a resharding has moved slots within the last %s, first near slot %d", reshardingQuiet, r.near)
 	case recent(r.openSeen):
 		return r.open
 	}
-	return ""
+	return nil
 }
 
 // shiftedBorder returns the lowest slot that only one of two sorted lists has.
@@ -188,18 +188,18 @@ func (c *cluster) borders() (all []int) {
 	return all
 }
 
-// openSlot describes a slot that is moving to or from the server, or returns "".
-func (c *cluster) openSlot() string {
+// openSlot describes a slot that is moving to or from the server, or returns nil.
+func (c *cluster) openSlot() *reason.Reason {
 	for arrow, direction := range map[string]string{"->-": "to", "-<-": "from"} {
 		if slot, id, found := strings.Cut(strings.Trim(c.self.moving, "[]"), arrow); found {
 			other := append(c.where(func(m *member) bool { return m.id == id }), member{address: short(id)})[0]
-			return fmt.Sprintf("slot %s is on its way %s %s", slot, direction, other.address)
+			return reason.Errorf("slot %s is on its way %s %s", slot, direction, reason.Named(other.address))
 		}
 	}
 	if c.self.moving != "" || c.migrates {
-		return "a slot migration is running"
+		return reason.Text("a slot migration is running")
 	}
-	return ""
+	return nil
 }
 
 // migratesSlots reports whether Valkey has a connection for CLUSTER MIGRATESLOTS. Unlike CLUSTER GETSLOTMIGRATIONS, these fields need
@@ -217,17 +217,17 @@ func (s *server) judgeBackups(replicas []*server, f *driver.Facts) {
 			continue
 		}
 		for _, client := range from.syncClients() {
-			what := "a client at " + client["ip"] + " is downloading a dump"
+			what := reason.Errorf("a client at %s is downloading a dump", client["ip"])
 			if from != s {
-				what += " from the replica " + from.Address
+				what = reason.Errorf("%s from the replica %s", what, reason.Named(from.Address))
 			}
 			if isDump(client) {
-				f.AddWork(record.WorkBackup, time.Time{}, what, checkJob)
+				f.AddWork(record.WorkBackup, time.Time{}, what.Advise(checkJob))
 			}
 		}
 	}
 	if s.savesOnRequest() {
-		f.AddWork(record.WorkBackup, time.Time{}, "a BGSAVE is writing a dump", "INFO persistence shows its progress.")
+		f.AddWork(record.WorkBackup, time.Time{}, reason.Errorf("a BGSAVE is writing a dump").Advise("INFO persistence shows its progress."))
 	}
 }
 

@@ -8,7 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // This file decides whether the pause of a hand-over under Sentinel may end. It sends no requests.
@@ -49,11 +50,16 @@ type outcome struct {
 }
 
 // stall is a reason to keep writes paused. The cause is a clause, and the advice consists of sentences.
-type stall struct{ cause, advice string }
+type stall struct {
+	cause  *reason.Reason
+	advice string
+}
 
-func (s *stall) Error() string { return s.cause }
+func (s *stall) Error() string { return s.cause.Error() }
 
-var failingOver = &stall{cause: "the Sentinels are failing over"}
+func (s *stall) Unwrap() error { return reason.New(record.ReasonWritesPaused, "%w", s.cause) }
+
+var failingOver = &stall{cause: reason.Text("the Sentinels are failing over")}
 
 const unpauseLoses = "CLIENT UNPAUSE on the old primary can lose every write that it accepts afterwards."
 
@@ -97,7 +103,7 @@ func (p *pause) judge(s survey) outcome {
 		if successor := s.servers[0]; successor.primary && successor.runID != p.runID {
 			return outcome{successor: named}
 		}
-		return outcome{stall: &stall{fmt.Sprintf("Sentinel names %s as the new primary, but that server has not confirmed its role", named),
+		return outcome{stall: &stall{reason.Errorf("Sentinel names %s as the new primary, but that server has not confirmed its role", reason.Unfit(named)),
 			"Bring that server back, or wait until the Sentinels promote another replica. " + unpauseLoses}}
 	}
 	o := outcome{stall: p.judgeSentinels(s)}
@@ -110,12 +116,12 @@ func (p *pause) judge(s survey) outcome {
 	const margin = 30 * time.Second
 	limit := p.Since.Add(p.DownAfter + p.FailoverTimeout + margin)
 	switch doubt := p.mayStillAct(s); {
-	case o.stall != nil || doubt == "":
+	case o.stall != nil || doubt == nil:
 	case s.at.Before(limit):
 		o.stall = &stall{doubt, fmt.Sprintf("Check that process. Unless a failover begins, the agent resumes writes at %s UTC at the latest. %s",
 			limit.UTC().Format(time.TimeOnly), unpauseLoses)}
 	default:
-		o.warning = fmt.Errorf("writes have resumed after Sentinel's failover-timeout, although %s; %w", doubt, advice.New("check that there is only one primary"))
+		o.warning = reason.Errorf("writes have resumed after Sentinel's failover-timeout, although %s", doubt).Advise("check that there is only one primary")
 	}
 	return o
 }
@@ -127,34 +133,34 @@ func (p *pause) judgeSentinels(s survey) *stall {
 	}
 	promoted := slices.ContainsFunc(s.servers, func(v roleView) bool { return v.primary })
 	if own := s.sentinels[0]; own.err != nil && (promoted || p.asked && !isGone(own.err)) {
-		return &stall{fmt.Sprintf("the Sentinel at %s cannot be queried, and may still promote a replica", own.address),
+		return &stall{reason.Errorf("the Sentinel at %s cannot be queried, and may still promote a replica", own.address),
 			fmt.Sprintf("Bring that Sentinel back. If you cannot, stop it, and run SENTINEL FAILOVER %s on another Sentinel; that loses nothing while writes are paused. %s",
 				p.Name, unpauseLoses)}
 	}
 	const election = 15 * time.Second
 	for _, v := range s.sentinels {
 		if v.err == nil && v.group.mayFailOver(p.Since.Add(p.DownAfter+election), s.at) {
-			return &stall{cause: "Sentinel considers the paused primary down, and may be about to fail over"}
+			return &stall{cause: reason.Text("Sentinel considers the paused primary down, and may be about to fail over")}
 		}
 	}
 	return nil
 }
 
-// mayStillAct names a process that may still act on a failover that no Sentinel reports. It returns "" if there is none.
-func (p *pause) mayStillAct(s survey) string {
+// mayStillAct names a process that may still act on a failover that no Sentinel reports. It returns nil if there is none.
+func (p *pause) mayStillAct(s survey) *reason.Reason {
 	for _, v := range s.servers {
 		if v.primary {
-			return fmt.Sprintf("replica %s has become a primary that no Sentinel names", v.address)
+			return reason.Errorf("replica %s has become a primary that no Sentinel names", reason.Named(v.address))
 		} else if v.err != nil && !isGone(v.err) {
-			return fmt.Sprintf("replica %s cannot be queried, and may still carry out a promotion", v.address)
+			return reason.Errorf("replica %s cannot be queried, and may still carry out a promotion", memberAfter(v.address, v.err))
 		}
 	}
 	for _, v := range s.sentinels {
 		if v.err != nil && !isGone(v.err) && !isRefusal(v.err) && p.looksDown(s.at) { // another Sentinel may have another password
-			return fmt.Sprintf("the Sentinel at %s does not answer, and may have begun a failover", v.address)
+			return reason.Errorf("the Sentinel at %s does not answer, and may have begun a failover", v.address)
 		}
 	}
-	return ""
+	return nil
 }
 
 // explainFailover says why a Sentinel's failover has not promoted a replica yet.
@@ -166,18 +172,19 @@ func (p *pause) explainFailover(s survey, v sentinelView) *stall {
 		return failingOver
 	}
 	if at < 0 {
-		return &stall{fmt.Sprintf("the Sentinel at %s has begun a failover, but has not chosen a replica", v.address), "See that Sentinel's log. " + unpauseLoses}
+		return &stall{reason.Errorf("the Sentinel at %s has begun a failover, but has not chosen a replica", v.address), "See that Sentinel's log. " + unpauseLoses}
 	}
 	chosen, givesUp := s.servers[at], fmt.Sprintf("Sentinel can give up from %s UTC on. ", p.Since.Add(p.FailoverTimeout).UTC().Format(time.TimeOnly))
 	if chosen.err != nil {
-		return &stall{fmt.Sprintf("Sentinel is promoting replica %s, which cannot be queried", chosen.address), "Bring that replica back. " + givesUp + unpauseLoses}
+		return &stall{reason.Errorf("Sentinel is promoting replica %s, which cannot be queried", memberAfter(chosen.address, chosen.err)),
+			"Bring that replica back. " + givesUp + unpauseLoses}
 	}
 	likely, repair := "Sentinel's user probably lacks a right", "Correct the rights of Sentinel's user; ACL LOG on the replica shows what is missing."
 	if renamed := slices.DeleteFunc([]string{"CONFIG", "SLAVEOF", "CLIENT", "MULTI", "EXEC"}, func(name string) bool { return s.renamed[name] == "" }); len(renamed) > 0 {
 		likely = "Sentinel probably does not know the new name of " + strings.Join(renamed, " or ")
 		repair = fmt.Sprintf("Run SENTINEL SET %s rename-command %s NEW_NAME on each Sentinel.", p.Name, strings.Join(renamed, " NEW_NAME rename-command "))
 	}
-	return &stall{fmt.Sprintf("replica %s has not obeyed Sentinel's promotion, and %s", chosen.address, likely),
+	return &stall{reason.Errorf("replica %s has not obeyed Sentinel's promotion, and %s", reason.Named(chosen.address), likely),
 		fmt.Sprintf("%s Then run REPLICAOF NO ONE and CONFIG REWRITE on %s, under their new names if they have any. That loses nothing while the failover lasts. "+
 			"%sAfter that, these commands can lose the writes that the replica accepts.",
 			repair, chosen.address, givesUp)}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 func TestAPauseEndsAsEarlyAsIsSafe(t *testing.T) {
@@ -99,7 +100,7 @@ func TestAPauseShowsInTheOffsetOfThePrimary(t *testing.T) {
 		}
 		var f driver.Facts
 		got := ""
-		if judgeSentinelWrites(a, &h, p, &stall{"why", "Advice."}, &f); f.Writes != nil {
+		if judgeSentinelWrites(a, &h, p, &stall{reason.Text("why"), "Advice."}, &f); f.Writes != nil {
 			got = f.Writes.Cause + "|" + f.Writes.Advice
 		}
 		recorded.Text(t, name, got, row.want)

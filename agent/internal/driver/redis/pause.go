@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // This file keeps and ends the pause of a hand-over under Sentinel. outcome.go decides when the pause may end.
@@ -81,7 +83,7 @@ func (r *redis) pauseWrites(ctx context.Context) error {
 func (r *redis) resumeWrites(ctx context.Context) error {
 	err := r.own().Do(ctx, "CLIENT", "UNPAUSE").Err()
 	if isRefusal(err) {
-		r.stall.Store(&stall{"the server refuses the driver's CLIENT UNPAUSE", "Give the driver's user the right +client|unpause."})
+		r.stall.Store(&stall{reason.Text("the server refuses the driver's CLIENT UNPAUSE"), "Give the driver's user the right +client|unpause."})
 	}
 	if err != nil {
 		return fmt.Errorf("resume writes: %w", err)
@@ -111,7 +113,7 @@ func (r *redis) endPause(ctx context.Context, p *pause, notes driver.Notes) erro
 	}
 	// Sentinel cannot demote this server itself, because the pause also blocks Sentinel's commands.
 	if err := follow(ctx, r.own(), o.successor); err != nil {
-		r.stall.Store(&stall{"the old primary has not accepted REPLICAOF, and so does not follow " + o.successor,
+		r.stall.Store(&stall{reason.Errorf("the old primary has not accepted REPLICAOF, and so does not follow %s", reason.Named(o.successor)),
 			"Check that the driver's user has the right +replicaof. " + unpauseLoses})
 		return r.keepPause(ctx, err)
 	}
@@ -121,7 +123,7 @@ func (r *redis) endPause(ctx context.Context, p *pause, notes driver.Notes) erro
 func (r *redis) keepPause(ctx context.Context, why error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // hung members may have used up the time in ctx
 	defer cancel()
-	return fmt.Errorf("writes are paused for a hand-over: %w", errors.Join(why, r.pauseWrites(ctx)))
+	return reason.New(record.ReasonWritesPaused, "writes are paused for a hand-over: %w", errors.Join(why, r.pauseWrites(ctx)))
 }
 
 func (r *redis) resumeAsReplica(ctx context.Context, successor string, notes driver.Notes) error {
@@ -143,7 +145,7 @@ func (r *redis) resumeAsPrimary(ctx context.Context, p *pause, o outcome, notes 
 		}
 	}
 	if o.warning != nil {
-		return driver.Warn(notes, "%s", o.warning)
+		return driver.Warn(notes, o.warning)
 	}
 	return nil
 }

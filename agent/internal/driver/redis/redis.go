@@ -9,7 +9,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -21,8 +20,8 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -172,7 +171,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 	f.Revision = a.Own.revision()
 	if r.handsOver(&f) && paused == nil {
 		if err := r.unmet(ctx, a); err != nil {
-			f.Mark(record.ObstacleUnsupported, "%s", err)
+			f.Mark(record.ObstacleUnsupported, reason.Of(err))
 		}
 	}
 	return f, nil
@@ -240,10 +239,10 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 	}
 	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // if the server has replicas, somebody promoted it on purpose
 		if own.successes("replicaof", "slaveof") > 0 {
-			return driver.Warn(notes, "it was a replica of %s, but somebody has made it a primary since its start, so the driver has left it so", primary)
+			return driver.Warn(notes, reason.Errorf("it was a replica of %s, but somebody has made it a primary since its start, so the driver has left it so", reason.Named(primary)))
 		}
 		if err := r.followAgain(ctx, primary); err != nil {
-			return fmt.Errorf("it has started as a primary: %w; %w", err, advice.New("add replicaof to its configuration file"))
+			return reason.Errorf("it has started as a primary: %w", err).Advise("add replicaof to its configuration file")
 		}
 		return nil
 	}
@@ -254,9 +253,9 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 func (r *redis) followAgain(ctx context.Context, primary string) error {
 	switch theirs, err := readInfo(ctx, r.servers.Get(primary)); {
 	case err != nil:
-		return fmt.Errorf("its former primary %s cannot be queried: %w", primary, err)
+		return unreachable("its former primary", primary, err)
 	case theirs.Info.is("loading"):
-		return fmt.Errorf("its former primary %s is loading its data", primary)
+		return reason.Errorf("its former primary %s is loading its data", reason.Unfit(primary))
 	}
 	return driver.Harmless(follow(ctx, r.own(), primary)) // a restart with replicaof in the file has the same result
 }
@@ -270,7 +269,7 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	addresses := strings.Fields(notes.Get(noteReplicas))
-	twoPrimaries := advice.New("make one of the two a replica of the other")
+	twoPrimaries := errors.New("it is a primary")
 	for i, err := range driver.Each(addresses, func(address string) error {
 		theirs, err := readInfo(ctx, r.servers.Get(address))
 		if err == nil && theirs.isPrimary() {
@@ -285,10 +284,11 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 			continue
 		}
 		if time.Since(r.promoted[addresses[i]]) < promotedTTL {
-			return fmt.Errorf("its replica %s has become a primary too; %w", addresses[i], twoPrimaries)
+			return reason.New(record.ReasonRoleConflict, "its replica %s has become a primary too", reason.Named(addresses[i])).
+				Advise("make one of the two a replica of the other")
 		}
-		if err := driver.Warn(notes, "its replica %s cannot be queried (%s); %s", addresses[i], err,
-			advice.New("check that it has not become a primary")); err != nil {
+		if err := driver.Warn(notes, reason.Errorf("its replica %s cannot be queried (%s)", reason.Named(addresses[i]), cmp.Or(silence(err), err)).
+			Advise("check that it has not become a primary")); err != nil {
 			return err
 		}
 	}
@@ -301,7 +301,7 @@ func follow(ctx context.Context, client *goredis.Client, primary string) error {
 		err = client.Do(ctx, "REPLICAOF", host, port).Err()
 	}
 	if err != nil {
-		return fmt.Errorf("make it a replica of %s: %w", primary, err)
+		return reason.Errorf("make it a replica of %s: %w", reason.Named(primary), err)
 	}
 	return nil
 }

@@ -3,13 +3,12 @@ package redis
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // renames maps a command's usual name, in upper case, to its name on the servers. As a hook of go-redis, it applies to every command
@@ -81,11 +80,11 @@ func (n renames) hide(usual string, err error) error {
 // unknownCommandError holds the usual name of a command that a server does not know.
 type unknownCommandError string
 
-func (e unknownCommandError) Error() string {
-	return fmt.Sprintf("ERR unknown command '%s'; %s", string(e), e.Unwrap())
-}
+func (e unknownCommandError) Error() string { return e.Unwrap().Error() }
 
-func (unknownCommandError) Unwrap() error { return advice.New("see datastore.renamed_commands") }
+func (e unknownCommandError) Unwrap() error {
+	return reason.Errorf("ERR unknown command '%s'", string(e)).Advise("see datastore.renamed_commands")
+}
 
 // RedisError marks the error as a server's answer.
 func (unknownCommandError) RedisError() {}

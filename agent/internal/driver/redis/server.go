@@ -1,16 +1,15 @@
 package redis
 
 import (
-	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // fields are the named values in a response, for example in the response to INFO.
@@ -47,6 +46,7 @@ type server struct {
 	Info         fields
 	Settings     fields  // nil if the driver may not run CONFIG GET
 	Watched      bool    `json:",omitempty"` // true if a Sentinel monitors the server
+	Watchers     int     `json:",omitempty"` // how many Sentinels do
 	WatchedError string  `json:",omitempty"` // why Watched could not be determined
 	Blocked      blocked `json:",omitempty"`
 
@@ -128,11 +128,11 @@ func (s *server) judgePersistence(f *driver.Facts) {
 		failure = "the last background save failed (rdb_last_bgsave_status)"
 	}
 	if failure != "" {
-		f.Degrade(wire.StatusUnhealthy, "it cannot write its data to the disk; %s; %s", failure, advice.New("see its log"))
-		f.Mark(driver.Unsafe, "the last write to disk failed, so a stop could lose data")
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonDiskError, "it cannot write its data to the disk; %s", failure).Advise("see its log"))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonDiskError, "the last write to disk failed, so a stop could lose data"))
 	}
 	if err := s.refusesToExit(); err != nil {
-		f.Mark(driver.Unsafe, "%s", err)
+		f.Mark(driver.Unsafe, reason.Of(err))
 	}
 }
 
@@ -140,7 +140,7 @@ func (s *server) judgePersistence(f *driver.Facts) {
 // file, for example after a full sync. INFO does not distinguish that first write from later rewrites, so every rewrite counts.
 func (s *server) refusesToExit() error {
 	if s.Info.is("aof_enabled") && (s.Info.is("aof_rewrite_in_progress") || s.Info.is("aof_rewrite_scheduled")) {
-		return errors.New("it is writing a new append-only file, and may refuse to exit meanwhile")
+		return reason.New(record.ReasonOtherWork, "it is writing a new append-only file, and may refuse to exit meanwhile").On("append-only file")
 	}
 	return nil
 }
@@ -149,16 +149,17 @@ func (s *server) refusesToExit() error {
 func (s *server) loss(stored fields) error {
 	switch kept := s.persistence(); {
 	case kept == "none":
-		return fmt.Errorf("it is a primary without persistence, and would come back empty or with old data; %w",
-			advice.New("turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them"))
+		return reason.New(record.ReasonLosesData, "it is a primary without persistence, and would come back empty or with old data").On("persistence").
+			Advise("turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them")
 	case kept == "unknown":
-		return fmt.Errorf("the agent cannot tell whether this primary has persistence; %w", advice.New("allow CONFIG GET for the driver"))
+		return reason.New(record.ReasonMissingRight, "the agent cannot tell whether this primary has persistence").On("CONFIG GET").
+			Advise("allow CONFIG GET for the driver")
 	case kept != "aof" && stored["appendonly"] == "yes":
-		return fmt.Errorf("its configuration file has appendonly yes, so it would start from an empty or old append-only file; %w",
-			advice.New("first run CONFIG SET appendonly yes"))
+		return reason.New(record.ReasonLosesData, "its configuration file has appendonly yes, so it would start from an empty or old append-only file").On("appendonly").
+			Advise("first run CONFIG SET appendonly yes")
 	case stored["replicaof"] != "" && stored["replicaof"] != "no":
-		return fmt.Errorf("its configuration file makes it a replica, so it would drop its data; %w",
-			advice.New("remove replicaof from %s", stored["replicaof_in"]))
+		return reason.New(record.ReasonLosesData, "its configuration file makes it a replica, so it would drop its data").On("replicaof").
+			Advise("remove replicaof from %s", stored["replicaof_in"])
 	}
 	return nil
 }

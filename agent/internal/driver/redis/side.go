@@ -16,6 +16,9 @@ type past struct {
 	Peers      []string  // the last known primary or replicas
 	Loaded     loaded    `json:",omitzero"`
 	RivalSince time.Time `json:",omitzero"` // see detectStray
+	// SentinelsNeeded is how many Sentinels a failover needed when the node's Sentinel last answered. It is 0 if that
+	// Sentinel did not list this server.
+	SentinelsNeeded int `json:",omitempty"`
 }
 
 func recall(c driver.Config) past { return driver.Recall[past](c) }
@@ -78,7 +81,13 @@ func (r *redis) detectStray(ctx context.Context, a *answers) {
 // judgeSide sets Side and Memory. Call it after the writes have been judged.
 func judgeSide(a *answers, f *driver.Facts) {
 	own, known := a.Own, a.past.with(a.Own, f.Marks)
-	if len(known.Marks) > 0 || known.Loaded.RunID != "" {
+	if s := a.Sentinel; s != nil && s.Group != nil {
+		known.SentinelsNeeded = 0
+		if s.OwnEntry >= 0 {
+			known.SentinelsNeeded = s.Group.needed()
+		}
+	}
+	if len(known.Marks) > 0 || known.Loaded.RunID != "" || known.SentinelsNeeded > 0 {
 		f.Remember(known)
 	}
 	var direct driver.Facts // f.Writes is nil if Sentinel sends clients elsewhere
@@ -97,7 +106,7 @@ func judgeSide(a *answers, f *driver.Facts) {
 		f.Side.Repair = "If only the network is at fault, mend it. Otherwise empty the node with FLUSHALL and CLUSTER RESET, " +
 			"and add it as a replica with CLUSTER MEET and CLUSTER REPLICATE."
 	}
-	if f.Cause(driver.Loss) != "" {
+	if f.Has(driver.Loss) {
 		f.Side.Repair = "Save the node's writes before the hold, because a restart would discard them. " + f.Side.Repair
 	}
 }

@@ -2,7 +2,6 @@ package redis
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +9,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -21,26 +21,35 @@ func (s *server) judgeWrites(f *driver.Facts) {
 	good, needed := s.Info.number("min_slaves_good_slaves"), s.Settings.number("min-replicas-to-write")
 	switch {
 	case s.Info.is("loading"):
-		f.WritesDown("The primary is loading its data.", "Writes resume when the data is loaded.")
+		f.WritesDown(reason.New(record.ReasonStarting, "The primary is loading its data.").Advise("Writes resume when the data is loaded."))
 	case s.Info.is("aof_enabled") && s.Info.text("aof_last_write_status") == "err":
-		f.WritesDown("The primary cannot write its append-only file (MISCONF).", mendDisk+"Writes resume as soon as the file can be written.")
+		f.WritesDown(reason.New(record.ReasonDiskError, "The primary cannot write its append-only file (MISCONF).").
+			Advise(mendDisk + "Writes resume as soon as the file can be written."))
 	case saveFailed && s.Settings["save"] != "" && s.Settings["stop-writes-on-bgsave-error"] == "yes":
-		f.WritesDown("The primary's last save has failed, and it has stop-writes-on-bgsave-error yes (MISCONF).",
-			mendDisk+"Fix that, and run BGSAVE. A restart before then loses the unsaved data.")
+		f.WritesDown(reason.New(record.ReasonDiskError, "The primary's last save has failed, and it has stop-writes-on-bgsave-error yes (MISCONF).").
+			Advise(mendDisk + "Fix that, and run BGSAVE. A restart before then loses the unsaved data."))
 	case countsReplicas && good < needed:
-		f.WritesDown(fmt.Sprintf("The primary has min-replicas-to-write %d, but its number of good replicas is %d (NOREPLICAS).", needed, good),
-			"Bring any missing replica back, or lower the setting. With a lower setting, a failure of the primary can lose more writes.")
+		f.WritesDown(reason.New(record.ReasonTooFewReplicas, "The primary has min-replicas-to-write %d, but its number of good replicas is %d (NOREPLICAS).", needed, good).
+			Lacking(int(needed - good)).Advise("Bring any missing replica back, or lower the setting. With a lower setting, a failure of the primary can lose more writes."))
 	case s.outOfMemory():
-		f.WritesDown("The primary has reached maxmemory, and may evict no key (OOM).", "Raise maxmemory if the machine has memory to spare.")
+		f.WritesDown(reason.New(record.ReasonOutOfMemory, "The primary has reached maxmemory, and may evict no key (OOM).").
+			Advise("Raise maxmemory if the machine has memory to spare."))
 	case s.failsOver():
-		f.WritesDown("Writes are paused for somebody's FAILOVER.", "Writes resume when the chosen replica has caught up.")
+		f.WritesDown(reason.New(record.ReasonWritesPaused, "Writes are paused for somebody's FAILOVER.").On("FAILOVER").
+			Advise("Writes resume when the chosen replica has caught up."))
 	case s.paused():
-		f.WritesDown("Writes are paused on the primary, by a hand-over, a shutdown or CLIENT PAUSE.", "")
+		f.WritesDown(reason.New(record.ReasonWritesPaused, "Writes are paused on the primary, by a hand-over, a shutdown or CLIENT PAUSE."))
 	case !slices.Contains([]string{"", "none"}, s.Info.text("paused_actions")):
 	case s.Blocked == blockedUnknown, s.Settings == nil && (saveFailed || countsReplicas):
 	default:
 		f.WritesUp()
 	}
+}
+
+// reportPause replaces the report on writes with a pause. Cause and advice are whole sentences.
+func reportPause(f *driver.Facts, cause *reason.Reason, advice string) {
+	f.Writes = nil
+	f.WritesDown(cause.Advise("%s", advice))
 }
 
 // paused reports whether the server's answers show a pause of writes.
@@ -116,6 +125,7 @@ func judgeClusterWrites(a *answers, f *driver.Facts) {
 	if c == nil || len(f.Shards) == 0 {
 		return
 	}
+	const markedFailed = "The cluster has marked the primary %s as failed."
 	const comeBack = "Writes resume when that server is back, or when the cluster has promoted one of its replicas."
 	owner := c.self.firstSlot >= 0
 	// The flag "fail" means that most primaries agree. A replica's cluster_state alone may only show that the replica is cut off.
@@ -123,13 +133,15 @@ func judgeClusterWrites(a *answers, f *driver.Facts) {
 		return m.firstSlot >= 0 && m.has("fail") && (c.state != "ok" || m.id == c.self.primary)
 	})
 	switch {
+	case len(failed) > 0 && c.state == "ok":
+		f.WritesDown(reason.New(record.ReasonPrimaryLost, markedFailed, failed[0].address).About(failed[0].missing()).Advise(comeBack))
 	case len(failed) > 0:
-		f.WritesDown(fmt.Sprintf("The cluster has marked the primary %s as failed.", failed[0].address), comeBack)
+		f.WritesDown(c.outage(markedFailed, failed[0].address).Advise(comeBack))
 	case owner && c.state != "ok" && !c.covered:
-		f.WritesDown("Some slots have no owner, so clients get CLUSTERDOWN.", "Find these slots with redis-cli --cluster check, which changes nothing.")
+		f.WritesDown(c.outage("Some slots have no owner, so clients get CLUSTERDOWN.").Advise("Find these slots with redis-cli --cluster check, which changes nothing."))
 	case owner && c.state != "ok":
-		f.WritesDown("The primary has just started, or cannot reach most other primaries, so clients get CLUSTERDOWN.",
-			"Check the primaries that CLUSTER NODES marks with fail?, and the network between them.")
+		f.WritesDown(c.outage("The primary has just started, or cannot reach most other primaries, so clients get CLUSTERDOWN.").
+			Advise("Check the primaries that CLUSTER NODES marks with fail?, and the network between them."))
 	case owner:
 		a.Own.judgeWrites(f)
 	case a.Primary != nil:

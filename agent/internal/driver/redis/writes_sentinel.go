@@ -1,10 +1,10 @@
 package redis
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -41,8 +41,9 @@ func (h *heartbeat) paused(primary *server) bool {
 // judgeSentinelWrites corrects the report on writes with what Sentinel and the driver know. The argument p is nil unless this agent
 // has paused writes, and why is nil if nothing has delayed that pause.
 func judgeSentinelWrites(a *answers, h *heartbeat, p *pause, why *stall, f *driver.Facts) {
-	down := func(since time.Time, cause, advice string) {
-		f.Writes = &record.WritesReport{State: record.WritesDown, Cause: cause, Advice: advice, ForMS: h.at.Sub(since).Milliseconds()}
+	down := func(since time.Time, cause *reason.Reason, advice string) {
+		reportPause(f, cause, advice)
+		f.Writes.ForMS = h.at.Sub(since).Milliseconds()
 	}
 	g, primary := a.Sentinel.Group, a.primary()
 	ownPause := p != nil && a.Own.isPrimary() && p.runID == a.Own.Info.text("run_id") &&
@@ -50,21 +51,21 @@ func judgeSentinelWrites(a *answers, h *heartbeat, p *pause, why *stall, f *driv
 	const noteToPause = time.Second // the driver notes a pause a moment before it begins
 	switch {
 	case ownPause && why != nil && h.at.Sub(p.Since) >= usualPause:
-		down(p.Since.Add(noteToPause), "Writes are paused for a hand-over: "+why.cause+".", why.advice)
+		down(p.Since.Add(noteToPause), reason.New(record.ReasonWritesPaused, "Writes are paused for a hand-over: %s.", why.cause), why.advice)
 	case ownPause:
-		down(h.at, "Writes are paused for a hand-over.", "")
+		down(h.at, reason.New(record.ReasonWritesPaused, "Writes are paused for a hand-over."), "")
 	case g == nil:
 	case primary == nil:
 		if flagged(g.Primary, "o_down") {
-			f.WritesDown(fmt.Sprintf("The Sentinels agree that the primary %s is down.", g.Primary.address()),
-				"Writes resume when that server is back, or when the Sentinels have promoted a replica.")
+			f.WritesDown(reason.New(record.ReasonPrimaryLost, "The Sentinels agree that the primary %s is down.", reason.Down(g.Primary.address())).
+				Advise("Writes resume when that server is back, or when the Sentinels have promoted a replica."))
 		}
 	case a.Own.isPrimary() && a.Sentinel.OwnEntry > 0 && flagged(g.entries()[a.Sentinel.OwnEntry], "promoted"):
 		// Sentinel already sends clients here, but lists the old primary until the other replicas follow.
 	case a.Sentinel.OtherPrimary || a.Own.isPrimary() && a.Sentinel.OwnEntry != 0: // clients use another server
-		f.Writes = nil
+		f.Writes, f.NoWrites = nil, record.NodeReason{}
 	case h.paused(primary):
-		down(h.stillSince, fmt.Sprintf("Writes are paused on the primary %s.", g.Primary.address()),
+		down(h.stillSince, reason.New(record.ReasonWritesPaused, "Writes are paused on the primary %s.", reason.Named(g.Primary.address())),
 			"If a hand-over is under way, check the agent of that server, which ends the pause when that is safe. "+
 				"CLIENT UNPAUSE ends the pause too, but loses all later writes to that server if Sentinel promotes a replica.")
 	}

@@ -72,7 +72,7 @@ func recordedCluster(t *testing.T, name string, changes ...func(*answers)) (c *c
 	return c
 }
 
-func firstWork(work []record.Obstacle) string { return append(work, record.Obstacle{})[0].Cause }
+func firstWork(work []record.NodeReason) string { return append(work, record.NodeReason{})[0].Cause }
 
 func TestAReshardingIsSeenBetweenTwoSlotsButAFailoverIsNone(t *testing.T) {
 	before, open := recordedCluster(t, "cluster-primary"), recordedCluster(t, "cluster-moving-slot")
@@ -138,7 +138,7 @@ func TestWritesInAClusterStayPausedWhileTheSuccessorMayHaveWon(t *testing.T) {
 		row.change(&a)
 		got := ""
 		if why := e.judge(a); why != nil {
-			got = why.cause
+			got = why.Error()
 		}
 		recorded.Text(t, row.name, got, row.want)
 	}

@@ -4,12 +4,12 @@ package service
 import (
 	"context"
 	"errors"
-	"fmt"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Kind describes the driver.
@@ -41,19 +41,19 @@ func (s *service) Status(ctx context.Context) (driver.Facts, error) {
 func judge(name string, unit units.Unit) (f driver.Facts) {
 	switch {
 	case !unit.Loaded:
-		f.Mark(driver.Unsupported, "there is no unit %s", name)
+		f.Mark(driver.Unsupported, reason.New(record.ReasonUnit, "there is no unit %s", name).On("missing"))
 	case !f.Knows("the state of unit "+name, unit.Active, "active", "reloading", "refreshing", "activating", "deactivating", "inactive", "failed", "maintenance"):
 	case unit.Active == "active" && !f.Knows("the substate of unit "+name, unit.Sub, "running", "exited"):
 	case unit.Died:
-		f.Status, f.Reason = wire.StatusUnavailable, "the processes of unit "+name+" have exited"
+		f.Degrade(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "the processes of unit %s have exited", name))
 	case unit.Sub == "exited":
-		f.Mark(driver.Unsupported, "unit %s has no process; %s", name, advice.New("name the unit that contains the server"))
+		f.Mark(driver.Unsupported, reason.New(record.ReasonUnit, "unit %s has no process", name).On("no process").Advise("name the unit that contains the server"))
 	case unit.IsActive():
 		f.Status, f.StartID, f.PID = wire.StatusHealthy, unit.InvocationID, unit.PID
 	case unit.Active == "activating" && !unit.AwaitsRestart():
-		f.Status, f.Reason = wire.StatusJoining, "unit "+name+" is starting"
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "unit %s is starting", name))
 	default:
-		f.Status, f.Reason = wire.StatusUnavailable, fmt.Sprintf("unit %s is %s (%s)", name, unit.Active, unit.Sub)
+		f.Degrade(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "unit %s is %s (%s)", name, unit.Active, unit.Sub))
 	}
 	return f
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 )
 
@@ -30,5 +31,21 @@ func TestOnlyKnownStatesOfAUnitCountAsHealthyOrDown(t *testing.T) {
 		if got := f.Status + " " + f.Reason + f.Cause(driver.Unsupported); !strings.HasPrefix(got, c.want) {
 			t.Errorf("want %+v; got %q", c, got)
 		}
+	}
+}
+
+func TestEachFaultOfAUnitHasItsKey(t *testing.T) {
+	for _, row := range []struct {
+		unit units.Unit
+		want string
+	}{
+		{units.Unit{}, "unit"},
+		{units.Unit{Loaded: true, Active: "active", Sub: "exited"}, "unit"},
+		{units.Unit{Loaded: true, Active: "active", Sub: "exited", Died: true}, "server_down"},
+		{units.Unit{Loaded: true, Active: "failed", Sub: "failed"}, "server_down"},
+		{units.Unit{Loaded: true, Active: "activating", Sub: "start"}, "starting"},
+	} {
+		f := judge("db", row.unit)
+		recorded.Values(t, append(f.Reasons, f.Obstacles...), row.want)
 	}
 }

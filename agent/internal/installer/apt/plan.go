@@ -13,8 +13,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // planOptions returns the options that a simulation and its installation share. apt would take the agent's sandbox for a chroot, where it
@@ -41,7 +41,7 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 		case target == now.version:
 			continue
 		case now.held:
-			return installer.Plan{}, fmt.Errorf("package %s is held at %s; %w", name, now.version, advice.New("to get %s, run apt-mark unhold %s", target, name))
+			return installer.Plan{}, reason.Errorf("package %s is held at %s", name, now.version).Advise("to get %s, run apt-mark unhold %s", target, name)
 		}
 		plan.Args, differs = append(plan.Args, name+"="+target), true
 	}

@@ -3,14 +3,13 @@ package apt
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // policy lists the versions of a package, newest first.
@@ -67,8 +66,8 @@ func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (st
 	}
 	target := p.choose(now, version)
 	if version == "" && len(p.phased) > 0 && slices.Index(p.available, p.phased[0]) < slices.Index(p.available, target) {
-		a.Action.WarnOf(fmt.Errorf("%s %s is a phased update that has not reached this machine; %w", name, p.phased[0],
-			advice.New("to install it now, give -p version=%s", p.phased[0])))
+		a.Action.WarnOf(reason.Errorf("%s %s is a phased update that has not reached this machine", name, p.phased[0]).
+			Advise("to install it now, give -p version=%s", p.phased[0]))
 	}
 	return target, nil
 }

@@ -14,9 +14,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // Dnf implements installer.Installer.
@@ -46,7 +46,7 @@ var failedSource = regexp.MustCompile(`(?m)^Error: Failed to download metadata f
 // Update implements installer.Installer. dnf stops at the first source that fails, so skipping takes one more try for each such source.
 func (d *Dnf) Update(ctx context.Context) (skipped []string, err error) {
 	if program, _ := exec.LookPath(d.Program); isDnf5(program) {
-		return nil, fmt.Errorf("this machine has dnf 5, and the agent knows only dnf 4; %w", advice.New("name commands in datastore.replace"))
+		return nil, reason.Errorf("this machine has dnf 5, and the agent knows only dnf 4").Advise("name commands in datastore.replace")
 	}
 	have, err := d.consistentPackages(ctx) // the next command replaces the log, which may record a failed script
 	if err != nil {
@@ -90,8 +90,8 @@ func (all database) lockedRelease(file string) error {
 	if chosen := strings.TrimSpace(string(text)); installed == nil || chosen != "" && chosen != installed[1] {
 		return nil
 	}
-	return fmt.Errorf("this Amazon Linux is locked to its installed release %s, so dnf sees no updates of the system; %w", installed[1],
-		advice.New("to get them, write a newer release, or latest, into %s", file))
+	return reason.Errorf("this Amazon Linux is locked to its installed release %s, so dnf sees no updates of the system", installed[1]).
+		Advise("to get them, write a newer release, or latest, into %s", file)
 }
 
 func isDnf5(program string) bool {

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/internal/advice"
 	"github.com/replicante-io/playbooks/agent/internal/installer"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 )
 
 // These options show the versions that the plugin versionlock or the option excludepkgs hide. ignoringHolds respects that option in a
@@ -56,8 +56,8 @@ func (d *Dnf) PlanUpgrade(ctx context.Context, packages []string, version string
 	}
 	for _, name := range packages {
 		if target := plan.Versions[name]; printedError(err, "filtered out by exclude filtering for argument: "+name+"-"+target) {
-			return plan, fmt.Errorf("package %s is held at %s; %w", name, p.have.latest(name).version,
-				advice.New("to get %s, remove it from dnf's versionlock, or from exclude or excludepkgs in dnf.conf or a source's file", target))
+			return plan, reason.Errorf("package %s is held at %s", name, p.have.latest(name).version).
+				Advise("to get %s, remove it from dnf's versionlock, or from exclude or excludepkgs in dnf.conf or a source's file", target)
 		}
 	}
 	return plan, cmp.Or(err, d.CheckUpgrade(plan, packages, version, func(path string) (string, error) { return d.ownerOf(ctx, path) }))
@@ -219,8 +219,8 @@ func (p planner) excludeObsoleters(ctx context.Context, removal *removalError, a
 	for _, name := range names {
 		args = append(args, "--exclude="+name)
 		if p.Action != nil { // nil while the agent only counts the pending updates
-			p.Action.WarnOf(fmt.Errorf("the update of %s is left out, because it would remove %s; %w", name, removal.name,
-				advice.New("to accept that, install it by hand")))
+			p.Action.WarnOf(reason.Errorf("the update of %s is left out, because it would remove %s", name, removal.name).
+				Advise("to accept that, install it by hand"))
 		}
 	}
 	return args, nil
@@ -248,8 +248,8 @@ func (p planner) simulate(ctx context.Context, args []string) ([]step, error) {
 	case !printedError(err, aborted):
 		return steps, err
 	case len(steps) == 0:
-		return nil, fmt.Errorf("dnf has something to install, but the agent cannot read its plan; %w",
-			advice.New("name commands in datastore.replace"))
+		return nil, reason.Errorf("dnf has something to install, but the agent cannot read its plan").
+			Advise("name commands in datastore.replace")
 	}
 	return steps, nil
 }

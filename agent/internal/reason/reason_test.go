@@ -1,4 +1,4 @@
-package advice
+package reason
 
 import (
 	"errors"
@@ -6,8 +6,10 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"io"
 	"io/fs"
 	"path/filepath"
+	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,8 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-func TestOnlyMarkedClausesBecomeAdvice(t *testing.T) {
-	full := fmt.Errorf("the disk is full; %w", New("make room; then retry"))
+func TestCauseAndAdviceStayApartHoweverAReasonIsWrapped(t *testing.T) {
+	full := New(record.ReasonDiskFull, "the disk is full").Advise("make room; then retry")
 	long := strings.Repeat("x", record.MaxAdvice)
 	for _, c := range []struct {
 		err           error
@@ -24,13 +26,31 @@ func TestOnlyMarkedClausesBecomeAdvice(t *testing.T) {
 	}{
 		{errors.New("backup 3 failed; run 4 follows"), "backup 3 failed; run 4 follows", ""},
 		{fmt.Errorf("save: %w; it is slow", full), "save: the disk is full; it is slow", "make room; then retry"},
+		{Errorf("save: %s", fmt.Errorf("sync: %w", full)).Advise("stop %d", 1), "save: sync: the disk is full", "make room; then retry; stop 1"},
 		{errors.Join(full, full), "the disk is full\nthe disk is full", "make room; then retry"},
-		{fmt.Errorf("a; %w; see logs of x; %w", New("see log"), New("stop %d", 1)), "a; see logs of x", "see log; stop 1"},
-		{fmt.Errorf("%w; %w", full, New("%s", long)), "the disk is full; " + long, "make room; then retry"},
+		{Then("it waits", nil, Text(""), full), "it waits; the disk is full", "make room; then retry"},
+		{full.Advise("%s", long), "the disk is full; " + long, "make room; then retry"},
 	} {
-		if got := Split(c.err.Error(), In(c.err)); got.Cause != c.cause || got.Advice != c.advice {
+		if got := Of(c.err).Value(); got.Cause != c.cause || got.Advice != c.advice {
 			t.Errorf("want %q and %q; got %#v", c.cause, c.advice, got)
 		}
+	}
+}
+
+func TestAReasonCollectsTheKeyAndTheMembersOfItsParts(t *testing.T) {
+	lost := New(record.ReasonPrimaryLost, "its primary %s does not answer: %w", Down("db-1:5432"), io.EOF)
+	got := From(record.ReasonUnfinished, fmt.Errorf("finish: %w", Errorf("%w, nor do %s", lost, List(Unfit, []string{"db-2", "db-3"}))))
+	want := record.NodeReason{Key: record.ReasonPrimaryLost, Cause: "finish: its primary db-1:5432 does not answer: EOF, nor do db-2, db-3",
+		Members: []record.NamedMember{{Name: "db-1:5432", State: record.MemberDown}, {Name: "db-2", State: record.MemberUnfit}, {Name: "db-3", State: record.MemberUnfit}}}
+	if !reflect.DeepEqual(got.Value(), want) || !errors.Is(got, io.EOF) {
+		t.Errorf("want %+v, which wraps EOF; got %#v", want, got.Value())
+	}
+}
+
+func TestErrorsWithoutAKeyAreOneCauseOnlyIfTheyAreEqual(t *testing.T) {
+	id := func(text string) string { return From(record.ReasonUnfinished, errors.New(text)).Value().CauseID() }
+	if first := id("no route"); first != id("no route") || first == id("no space") {
+		t.Errorf("want one ID for each text; got %s and %s", first, id("no space"))
 	}
 }
 
@@ -70,12 +90,13 @@ func adviceIn(node ast.Node) ast.Expr {
 	case *ast.CallExpr:
 		if called, ok := node.Fun.(*ast.SelectorExpr); ok {
 			switch called.Sel.Name {
-			case "NeedsOperator", "AddWork", "WritesDown", "harm", "Harm":
+			case "harm", "Harm":
 				return node.Args[len(node.Args)-1]
-			case "New":
-				if fmt.Sprint(called.X) == "advice" {
-					return node.Args[0]
+			case "Advise":
+				if len(node.Args) == 2 && estimate(node.Args[0]) == estimate(&ast.BasicLit{Value: `"%s"`}) {
+					return node.Args[1]
 				}
+				return node.Args[0]
 			}
 		}
 	}

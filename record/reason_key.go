@@ -1,0 +1,93 @@
+package record
+
+// ReasonKey identifies the cause of a NodeReason, whatever its wording. Keys are stable, and later versions may add more. One cause has
+// the same key in each kind of reason: a paused replay makes a replica both unhealthy and unsafe to stop.
+type ReasonKey string
+
+// The server itself.
+const (
+	ReasonServerDown     ReasonKey = "server_down"     // The server does not run.
+	ReasonNoAnswer       ReasonKey = "no_answer"       // The server does not answer in time.
+	ReasonStarting       ReasonKey = "starting"        // The server is starting, recovering or loading its data.
+	ReasonStopping       ReasonKey = "stopping"        // The server is shutting down.
+	ReasonNotMember      ReasonKey = "not_member"      // The server is no member of its datastore.
+	ReasonDiskError      ReasonKey = "disk_error"      // The server cannot write to its disk.
+	ReasonDiskFull       ReasonKey = "disk_full"       // A disk or a quota is full, or nearly full.
+	ReasonOutOfMemory    ReasonKey = "out_of_memory"   // The server has reached its limit of memory.
+	ReasonAlarm          ReasonKey = "alarm"           // The datastore has raised an alarm or a block.
+	ReasonReadOnly       ReasonKey = "read_only"       // A server that should take writes is read-only.
+	ReasonRefusesQueries ReasonKey = "refuses_queries" // The server runs, and turns its clients away.
+	ReasonWritesPaused   ReasonKey = "writes_paused"   // A hand-over, a command or flow control has paused writes.
+)
+
+// Replication.
+const (
+	ReasonSyncing            ReasonKey = "syncing"             // The server is copying the data of another member, or rolling back to it.
+	ReasonLag                ReasonKey = "lag"                 // The replica is too far behind, or its lag cannot be measured.
+	ReasonReplayPaused       ReasonKey = "replay_paused"       // The replica receives changes, and does not apply them.
+	ReasonNotReplicating     ReasonKey = "not_replicating"     // The replica has no working link to its source.
+	ReasonReplicationStopped ReasonKey = "replication_stopped" // Somebody has stopped replication, or has never started it.
+	ReasonReplicationError   ReasonKey = "replication_error"   // Replication has stopped on an error.
+	ReasonReplicationLogin   ReasonKey = "replication_login"   // The source refuses the replica's login.
+	ReasonLogGone            ReasonKey = "log_gone"            // The source no longer has the log that the replica needs.
+	ReasonPrimaryLost        ReasonKey = "primary_lost"        // The primary or the source is down, unhealthy, or cannot be queried.
+	ReasonNotListed          ReasonKey = "not_listed"          // The primary or the failover manager does not count the server as a replica.
+	ReasonRoleConflict       ReasonKey = "role_conflict"       // Members disagree about which of them is the primary.
+	ReasonErrantWrites       ReasonKey = "errant_writes"       // The replica has writes that its primary lacks.
+)
+
+// Quorums and failover.
+const (
+	ReasonNoLeader       ReasonKey = "no_leader"        // The server knows no primary or leader.
+	ReasonNoQuorum       ReasonKey = "no_quorum"        // Too few voters answer to elect a leader.
+	ReasonRoleMoving     ReasonKey = "role_moving"      // An election, a failover or a promotion is under way.
+	ReasonTooFewReplicas ReasonKey = "too_few_replicas" // Writes need more replicas than are in sync.
+	ReasonUnassigned     ReasonKey = "unassigned"       // A slot, a partition or a copy of a shard has no server.
+	ReasonSentinelDown   ReasonKey = "sentinel_down"    // The node's own Sentinel does not answer.
+	ReasonManagerLost    ReasonKey = "manager_lost"     // The DCS, the controller or the Sentinel cannot tell the state of the cluster.
+	ReasonSentinelQuorum ReasonKey = "sentinel_quorum"  // Too few Sentinels answer to fail over.
+	ReasonFailoverPaused ReasonKey = "failover_paused"  // Somebody has switched the automatic failover off.
+	ReasonNoCandidate    ReasonKey = "no_candidate"     // No other member can become the primary.
+	ReasonStaleMember    ReasonKey = "stale_member"     // The datastore still lists a member that has long been down.
+)
+
+// What a stop would harm.
+const (
+	ReasonQuorumAtRisk      ReasonKey = "quorum_at_risk"     // The quorum needs this member, because others are not ready.
+	ReasonLastCopy          ReasonKey = "last_copy"          // The node has the last copy or replica that is caught up.
+	ReasonNeededForWrites   ReasonKey = "needed_for_writes"  // Writes need this replica, because others are not ready.
+	ReasonNoSpare           ReasonKey = "no_spare"           // The topology has no member to spare, so a stop interrupts clients.
+	ReasonFeedsMember       ReasonKey = "feeds_member"       // Another member is copying data from this server, or a stop would wait for it.
+	ReasonUnconfirmedWrites ReasonKey = "unconfirmed_writes" // The server may have writes that no other member has.
+	ReasonMembersUnknown    ReasonKey = "members_unknown"    // The driver cannot see the other members.
+	ReasonLosesData         ReasonKey = "loses_data"         // The server would not come back with all of its data.
+	ReasonLostSlot          ReasonKey = "lost_slot"          // The next primary lacks a logical slot.
+	ReasonMayNotCatchUp     ReasonKey = "may_not_catch_up"   // After a stop, the replica may be unable to catch up.
+	ReasonSettingInTheWay   ReasonKey = "setting_in_the_way" // A setting of the datastore makes a restart unsafe.
+	ReasonOtherWork         ReasonKey = "other_work"         // A backup, a lock or other work is under way.
+	ReasonHandOverRefused   ReasonKey = "hand_over_refused"  // The datastore has refused to begin a hand-over.
+)
+
+// The agent and its machine.
+const (
+	ReasonNoHandOver        ReasonKey = "no_hand_over"        // The agent cannot, or may not, hand the primary's role over.
+	ReasonHeld              ReasonKey = "held"                // A hold has taken the node out of service.
+	ReasonStopOrdered       ReasonKey = "stop_ordered"        // A restart, a reboot or a shutdown has been ordered.
+	ReasonUnfinished        ReasonKey = "unfinished"          // The agent has yet to finish a hand-over or a start.
+	ReasonWarmingUp         ReasonKey = "warming_up"          // The agent has just started, and has to watch the server first.
+	ReasonUnit              ReasonKey = "unit"                // The systemd unit is wrong, does not start at boot, or has too short a timeout.
+	ReasonSharedMachine     ReasonKey = "shared_machine"      // The machine also runs another server.
+	ReasonAgentVersion      ReasonKey = "agent_version"       // The agent is too old for a safe run.
+	ReasonWarning           ReasonKey = "warning"             // The agent has a warning that does not affect the server's health.
+	ReasonProbe             ReasonKey = "probe"               // A user's probe or health reading gives the cause, in its own words.
+	ReasonQueryFailed       ReasonKey = "query_failed"        // The server runs, and the driver cannot query it, for example with a wrong password.
+	ReasonMissingRight      ReasonKey = "missing_right"       // The driver's user lacks a right.
+	ReasonUnknownValue      ReasonKey = "unknown_value"       // The server reports a value that the agent does not know.
+	ReasonUnsupported       ReasonKey = "unsupported"         // The driver does not support this version or topology.
+	ReasonSettingsUnread    ReasonKey = "settings_unread"     // The agent cannot tell all settings of the next start.
+	ReasonAgentUnreachable  ReasonKey = "agent_unreachable"   // The agent does not report.
+	ReasonBadReport         ReasonKey = "bad_report"          // The agent's report is incomplete, or cannot be used.
+	ReasonDisabled          ReasonKey = "disabled"            // A person has disabled the node.
+	ReasonOlderAgent        ReasonKey = "older_agent"         // An older agent gives a cause and advice, but no key.
+	ReasonOlderAgentMessage ReasonKey = "older_agent_message" // A still older agent gives only a message.
+)

@@ -1,0 +1,216 @@
+package record
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// This file is the adapter for released agents and for the records that released versions have stored. It is the only code that reads
+// the sentences of a reason. Those sentences can no longer change.
+
+// releasedReasons makes values from one of a node's released fields.
+func (n *Node) releasedReasons(field reasonField) (all []NodeReason) {
+	u := n.Upkeep
+	add := func(kind ReasonKind, message string, actions ...string) {
+		if message != "" {
+			r := releasedReason(kind, message, u.Parts(message))
+			if kind == ReasonMustNotStop {
+				r.Obstacle, r.Actions = ObstacleUnsafe, actions
+			}
+			all = append(all, r)
+		}
+	}
+	switch work := u.AllOtherWork(); {
+	case field == statusField:
+		add(n.Status.ReasonKind(), n.StatusReason)
+	case field == objectionField:
+		if len(work) == 0 || work[0].What != n.UnsafeToStop { // the field may only repeat the other work
+			add(ReasonMustNotStop, n.UnsafeToStop)
+		}
+	case u == nil:
+	case field == handOverField:
+		add(ReasonMustNotStop, u.HandOverBlocked, ActionHandOver)
+	case field == workField:
+		for _, w := range work {
+			all = append(all, releasedObstacle(Obstacle{Kind: ObstacleWork, Cause: w.What, Advice: w.Advice, Since: w.Since, Work: w.Kind}))
+		}
+	case field == caveatField:
+		for _, c := range u.Caveats {
+			r := c.AsReason()
+			if at := slices.IndexFunc(u.Lasting, func(l Obstacle) bool { return l.Kind == r.Obstacle && strings.Contains(r.Cause, l.Cause) }); at >= 0 && c.Key == "" {
+				r.Subject = SubjectOf(u.Lasting[at].Cause)
+			}
+			all = append(all, r)
+		}
+	case field == lastingField:
+		for _, o := range u.Lasting {
+			r := releasedObstacle(o)
+			r.Lasting = true
+			all = append(all, r)
+		}
+	case field == writesField && u.Writes.Is(WritesDown):
+		all = append(all, releasedReason(ReasonNoWrites, u.Writes.Cause, &Reason{Cause: u.Writes.Cause}))
+		all[0].Advice = u.Writes.Advice
+	}
+	return all
+}
+
+func releasedObstacle(o Obstacle) NodeReason {
+	return NodeReason{Kind: ReasonMustNotStop, Key: ReasonOlderAgent, Subject: SubjectOf(o.Cause), Cause: o.Cause, Advice: o.Advice,
+		Obstacle: o.Kind, Actions: o.Actions, Work: o.Work, Since: o.Since}
+}
+
+// releasedReason makes a value from a message, and from the parts that the agent may have sent. Equal causes get the same subject.
+func releasedReason(kind ReasonKind, message string, sent *Reason) NodeReason {
+	r := NodeReason{Kind: kind, Key: ReasonOlderAgentMessage, Cause: message}
+	if parts := sent.Of(message); parts != nil {
+		r.Key, r.Cause, r.Advice = ReasonOlderAgent, parts.Cause, parts.Advice
+	}
+	r.Subject = SubjectOf(r.Cause)
+	if _, serverError, failed := strings.Cut(r.Cause, cannotBeQueried); failed { // the server's own address precedes its error
+		r.Subject = SubjectOf(serverError)
+	}
+	return r
+}
+
+const cannotBeQueried = " cannot be queried: "
+
+// releasedMessage takes a stored message apart. The argument sent is true if the agent has sent the advice, which may be empty.
+func releasedMessage(message, advice string, sent bool) NodeReason {
+	parts := Reason{strings.TrimSuffix(message, "; "+advice), advice}
+	if !sent {
+		parts = GuessParts(message)
+	} else if advice == "" {
+		parts.Cause = message
+	}
+	r := releasedReason("", parts.String(), &parts)
+	if strings.Contains(r.Cause, cannotBeQueried) {
+		r.Key = ReasonQueryFailed
+	}
+	if logged, found := strings.CutPrefix(r.Cause, LogReports); found {
+		r.Logged, r.Cause, _ = strings.Cut(logged, "; ")
+	}
+	return r
+}
+
+// ReleasedLogCommand takes the message of a released agent's CodeServerDown apart. The command reads the server's log, and may be empty.
+func ReleasedLogCommand(message string) (proof NodeReason, command string) {
+	message, command, _ = strings.Cut(message, "; see ")
+	return releasedMessage(message, "", true), command
+}
+
+// instruction matches the start of the advice in a message, such as "; restart ".
+var instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
+
+// GuessParts splits a message of the form "problem; instruction" that has come without its parts. Any other text is all cause.
+func GuessParts(message string) Reason {
+	for _, at := range instruction.FindAllStringIndex(message, -1) {
+		problem, advice := message[:at[0]], message[at[0]+len("; "):]
+		enclosed := strings.Count(problem, `"`)%2 == 1 || strings.Count(problem, "(") > strings.Count(problem, ")")
+		if !enclosed && problem != "" && !strings.Contains(message, "\n") {
+			return Reason{problem, advice}
+		}
+	}
+	return Reason{Cause: message}
+}
+
+// SplitAdvice takes a message apart that a released agent has stored with the list of its clauses of advice. A clause that would exceed
+// MaxAdvice stays in the cause.
+func SplitAdvice(message string, clauses []string) Reason {
+	var cause strings.Builder
+	var found []string
+	for {
+		before, rest, more := strings.Cut(message, "; ")
+		cause.WriteString(before)
+		if !more {
+			return Reason{Cause: cause.String(), Advice: strings.Join(found, "; ")}
+		}
+		clause := leadingClause(rest, clauses)
+		switch {
+		case slices.Contains(found, clause):
+		case clause != "" && len(strings.Join(append(found, clause), "; ")) <= MaxAdvice:
+			found = append(found, clause)
+		default:
+			cause.WriteString("; " + clause)
+		}
+		message = rest[len(clause):]
+	}
+}
+
+// leadingClause returns the longest clause with which a text begins, or "".
+func leadingClause(text string, clauses []string) (longest string) {
+	for _, clause := range clauses {
+		if rest, found := strings.CutPrefix(text, clause); found && len(clause) > len(longest) && (rest == "" || strings.ContainsAny(rest[:1], ";:,)\n")) {
+			longest = clause
+		}
+	}
+	return longest
+}
+
+// Of returns the parts of a message that ends with this reason. It returns nil for any other message, and for a nil receiver.
+func (r *Reason) Of(message string) *Reason {
+	if r == nil || r.Cause == "" || !strings.HasSuffix(message, r.String()) {
+		return nil
+	}
+	return &Reason{strings.TrimSuffix(message, r.String()) + r.Cause, r.Advice}
+}
+
+// Parts returns the parts of the node's StatusReason, UnsafeToStop or HandOverBlocked. It returns nil if the agent has sent none. The
+// receiver may be nil.
+func (u *Upkeep) Parts(message string) *Reason {
+	for i := 0; u != nil && i < len(u.Reasons); i++ {
+		if parts := u.Reasons[i].Of(message); parts != nil {
+			return parts
+		}
+	}
+	return nil
+}
+
+var (
+	// causeWord matches the next word of a cause. These count as one word: everything from the first quotation mark on, a word that is
+	// introduced as something other than a member, and Kafka's "node 3".
+	causeWord = regexp.MustCompile(`(?s)".*|(?:at|tcp|lookup|address|slots?:?|unit|action) [^\s"]+|node \d+\b|[^\s"(),;]*[^\s"(),;.:]`)
+	// distinctAlias matches an alias that is neither a number nor an ordinary word.
+	distinctAlias = regexp.MustCompile(`\d\D|\D\d|\w[-_.]\w`)
+)
+
+// NameReleasedMembers returns the cause of a released agent with node names in place of the words that are aliases of members. The
+// function node returns "" for any other word.
+func NameReleasedMembers(cause string, node func(name string) string) string {
+	return causeWord.ReplaceAllStringFunc(cause, func(word string) string {
+		if name := node(word); name != "" && distinctAlias.MatchString(word) {
+			return name
+		}
+		return word
+	})
+}
+
+// NameReleasedMembers puts node names into the causes of a released agent's report, in place. Advice stays, because it may have commands.
+func (n *Node) NameReleasedMembers(node func(name string) string) {
+	rename := func(cause *string) { *cause = NameReleasedMembers(*cause, node) }
+	u := n.Upkeep
+	var reasons []Reason
+	for _, message := range []*string{&n.StatusReason, &n.UnsafeToStop, &u.HandOverBlocked} {
+		if parts := u.Parts(*message); parts != nil {
+			rename(&parts.Cause)
+			*message, reasons = parts.String(), append(reasons, *parts)
+		}
+	}
+	u.Reasons = reasons
+	for i, caveat := range u.Caveats {
+		if parts := caveat.Reason.Of(caveat.Message); parts != nil {
+			rename(&parts.Cause)
+			u.Caveats[i].Message, u.Caveats[i].Reason = parts.String(), parts
+		}
+	}
+	for i := range u.OtherWork {
+		rename(&u.OtherWork[i].What)
+	}
+	for i := range u.Lasting {
+		rename(&u.Lasting[i].Cause)
+	}
+	if u.Writes != nil {
+		rename(&u.Writes.Cause)
+	}
+}
