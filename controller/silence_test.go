@@ -311,6 +311,8 @@ func TestTheHoldOfASilentStrayNeedsTheSameOverrideAndCanBeGivenUp(t *testing.T) 
 		s.free(held)
 		s.pass(5 * time.Second)
 		s.run = held.run.ID
+		s.wantSaid("just after the release", "This usually takes a few seconds")
+		s.pass(record.RoutineFor)
 		s.wantSaid("after the release", "replictl run cancel --kill "+s.run)
 	})
 }

@@ -126,6 +126,9 @@ func (h *Hold) Data() map[string]any {
 	return data
 }
 
+// HoldReturnTimeout is how long a node may take to become healthy after its release. After that, the hold is overdue.
+const HoldReturnTimeout = 30 * time.Minute
+
 // HoldRequest asks for a hold. If the holder already has a hold on the node, the request updates that hold's terms.
 type HoldRequest struct {
 	Holder  string `json:"holder,omitempty" maxLength:"200" doc:"The holder's name. By default it is the caller's."`

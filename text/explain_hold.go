@@ -2,6 +2,7 @@ package text
 
 import (
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -148,11 +149,20 @@ func explainOwnHold(v values) draft {
 	case h.text("overdue") != "":
 		return explainHold(h).causeLines(statusLines(v)...)
 	case h.text("state") == string(record.HoldReleased):
-		return v.with("run", h["run"]).headline("the hold is released").cause("The run waits for the agent of node {Node} to respond.").
-			advice(giveUpIfGone).command(giveUpCommand)
+		d := v.with("run", h["run"]).headline("the hold is released").cause("The run waits for the agent of node {Node} to respond.")
+		if v["JustReleased"] == true {
+			return d.advice("This usually takes a few seconds.")
+		}
+		return d.advice(giveUpIfGone).command(giveUpCommand)
 	}
 	return v.with("Holder", h["holder"]).headline("node {Node} is held by {Holder}").
 		cause(when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).advice("The hold becomes overdue at {Until}.")
+}
+
+// justReleased reports whether a hold's own wait follows a release so closely that every release has it. The wait began at the grant,
+// so only its deadline tells the time of the release.
+func justReleased(w *record.Wait, now time.Time) bool {
+	return w.For == record.WaitHold && w.Until != nil && now.Sub(w.Until.Add(-record.HoldReturnTimeout)) < record.RoutineFor
 }
 
 func explainWithdrawn(v values) draft {

@@ -98,7 +98,7 @@ func explainSteadily(w *record.Wait, now time.Time) draft {
 
 func explainWaitWith(w *record.Wait, v values, now time.Time) draft {
 	explain := waitExplainers[w.For]
-	v["Routine"] = w.Routine(now)
+	v["Routine"], v["JustReleased"] = w.Routine(now), justReleased(w, now)
 	switch {
 	case explain == nil: // the reason comes from a later version
 		return v.with("For", string(w.For)+optional(" of stage ", w.Stage)+optional(" on node ", w.Node)).headline("{For}").advice("The run waits until {Until}.")

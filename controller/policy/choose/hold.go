@@ -62,7 +62,7 @@ const (
 )
 
 // ReturnTimeout is how long a node may take to become healthy after its release. After that, the hold is overdue.
-const ReturnTimeout = 30 * time.Minute
+const ReturnTimeout = record.HoldReturnTimeout
 
 // HolderDeadline returns the time at which the holder counts as dead, given the time of its last request. It returns nil if the
 // holder need not send requests.
