@@ -36,8 +36,9 @@ func explainNewPrimary(v values) draft {
 		})...).withoutAdvice().advice("This usually takes a few seconds. Step {step} then begins.", "The wait times out at {Until}.")
 }
 
+// workNouns must fit every datastore. WorkResharding covers slots, chunks and the reassignment of partitions.
 var workNouns = map[record.WorkKind]string{
-	record.WorkBackup: "a backup", record.WorkLock: "a lock on the data files", record.WorkResharding: "a resharding", record.WorkRewind: "a rewind",
+	record.WorkBackup: "a backup", record.WorkLock: "a lock on the data files", record.WorkResharding: "a data migration", record.WorkRewind: "a rewind",
 	record.WorkConsumer: "a consumer of changes",
 }
 

@@ -93,7 +93,7 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 		return record.Plan{}, runners.ErrNotLeading // a caller that is still waiting should ask the next leader
 	}
 	plan := simulation.Plan(stopped)
-	plan.NodeCount, plan.Products = len(known), products(known)
+	plan.NodeCount, plan.Products = len(known), record.Products(known)
 	plan.OtherWork, plan.Objections = otherWork(&plan, spec, known), unsafeToStop(&plan, spec, known)
 	for i := range known {
 		if known[i].NoProbe {
@@ -108,18 +108,6 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 		plan.Freeze = &record.PlanFreeze{Name: held.Name, Reason: held.Spec.Reason, Until: until}
 	}
 	return plan, nil
-}
-
-// products returns the first different products that the nodes report.
-func products(nodes []record.Node) (names []string) {
-	const maxProducts = 3
-	for i := range nodes {
-		if u := nodes[i].Upkeep; u != nil && u.Product != "" && len(names) < maxProducts && !slices.Contains(names, u.Product) {
-			names = append(names, u.Product)
-		}
-	}
-	slices.SortFunc(names, record.CompareIDs)
-	return names
 }
 
 // campaignPlan returns the plan of a campaign.

@@ -91,7 +91,7 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
           </span>
         )}
         {chip('unsafe', objectionOf(node))}
-        {work && <span class="chip warn" title={work.what}>other work: {work.kind}</span>}
+        {work && <span class="chip warn" title={work.what}>other work: {work.kind === 'resharding' ? 'data migration' : work.kind}</span>}
         {chip('reboot', upkeep?.needs_reboot)}
         {chip('restart', upkeep?.needs_restart)}
       </span>

@@ -122,7 +122,7 @@ func TestACampaignRestartsAShardedClusterWithoutAnError(t *testing.T) {
 			t.Fatalf("want the campaign to wait; got:\n%s", f.Do("run", "get", run))
 		}
 		time.Sleep(time.Second) // this sleep only saves CPU time
-		return strings.Contains(f.Do("run", "nodes", run), "resharding")
+		return strings.Contains(f.Do("run", "nodes", run), "data migration")
 	})
 	f.Agents[donor.Name].Kill()
 	f.Must(f.Agents[donor.Name].Start(t.Context()))

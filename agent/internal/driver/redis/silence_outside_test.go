@@ -84,7 +84,7 @@ func TestADangerOutlastsItsAgent(t *testing.T) {
 		}, "a BGSAVE", "may still be busy with a backup.*silent for.*node disable redis-2"},
 		"resharding": {func(in *drivertest.Lab) *lab { return clustered(in, testenv.Redis(t), "", "", "") }, 0, 0,
 			func(l *lab) func() { return l.moveSlots() },
-			"is busy with a resharding", "may still be busy with a resharding.*node disable redis-1"},
+			"is busy with a data migration", "may still be busy with a data migration.*node disable redis-1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
