@@ -140,7 +140,7 @@ const (
 
 // Warnings of plans and starts.
 const (
-	// An expression tests for a role that no node of the cluster has. Data: role, path, roles (the roles that the nodes do have).
+	// An expression tests for a role that no node of the cluster has. A role of the drivers, such as `PRIMARY`, counts only if the nodes use other names. Data: role, path, roles (the roles that the nodes do have).
 	CodeUnseenRole = "unseen_role"
 	// A stage restarts nodes that report no `start_id`, so the run cannot confirm that they restarted.
 	// Data: stage, count, nodes, settle.

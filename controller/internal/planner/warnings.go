@@ -25,8 +25,12 @@ func planWarnings(spec *playbook.Spec, known []record.Node) []record.Error {
 	return warnings
 }
 
-// unseenRoles warns of each role that the playbook's expressions test for, but that no node of the cluster has. A node whose
-// role is unknown counts with its last role.
+// driverRoles are the roles that drivers report.
+var driverRoles = []string{record.RolePrimary, "SECONDARY", "ARBITER", "LEARNER", "OBSERVER", "RECOVERING"}
+
+// unseenRoles warns of each role that the playbook's expressions test for, and that seems misspelt because no node of the cluster has
+// it. A node whose role is unknown counts with its last role. If the nodes use the drivers' names, all these names are right, even if
+// no node has the role now, as during an election. PRIMARY is still reported if probes say "master".
 func unseenRoles(spec *playbook.Spec, known []record.Node) []record.Error {
 	seen := map[string]bool{}
 	for i := range known {
@@ -39,9 +43,11 @@ func unseenRoles(spec *playbook.Spec, known []record.Node) []record.Error {
 	if len(seen) == 0 {
 		return nil // no node reports a role
 	}
+	likeDrivers := slices.ContainsFunc(driverRoles, func(role string) bool { return seen[role] })
 	var warnings []record.Error
 	for _, compared := range spec.Roles() {
-		if !seen[compared.Role] && !slices.ContainsFunc(warnings, func(w record.Error) bool { return w.Data["role"] == compared.Role }) {
+		valid := seen[compared.Role] || likeDrivers && slices.Contains(driverRoles, compared.Role)
+		if !valid && !slices.ContainsFunc(warnings, func(w record.Error) bool { return w.Data["role"] == compared.Role }) {
 			roles := []any{}
 			for _, role := range slices.Sorted(maps.Keys(seen)) {
 				roles = append(roles, role)
