@@ -134,7 +134,22 @@ func (s *server) runNodes(ctx context.Context, in *runNodesInput) (*listOutput[r
 		return nil, err
 	}
 	items, next, err := s.runs.Nodes(ctx, in.ID, in.State, in.page())
-	return list(withTexts(items, func(n record.RunNode) record.RunNode { return text.ForNode(s.rights.VisibleNode(ctx, n)) }), next, problem.NoRun(in.ID, err))
+	return list(s.shownNodes(ctx, in.ID, items...), next, problem.NoRun(in.ID, err))
+}
+
+// shownNodes prepares node records of a run for a response. The advice for an error depends on the playbook, so it reads the run if a
+// node has an error. If that read fails, the advice is that for any playbook.
+func (s *server) shownNodes(ctx context.Context, id string, nodes ...record.RunNode) []record.RunNode {
+	var audience text.Audience
+	hasError := func(n record.RunNode) bool {
+		return n.Error != nil || slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Error != nil })
+	}
+	if slices.ContainsFunc(nodes, hasError) {
+		if run, err := s.runs.Run(ctx, id); err == nil {
+			audience = text.AudienceOf(run.Playbook.Name)
+		}
+	}
+	return withTexts(nodes, func(n record.RunNode) record.RunNode { return audience.ForNode(s.rights.VisibleNode(ctx, n)) })
 }
 
 type runNodeInput struct {
@@ -144,7 +159,7 @@ type runNodeInput struct {
 
 func (s *server) runNode(ctx context.Context, in *runNodeInput) (*oneOutput[record.RunNode], error) {
 	node, err := s.runs.Node(ctx, in.ID, in.Node)
-	return &oneOutput[record.RunNode]{Body: text.ForNode(s.rights.VisibleNode(ctx, node))}, problem.NoRunNode(in.ID, in.Node, err)
+	return &oneOutput[record.RunNode]{Body: s.shownNodes(ctx, in.ID, node)[0]}, problem.NoRunNode(in.ID, in.Node, err)
 }
 
 // shownRun prepares a run for a response. It adds the messages, and removes the caller identities that a campaign stores for

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -108,7 +109,8 @@ func (r *startRoutes) start(ctx context.Context, in *startInput) (*runOutput, er
 	request.Placed = strings.Contains(in.Prefer, "wait=")
 	run, err := c.Start(ctx, request, in.Body)
 	if err != nil {
-		return nil, r.leader.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster, r.withHints(ctx, err)))
+		return nil, r.leader.problemOfWrite(ctx, fmt.Errorf("start playbook %s on cluster %s: %w", in.Body.Playbook, in.Body.Cluster,
+			withPlaybook(r.withHints(ctx, err), in.Body.Playbook)))
 	}
 	return &runOutput{Body: shownRun(run)}, nil
 }
@@ -141,7 +143,7 @@ func (r *startRoutes) planStart(ctx context.Context, start record.RunRequest, dr
 	request.Draft = draft
 	plan, err := c.Plan(ctx, request, start)
 	if err != nil {
-		return record.Plan{}, fmt.Errorf("plan playbook %s on cluster %s: %w", start.Playbook, start.Cluster, r.withHints(ctx, err))
+		return record.Plan{}, fmt.Errorf("plan playbook %s on cluster %s: %w", start.Playbook, start.Cluster, withPlaybook(r.withHints(ctx, err), start.Playbook))
 	}
 	return r.clusters.Conditions.ShowPlan(ctx, plan)
 }
@@ -158,6 +160,18 @@ func (r *startRoutes) withHints(ctx context.Context, err error) error {
 		return err
 	}
 	return &record.RejectedError{Code: rejected.Code, Data: record.Document{"playbook": name, "revision": rejected.Data["revision"], "newest": newest.Revision}}
+}
+
+// withPlaybook names the playbook in a rejected start, because only the author of a playbook is advised to edit it.
+func withPlaybook(err error, name string) error {
+	rejected, ok := errors.AsType[*record.RejectedError](err)
+	if !ok {
+		return err
+	}
+	named := *rejected
+	named.Data = record.Document{"playbook": name}
+	maps.Copy(named.Data, rejected.Data)
+	return &named
 }
 
 // defaultCluster handles a request without a cluster. A campaign gets all clusters; a playbook is refused.

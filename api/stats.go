@@ -43,10 +43,10 @@ func (s *server) playbookStats(ctx context.Context, in *statsInput) (*oneOutput[
 		err = problem.Missing("playbook", in.Name, err)
 	}
 	for i := range stats.Steps {
-		stats.Steps[i].Last.Error = text.ForError(s.rights.VisibleError(ctx, stats.Steps[i].Last.Error))
+		stats.Steps[i].Last.Error = text.AudienceOf(in.Name).ForError(s.rights.VisibleError(ctx, stats.Steps[i].Last.Error))
 	}
 	for i := range stats.Nodes {
-		stats.Nodes[i].Last.Error = text.ForError(s.rights.VisibleError(ctx, stats.Nodes[i].Last.Error))
+		stats.Nodes[i].Last.Error = text.AudienceOf(in.Name).ForError(s.rights.VisibleError(ctx, stats.Nodes[i].Last.Error))
 	}
 	return &oneOutput[record.PlaybookStats]{Body: stats}, err
 }
@@ -73,7 +73,7 @@ func (s *server) nodeRuns(ctx context.Context, in *nodeRunsInput) (*listOutput[r
 		}
 	}
 	for i := range items {
-		items[i].Error = text.ForError(s.rights.VisibleError(ctx, items[i].Error))
+		items[i].Error = text.AudienceOf(items[i].Playbook).ForError(s.rights.VisibleError(ctx, items[i].Error))
 	}
 	return list(items, next, err)
 }

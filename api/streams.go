@@ -111,7 +111,7 @@ func (s *server) events(ctx context.Context, in *eventsInput) (*huma.StreamRespo
 		return nil, problem.NoRun(in.ID, err)
 	}
 	shown := func(e record.Event) record.Event {
-		return text.ForListedEvent(s.rights.VisibleEvent(ctx, e), run.Campaign != nil)
+		return text.AudienceOf(run.Playbook.Name).ForListedEvent(s.rights.VisibleEvent(ctx, e), run.Campaign != nil)
 	}
 	page := List[record.Event]{Items: withTexts(events, shown), NextCursor: next}
 	return &huma.StreamResponse{Body: func(ctx huma.Context) {

@@ -61,7 +61,7 @@ func forCampaignPlan(plan *record.PlanCampaign) *record.PlanCampaign {
 		stage.Clusters = append([]record.PlanCluster{}, stage.Clusters...)
 		for j := range stage.Clusters {
 			cluster := &stage.Clusters[j]
-			cluster.Error = ForError(cluster.Error)
+			cluster.Error = AudienceOf(stage.Playbook).ForError(cluster.Error)
 			if cluster.Waiting != nil {
 				wait := *cluster.Waiting
 				wait.Message = obstacleText(string(wait.For), values(wait.Data)) + until(&wait)

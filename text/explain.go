@@ -19,6 +19,8 @@ import (
 // optional data needs no condition. Computed values are added by values.with, under capitalized keys. Never concatenate data into a
 // template, because the data may contain braces.
 //
+// Advice to edit the playbook must go through values.forAuthor.
+//
 // A headline must not begin with a name, such as a node ID, because causedBy() capitalizes its first letter.
 type draft struct {
 	record.Explanation
@@ -252,13 +254,8 @@ func explainError(e *record.Error) draft {
 
 // explainUnknownCode shows the raw data of a code that this version does not know.
 func explainUnknownCode(code string, data map[string]any) draft {
-	return draft{Explanation: record.Explanation{Headline: code + when(len(data) > 0, fmt.Sprintf(": %v", data))}}
+	return draft{Explanation: record.Explanation{Headline: code + when(len(data) > 0, fmt.Sprintf(": %v", unaddressed(data)))}}
 }
 
 // inner explains the nested error in v[key]. The draft is empty if there is none.
-func (v values) inner(key string) draft {
-	if v.object(key) == nil {
-		return draft{}
-	}
-	return explainError(errorOf(v.object(key)))
-}
+func (v values) inner(key string) draft { return v.audience().explain(v.object(key)) }

@@ -31,7 +31,7 @@ func actionExplainers() map[string]explainer {
 			if v.text("timeout") == "" {
 				d = d.reported("message")
 			}
-			return d.advice("Check the node. If the step only needs more time, raise its timeout.")
+			return d.advice("Check the node.", v.forAuthor("If the step only needs more time, raise its timeout."))
 		},
 		record.CodeLost: func(v values) draft {
 			return v.headline(unknownOutcome, "the outcome of the step is unknown").reported("message").
@@ -49,7 +49,7 @@ func actionExplainers() map[string]explainer {
 		},
 		record.CodeRejected: func(v values) draft {
 			return v.headline("the agent rejects step {step}").reported("error").
-				defaultAdvice("Correct the step, or the action in the agent's configuration.")
+				defaultAdvice(v.forAuthor("Correct the step, or the action in the agent's configuration.")).defaultAdvice("Check the agent's configuration, then retry.")
 		},
 		record.CodeUnknown: func(v values) draft {
 			return v.headline(unknownOutcome).cause("The agent did not report the end of the step in time.",
@@ -70,10 +70,14 @@ func actionExplainers() map[string]explainer {
 		},
 		record.CodeConflict: parts("step {step} was not started", "The agent already has a different action with the same ID, of kind {kind}.",
 			"Check that no other control plane uses this agent."),
-		record.CodeBadArgs:    parts("the arguments of step {step} cannot be stored", "Reason: {error}.", "Correct the step's args."),
+		record.CodeBadArgs: func(v values) draft {
+			return v.headline("the arguments of step {step} cannot be stored").cause("Reason: {error}.").advice(v.forAuthor("Correct the step's args."))
+		},
 		record.CodeBadPayload: parts("the payload of step {step} cannot be stored", "Reason: {error}.", "Correct the payload that the action returns."),
-		record.CodeRecordTooLarge: parts("step {step} has too much data", "With {what}, the node's record would exceed {most} bytes, so that data was dropped.",
-			"Pass or return less data."),
+		record.CodeRecordTooLarge: func(v values) draft {
+			return v.headline("step {step} has too much data").cause("With {what}, the node's record would exceed {most} bytes, so that data was dropped.").
+				advice(v.forAuthor("Pass or return less data."))
+		},
 		record.CodeNotStorable: func(v values) draft {
 			return v.headline("the result of step {step} cannot be stored", "the primary store keeps refusing a record").
 				cause("The store reports: {error}.", "The payload and output of step {step} were dropped.").advice(seeNotStorable)

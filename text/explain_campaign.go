@@ -5,9 +5,11 @@ import "github.com/replicante-io/playbooks/record"
 // campaignExplainers returns the explainers for campaign-specific codes.
 func campaignExplainers() map[string]explainer {
 	return map[string]explainer{
-		record.CodeChildFailed: func(v values) draft { return v.headline("run {run} ended {state}").causedBy(v.inner("error")) },
+		record.CodeChildFailed: func(v values) draft { // the error concerns the child's playbook, which the data does not name
+			return v.headline("run {run} ended {state}").causedBy(Audience{}.explain(v.object("error")))
+		},
 		record.CodeChildRefused: func(v values) draft {
-			return v.headline("the cluster's run of {playbook} was refused").causedBy(explainNotStarted(errorOf(v.object("error"))))
+			return v.headline("the cluster's run of {playbook} was refused").causedBy(explainNotStarted(v.audience().address(errorOf(v.object("error")))))
 		},
 		record.CodeClusterWorse: func(v values) draft {
 			return v.headline("the cluster got worse after stage {stage}").causeLines(sentence(lostText(v))).
@@ -15,7 +17,7 @@ func campaignExplainers() map[string]explainer {
 		},
 		record.CodeNoClusters: func(v values) draft {
 			return v.headline("stage {stage} selects no cluster").cause(when(v.text("targets") != "", "No cluster matches the stage's targets.")).
-				advice(`Check the labels of the clusters, or give the stage "allow_empty: true".`)
+				advice(v.forAuthor(`Check the labels of the clusters, or give the stage "allow_empty: true".`)).defaultAdvice("Check the names and labels of the clusters.")
 		},
 		record.CodeClustersFailed: func(v values) draft {
 			names := v.first("named", v.number("failed"), ", ", func(cluster values) string { return cluster.text("node") })

@@ -28,7 +28,7 @@ func healthExplainers() map[string]explainer {
 				return d.cause("The run waited {timeout}.")
 			}
 			return v.headline("step {step} did not take effect within {timeout}").cause(sentence(missingEffectClause(v))).
-				causeLines(v.inner("why").lines("")...).advice("Check the node. If it only needs more time, raise the step's timeout.")
+				causeLines(v.inner("why").lines("")...).advice("Check the node.", v.forAuthor("If it only needs more time, raise the step's timeout."))
 		},
 		record.CodeCannotObserve: func(v values) draft {
 			d := v.headline("step {step} was not started").cause("The step waits for a {wait_for}, which cannot be detected because the node does not report its {fact}.")
@@ -38,10 +38,13 @@ func healthExplainers() map[string]explainer {
 			if d, found := v.builtinCheck("why"); found {
 				return d.cause("The run waited {timeout}.").advice(afterTimeout(v))
 			}
-			return v.with("Guard", guardOf(v.text("stage"), v)).headline("{Guard} was not true within {timeout}").
-				causeLines(v.inner("why").lines("")...).advice("Repair the cluster, or correct the guard.", afterTimeout(v))
+			return v.with("Guard", guardOf(v.text("stage"), v)).headline("{Guard} was not true within {timeout}").causeLines(v.inner("why").lines("")...).
+				advice(when(v[clusterRule] == true, "Repair the cluster, or correct its Cluster document.")).
+				defaultAdvice(v.forAuthor("Repair the cluster, or correct the guard.")).defaultAdvice("Repair the cluster.").advice(afterTimeout(v))
 		},
-		record.CodeExpression:  func(v values) draft { return explainUndecided(v).advice("Correct the expression.") },
+		record.CodeExpression: func(v values) draft {
+			return explainUndecided(v).advice(v.forAuthor("Correct the expression.")).defaultAdvice("Check the run's params, and what the nodes report.")
+		},
 		record.CodeFactsAbsent: func(v values) draft { return explainUndecided(v).advice(supplyFact(v)) },
 		record.CodeUndecidable: func(v values) draft { return explainUndecided(v).advice("Repair or disable the node, then retry.") },
 
@@ -151,7 +154,7 @@ func explainGate(v values) draft {
 	d := v.headline("the batch has not passed its health check yet")
 	if node := named[0].text("node"); total == 1 && node != "" {
 		d = v.with("Node", node).headline("node {Node} is not healthy yet")
-		why := named[0].inner("error")
+		why := v.audience().explain(named[0].object("error"))
 		if v["Routine"] == true && named[0].object("error").text("code") == record.CauseStatus && len(why.Cause) > 0 {
 			d = d.causeLines(why.Cause...) // without the status, which would read like a failure
 		} else {

@@ -56,7 +56,8 @@ func explainUnavailable(v values) draft {
 	}
 	return v.headline("no other node may stop while {Only} is out of service", "too many nodes are out of service").
 		causeLines(v.eachLine("named", v.number("out"), outLines)...).cause(limit, byClusterRule(v)).
-		advice(repairDown(v), when(v["default"] == true && v["restarts"] != true && repairDown(v) != "", `If the steps take nothing out of service, give the stage "health: none".`))
+		advice(repairDown(v), when(v["default"] == true && v["restarts"] != true && repairDown(v) != "",
+			v.forAuthor(`If the steps take nothing out of service, give the stage "health: none".`)))
 }
 
 // outLines says why a node counts as out of service.

@@ -1,6 +1,7 @@
 package text
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -124,7 +125,7 @@ var rejectionExplainers = map[string]explainer{
 	},
 	record.CodeArgumentRefused: func(v values) draft {
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").
-			advice(nothingStarted, "Correct the params or the step's args, or allow the value in the agent's configuration.")
+			advice(nothingStarted, "Correct the params"+v.forAuthor(" or the step's args")+", or allow the value in the agent's configuration.")
 	},
 	record.CodeBadStart:      refusedStart(record.CodeBadStart, ""),
 	record.CodeDataLoss:      refusedStart(record.CodeDataLoss, "To accept the loss, override the rule data_loss."),
@@ -168,7 +169,7 @@ func explainRefusals(e *record.RejectedError) draft {
 	v := values{"Count": len(reasons), "Codes": List(e.Codes())}
 	d := v.headline("the request is refused for {Count} reasons ({Codes})")
 	for _, reason := range reasons {
-		explained := explainError(&reason)
+		explained := explainError(values(e.Data).audience().address(&reason))
 		if reason.Code == record.CodeNoHandOver || reason.Code == record.CodeKeepsRole { // as warnings, these codes are not about holds
 			explained = rejectionExplainers[reason.Code](values(reason.Data))
 		}
@@ -258,7 +259,7 @@ func explainUnknownFeature(v values) draft {
 	if v.text("feature") != "" {
 		return v.with("Lacking", lackingText(v)).headline("agents of cluster {cluster} are too old for this playbook").
 			cause("Step {step} of stage {stage} needs {feature}, but {Lacking} that feature.").
-			advice(nothingStarted, "Upgrade these agents, or leave their nodes out of the stage's targets.")
+			advice(nothingStarted, "Upgrade these agents, or leave their nodes out of "+selection(v)+".")
 	}
 	v = v.with("Older", v.list("replicas", "and"))
 	return v.headline("run {run} needs a newer replicore", "playbook {playbook} revision {revision} needs a newer replicore", "the document needs a newer replicore").
@@ -283,9 +284,12 @@ func explainUnknownAction(v values) draft {
 	})
 	return v.with("Known", values{"known": shortest(v["known"])}.list("known", "and")).headline("agents of cluster {cluster} lack an action that the playbook needs").
 		causeLines(unknown...).cause("Known actions: {Known}.").
-		advice(nothingStarted, "Correct the name, or add the action to actions.d of these agents and reload them.",
-			when(!everywhere, "You can also leave these nodes out of the stage's targets."))
+		advice(nothingStarted, capitalized(v.forAuthor("correct the name, or ")+"add the action to actions.d of these agents and reload them."),
+			when(!everywhere, "You can also leave these nodes out of "+selection(v)+"."))
 }
+
+// selection names the place where the reader can leave nodes out.
+func selection(v values) string { return cmp.Or(v.forAuthor("the stage's targets"), "the run") }
 
 // explainNotStarted says why a schedule or a campaign did not start a run.
 func explainNotStarted(reason *record.Error) draft {

@@ -30,10 +30,13 @@ func runExplainers() map[string]explainer {
 			if v.text("targets") == "" {
 				return d.cause("No node is left in the run.").advice("Check that the cluster's nodes are enabled and their agents are running.")
 			}
-			return d.cause("No remaining node matches the stage's targets.").advice("Compare the targets with the roles and attributes of the nodes.")
+			return d.cause("No remaining node matches the stage's targets.").
+				advice(v.forAuthor("Compare the targets with the roles and attributes of the nodes.")).defaultAdvice("Check the roles and the status of the nodes.")
 		},
-		record.CodeNoCopies: parts("stage {stage} cannot count copies", "It sets min_healthy_copies, but no node reports shards.",
-			"Add shards to the probes, or remove min_healthy_copies."),
+		record.CodeNoCopies: func(v values) draft {
+			return v.headline("stage {stage} cannot count copies").cause("It sets min_healthy_copies, but no node reports shards.").
+				advice(v.forAuthor("Add shards to the probes, or remove min_healthy_copies.")).defaultAdvice("Add shards to the probes.")
+		},
 		record.CodeRunTimeout: parts("the run has taken longer than its timeout of {timeout}", "", "Resume the run to give it another {timeout}."),
 		record.CodeRestored: parts("the store was restored from a backup", "The run has no record of actions and commands since the backup.",
 			"Check its nodes, then resume or cancel the run."),
@@ -78,7 +81,7 @@ func failedCount(v values) string {
 // withFailures adds the errors of the named nodes, and the advice for the first of them.
 func withFailures(d draft) draft {
 	if named := d.data.objects("named"); len(named) > 0 {
-		d = d.adviceText(named[0].inner("error").Advice)
+		d = d.adviceText(d.data.audience().explain(named[0].object("error")).Advice)
 	}
 	return d.causeLines(d.data.eachLine("named", d.data.number("failed"), nodeErrorLines)...).defaultAdvice("Check the nodes, then retry.")
 }

@@ -52,10 +52,10 @@ func TestExplanations(t *testing.T) {
 			t.Fatal(err)
 		}
 		if sample.Wait != nil {
-			fmt.Fprintf(&all, "wait %s: %s\n", sample.Wait.For, ForWait(sample.Wait).Explanation)
+			fmt.Fprintf(&all, "wait %s: %s\n", sample.Wait.For, author.ForWait(sample.Wait).Explanation)
 			wantOneWording(t, ForWait(sample.Wait).Message, ForWait(sample.Wait).Explanation)
 		} else {
-			fmt.Fprintf(&all, "%s: %s\n", sample.Error.Code, ForError(sample.Error).Explanation)
+			fmt.Fprintf(&all, "%s: %s\n", sample.Error.Code, author.ForError(sample.Error).Explanation)
 			wantOneWording(t, ForError(sample.Error).Message, ForError(sample.Error).Explanation)
 		}
 	}
@@ -215,5 +215,24 @@ func TestTheGuardsOfBuiltInPlaybooksAreExplainedWithoutTheirNames(t *testing.T) 
 	}
 	if seen == 0 {
 		t.Error("want guards; got none")
+	}
+}
+
+func TestAnOrdinaryReleaseDoesNotAdviseToGiveUpTheHold(t *testing.T) {
+	now := record.Now()
+	for ago, givesUp := range map[time.Duration]bool{0: false, 6 * time.Second: false, record.RoutineFor: true} {
+		hold := record.Hold{Node: "a", RunID: "r", State: record.HoldReleased}
+		w := ForWait(&record.Wait{For: record.WaitHold, Node: "a", Since: now.Add(-time.Hour), Until: new(now.Add(record.HoldReturnTimeout - ago)),
+			Data: record.Document{"hold": hold.Data()}})
+		if strings.Contains(w.Message, "--kill") != givesUp || (w.Explanation.Command != "") != givesUp {
+			t.Errorf("%s after the release: got %q and %q", ago, w.Message, w.Explanation)
+		}
+	}
+}
+
+func TestAReassignmentIsNotCalledAResharding(t *testing.T) {
+	got := Error(&record.Error{Code: record.CauseOtherWork, Data: record.Document{"next": "a", "kind": string(record.WorkResharding), "why": "a reassignment is moving t-0"}})
+	if !strings.HasPrefix(got, "node a is busy with a data migration") {
+		t.Errorf("got %q", got)
 	}
 }

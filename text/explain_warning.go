@@ -26,12 +26,13 @@ func warningExplainers() map[string]explainer {
 
 		record.CodeUnseenRole: func(v values) draft {
 			return v.with("Roles", v.list("roles", "and")).headline("no node has the role {role}").
-				cause("The playbook uses that role in {path}.", "The nodes have these roles: {Roles}.").advice("Check the spelling of the role.")
+				cause(v.forAuthor("The playbook uses that role in {path}."), "The nodes have these roles: {Roles}.").
+				advice(v.forAuthor("Check the spelling of the role.")).defaultAdvice("If the probes have another name for that role, let them report {role}.")
 		},
 		record.CodeUnseenStart: func(v values) draft {
 			return v.with("Names", v.names("nodes", v.number("count"))).headline("stage {stage} may miss a slow restart").
 				cause("No start_id is reported by {Names}.", "If a restart begins more than {settle} after its command, the run moves on too early.").
-				advice("Add start_id to the probe, or wait_for to the step.")
+				advice(v.forAuthor("Add start_id to the probe, or wait_for to the step.")).defaultAdvice("Add start_id to the probe.")
 		},
 		record.CodeNoSpareCopy: func(v values) draft {
 			v = v.with("Shard", shardText(v)).with("More", Plural(v.number("count")-1, "more shard"))
@@ -40,8 +41,10 @@ func warningExplainers() map[string]explainer {
 					when(v["described"] == true, "The warning about downtime says what clients will notice.")).advice(quietHour)
 		},
 		record.CodePrimaryDown: explainPrimaryDown,
-		record.CodePrimaryFirst: parts("stage {stage} takes the primary {node} before the other nodes", "",
-			`To take the primary last, give the stage order_by: 'node.role == "PRIMARY"'`),
+		record.CodePrimaryFirst: func(v values) draft {
+			return v.headline("stage {stage} takes the primary {node} before the other nodes").
+				advice(v.forAuthor(`To take the primary last, give the stage order_by: 'node.role == "PRIMARY"'`))
+		},
 		record.CodeNodesDiffer: explainNodesDiffer,
 		record.CodeRanDifferently: func(v values) draft {
 			return v.with("Different", differentParts(v)).headline("step {step} of stage {stage} ran {Different}").cause(
@@ -58,7 +61,8 @@ func warningExplainers() map[string]explainer {
 		record.CodePlanEndless: func(v values) draft {
 			d := v.headline("the plan is not complete").cause("The simulated run did not end after {steps} decisions.", "It was still in stage {stage}.")
 			if w := v.object("wait"); len(w) > 0 {
-				wait := record.Wait{For: record.WaitReason(w.text("for")), Stage: w.text("stage"), Node: w.text("node"), Data: record.Document(w.object("data"))}
+				wait := record.Wait{For: record.WaitReason(w.text("for")), Stage: w.text("stage"), Node: w.text("node"),
+					Data: v.audience().addressed(record.Document(w.object("data")))}
 				return d.causedBy(explainWait(&wait))
 			}
 			return d
@@ -100,8 +104,8 @@ func explainOldDefaults(v values) draft {
 	first := values{"lacks": lacks[:min(len(lacks), maxLacksNamed)]}
 	return v.headline("playbook {playbook} revision {revision} has older, less safe defaults").
 		causeLines(first.eachLine("lacks", int64(len(lacks)), func(lack values) []string { return lack.sentences("In {message}.") })...).
-		advice("To get the current defaults, "+strings.Replace(GetDefaults, "its spec", "the playbook's spec", 1)+".",
-			when(v["pinned"] == true, "Then name the new revision in the schedule."))
+		advice(v.forAuthor("To get the current defaults, " + strings.Replace(GetDefaults, "its spec", "the playbook's spec", 1) + ".")).
+		defaultAdvice("Use the newest revision.").advice(when(v["pinned"] == true, "Then name the new revision in the schedule."))
 }
 
 // maxLacksNamed is how many missing defaults a warning names. The most dangerous come first.

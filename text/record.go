@@ -24,12 +24,12 @@ func ForError(e *record.Error) *record.Error {
 }
 
 // ofNode returns a copy of the error with its texts filled in, and prefixed with the node's name.
-func ofNode(e *record.Error) *record.Error {
+func (a Audience) ofNode(e *record.Error) *record.Error {
 	node := values(e.Data).text("node")
 	if e.Message != "" || node == "" {
-		return ForError(e)
+		return a.ForError(e)
 	}
-	explained := explainError(e)
+	explained := explainError(a.address(e))
 	explained.Headline = "node " + node + ": " + explained.Headline
 	return explained.describe(e)
 }
@@ -70,16 +70,17 @@ func namedWithTexts(data record.Document) record.Document {
 
 // ForRun returns the run with the texts of its errors and waits, and with its activity and progress.
 func ForRun(run record.Run) record.Run {
+	a := AudienceOf(run.Playbook.Name)
 	run.Activity, run.Progress, run.NeedsPerson = run.Doing(), run.Counted(), run.AwaitsPerson()
-	run.Error, run.Waiting = ForError(run.Error), ForWait(run.Waiting)
+	run.Error, run.Waiting = a.ForError(run.Error), a.ForWait(run.Waiting)
 	if run.RoleMovedAgain() {
 		run.Error = explainRoleMovedAgain(run.Error).describe(run.Error)
 	}
 	run.Writes = forWrites(run.Writes, run.State.Final())
-	run.FinalCheck, run.Conclusion = ForWait(run.FinalCheck), ForConclusion(run.Conclusion)
+	run.FinalCheck, run.Conclusion = a.ForWait(run.FinalCheck), ForConclusion(run.Conclusion)
 	run.Warnings = slices.Clone(run.Warnings)
 	for i := range run.Warnings {
-		run.Warnings[i] = *ForError(&run.Warnings[i])
+		run.Warnings[i] = *a.ForError(&run.Warnings[i])
 	}
 	if run.Hold != nil {
 		run.Hold = ForOpenHold(run.Hold)
@@ -87,16 +88,16 @@ func ForRun(run record.Run) record.Run {
 	}
 	if run.Maintenance != nil {
 		m := *run.Maintenance
-		m.Error, m.Failure = ForError(m.Error), ForError(m.Failure)
+		m.Error, m.Failure = a.ForError(m.Error), a.ForError(m.Failure)
 		run.Maintenance = &m
 	}
 	run.Stages = slices.Clone(run.Stages)
 	for i := range run.Stages {
 		st := &run.Stages[i]
-		st.Error, st.Waiting, st.Progress = ForError(st.Error), ForWait(st.Waiting), st.Counted()
+		st.Error, st.Waiting, st.Progress = a.ForError(st.Error), a.ForWait(st.Waiting), st.Counted()
 		st.Groups = slices.Clone(st.Groups)
 		for j := range st.Groups {
-			st.Groups[j].Waiting = ForWait(st.Groups[j].Waiting)
+			st.Groups[j].Waiting = a.ForWait(st.Groups[j].Waiting)
 		}
 	}
 	return run
@@ -104,8 +105,9 @@ func ForRun(run record.Run) record.Run {
 
 // ForPlan returns the plan with the texts of its errors and warnings.
 func ForPlan(plan record.Plan) record.Plan {
-	plan.Error, plan.Campaign = ForError(plan.Error), forCampaignPlan(plan.Campaign)
-	plan.Changes, plan.WouldWait = forChanges(plan.Changes), ForWait(plan.WouldWait)
+	a := AudienceOf(plan.Playbook.Name)
+	plan.Error, plan.Campaign = a.ForError(plan.Error), forCampaignPlan(plan.Campaign)
+	plan.Changes, plan.WouldWait = forChanges(plan.Changes), a.ForWait(plan.WouldWait)
 	plan.Conclusion = ForConclusion(plan.Conclusion)
 	rule, _ := (&record.Run{Waiting: plan.WouldWait}).HeldBy()
 	if plan.Refused() {
@@ -116,15 +118,15 @@ func ForPlan(plan record.Plan) record.Plan {
 	}
 	if plan.Rules != nil && plan.Rules.Guard != nil {
 		rules, guard := *plan.Rules, *plan.Rules.Guard
-		guard.Error, rules.Guard, plan.Rules = ForError(guard.Error), &guard, &rules
+		guard.Error, rules.Guard, plan.Rules = a.ForError(guard.Error), &guard, &rules
 	}
 	plan.Warnings = slices.Clone(plan.Warnings)
 	for i := range plan.Warnings {
-		plan.Warnings[i] = *ForError(&plan.Warnings[i])
+		plan.Warnings[i] = *a.ForError(&plan.Warnings[i])
 	}
 	plan.Clients, plan.Objections = forClients(&plan), slices.Clone(plan.Objections)
 	for i := range plan.Objections {
-		plan.Objections[i] = *ForError(&plan.Objections[i])
+		plan.Objections[i] = *a.ForError(&plan.Objections[i])
 	}
 	plan.Holds = slices.Clone(plan.Holds)
 	for i, h := range plan.Holds {
@@ -141,51 +143,54 @@ func ForPlan(plan record.Plan) record.Plan {
 	plan.Stages = slices.Clone(plan.Stages)
 	for i := range plan.Stages {
 		st := &plan.Stages[i]
-		st.Error = ForError(st.Error)
+		st.Error = a.ForError(st.Error)
 		if st.Guard != nil && st.Guard.Error != nil {
 			guard := *st.Guard
-			guard.Error = ForError(guard.Error)
+			guard.Error = a.ForError(guard.Error)
 			st.Guard = &guard
 		}
 		if st.Health != nil && st.Health.Error != nil {
 			health := *st.Health
-			health.Error = ofNode(health.Error)
+			health.Error = a.ofNode(health.Error)
 			st.Health = &health
 		}
 	}
 	plan.Undecided = slices.Clone(plan.Undecided)
 	for i := range plan.Undecided {
-		plan.Undecided[i].Error = ForError(plan.Undecided[i].Error)
+		plan.Undecided[i].Error = a.ForError(plan.Undecided[i].Error)
 	}
 	return plan
 }
 
 // ForNode returns the record of a node with the texts of its errors, causes and waits.
-func ForNode(n record.RunNode) record.RunNode {
-	n.Error = ForError(n.Error)
+func ForNode(n record.RunNode) record.RunNode { return Audience{}.ForNode(n) }
+
+// ForNode is like the function ForNode, for this audience.
+func (a Audience) ForNode(n record.RunNode) record.RunNode {
+	n.Error = a.ForError(n.Error)
 	n.Stages = slices.Clone(n.Stages)
 	for i := range n.Stages {
-		n.Stages[i].Reason, n.Stages[i].Waiting = Error(n.Stages[i].Cause), ForWait(n.Stages[i].Waiting)
+		n.Stages[i].Reason, n.Stages[i].Waiting = a.Error(n.Stages[i].Cause), a.ForWait(n.Stages[i].Waiting)
 		if n.Stages[i].Interrupted != nil {
 			interrupted := *n.Stages[i].Interrupted
-			interrupted.Error = ForError(interrupted.Error)
+			interrupted.Error = a.ForError(interrupted.Error)
 			n.Stages[i].Interrupted = &interrupted
 		}
 	}
 	n.Actions = slices.Clone(n.Actions)
 	for i := range n.Actions {
 		if e := n.Actions[i].Error; e != nil {
-			n.Actions[i].Error = &record.Error{Code: e.Code, Message: attemptLine(e), Data: e.Data, Explanation: explainError(e).done()}
+			n.Actions[i].Error = &record.Error{Code: e.Code, Message: attemptLine(e), Data: e.Data, Explanation: explainError(a.address(e)).done()}
 		}
 	}
 	if n.Before != nil {
 		before := *n.Before
-		before.Reason = Error(before.Cause)
+		before.Reason = a.Error(before.Cause)
 		n.Before = &before
 	}
 	n.History = slices.Clone(n.History)
 	for i := range n.History {
-		n.History[i].Reason = Error(n.History[i].Cause)
+		n.History[i].Reason = a.Error(n.History[i].Cause)
 	}
 	return n
 }

@@ -11,7 +11,7 @@ func ForSchedule(schedule record.Schedule) record.Schedule {
 	schedule.Results = slices.Clone(schedule.Results)
 	for i := range schedule.Results {
 		if reason := schedule.Results[i].Reason; reason != nil {
-			schedule.Results[i].Reason = explainNotStarted(reason).describe(reason)
+			schedule.Results[i].Reason = explainNotStarted(AudienceOf(schedule.Spec.Playbook).address(reason)).describe(reason)
 		}
 	}
 	schedule.Waiting = waitingNow(&schedule)

@@ -80,7 +80,7 @@ func (q *queue) deliverNext(ctx context.Context, e *entry, d *record.Delivery) (
 		return time.Time{}, q.delivered(ctx, e, d, d.Until)
 	}
 	failed := q.hook.try(ctx, func(to *receiver) (message, error) {
-		return q.hook.message(to, &run, text.ForEvent(*event), q.n.term.Installation, q.n.config.URL)
+		return q.hook.message(to, &run, text.AudienceOf(run.Playbook.Name).ForEvent(*event), q.n.term.Installation, q.n.config.URL)
 	})
 	if ctx.Err() != nil {
 		return time.Time{}, ctx.Err()

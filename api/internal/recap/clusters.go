@@ -143,7 +143,7 @@ func (r *Reader) Clusters(ctx context.Context, run *record.Run, query ClusterQue
 		if child := s.node.Child(); child != nil && child.Stage == s.Stage {
 			row.Run = children[child.RunID]
 		}
-		row.Message = s.reason(run, text.ForNode(r.Rights.VisibleNode(ctx, *s.node)), row.Run)
+		row.Message = s.reason(run, text.AudienceOf(run.Playbook.Name).ForNode(r.Rights.VisibleNode(ctx, *s.node)), row.Run)
 		if row.Message == "" && s.node.Followed() && row.Run != nil && lookups < maxLookups {
 			lookups++
 			if row.Message, err = r.work(ctx, row.Run); err != nil {
@@ -166,7 +166,7 @@ func (s *standing) reason(campaign *record.Run, n record.RunNode, child *record.
 	case n.Followed() && child != nil && len(child.Writes.Down()) > 0:
 		return text.Outages(text.ForRun(*child).Writes)[0]
 	case n.Followed() && child != nil && child.Waiting != nil:
-		wait := text.ForWait(child.Waiting)
+		wait := text.AudienceOf(child.Playbook.Name).ForWait(child.Waiting)
 		if needs := child.NeedsOperator(); needs != "" {
 			return text.ChildNeeds(needs) + ": " + cmp.Or(wait.Brief, wait.Message)
 		}
@@ -174,7 +174,7 @@ func (s *standing) reason(campaign *record.Run, n record.RunNode, child *record.
 	case n.NeedsPerson():
 		return text.ChildNeeds(n.Child().Needs)
 	case n.Followed() && child != nil && child.Error != nil:
-		return text.ForError(child.Error).Message
+		return text.AudienceOf(child.Playbook.Name).ForError(child.Error).Message
 	case n.Followed():
 		return ""
 	case n.State == record.NodeDone && child != nil && child.Conclusion != nil:

@@ -215,7 +215,7 @@ func (p *report) nodes(ctx context.Context, lanes []TimelineLane, total int) err
 		if err != nil {
 			return fmt.Errorf("read node %s of run %s: %w", lane.Node, p.run.ID, err)
 		}
-		n, took := text.ForNode(n), ""
+		n, took := text.AudienceOf(p.run.Playbook.Name).ForNode(n), ""
 		if lane.TookMS > 0 && n.State != record.NodeRunning {
 			took = lasting(time.Duration(lane.TookMS) * time.Millisecond)
 		}

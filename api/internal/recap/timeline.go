@@ -103,14 +103,14 @@ func (r *Reader) Timeline(ctx context.Context, run *record.Run, query LaneQuery)
 		if err != nil && !errors.Is(err, store.ErrNotFound) {
 			return t, fmt.Errorf("read node %s of run %s: %w", lane.Node, run.ID, err)
 		}
-		lane.Spans = laneSpans(text.ForNode(r.Rights.VisibleNode(ctx, n)), waitsOf[lane.Node], whole.to)
+		lane.Spans = laneSpans(text.AudienceOf(run.Playbook.Name).ForNode(r.Rights.VisibleNode(ctx, n)), waitsOf[lane.Node], whole.to)
 	}
 	t.place(whole, lulls)
 	return t, nil
 }
 
 func (r *Reader) shownEvent(ctx context.Context, run *record.Run, e record.Event) record.Event {
-	return text.ForListedEvent(r.Rights.VisibleEvent(ctx, e), run.Campaign != nil)
+	return text.AudienceOf(run.Playbook.Name).ForListedEvent(r.Rights.VisibleEvent(ctx, e), run.Campaign != nil)
 }
 
 // commandText describes a command and its reason. The reason for a start comes from the run, because the event does not contain it.

@@ -34,6 +34,7 @@ type eventStream struct {
 	streams  *Streams
 	id       string // the run's ID
 	campaign bool   // true if the run is a campaign
+	audience text.Audience
 	reader   reader
 	sender
 
@@ -46,8 +47,8 @@ type eventStream struct {
 
 // Events opens a stream of the run's events with seq > after. The caller must have just read the run.
 func (s *Streams) Events(ctx context.Context, run *record.Run, after int64) Serve {
-	stream := &eventStream{streams: s, id: run.ID, campaign: run.Campaign != nil, reader: readerOf(ctx, view.TargetOf(run)),
-		seq: after, finished: run.State.Final() || run.Seq < after, end: run.Seq}
+	stream := &eventStream{streams: s, id: run.ID, campaign: run.Campaign != nil, audience: text.AudienceOf(run.Playbook.Name),
+		reader: readerOf(ctx, view.TargetOf(run)), seq: after, finished: run.State.Final() || run.Seq < after, end: run.Seq}
 	return stream.serve
 }
 
@@ -166,7 +167,7 @@ func (s *Streams) readAgain(ctx context.Context, id string) (record.Run, error) 
 func (e *eventStream) sendEvents(ctx context.Context, events []record.Event) error {
 	var messages strings.Builder
 	for i := range events {
-		data, err := json.Marshal(text.ForListedEvent(e.streams.Rights.VisibleEvent(ctx, events[i]), e.campaign))
+		data, err := json.Marshal(e.audience.ForListedEvent(e.streams.Rights.VisibleEvent(ctx, events[i]), e.campaign))
 		if err != nil {
 			return err
 		}
