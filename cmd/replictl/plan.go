@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -37,6 +38,8 @@ and limits. The plan assumes that nothing fails and that the nodes stay as they 
 PLAYBOOK may be a campaign, which covers all clusters by default. To narrow it, pass a pattern to --cluster, or cluster
 names to --node. A campaign ignores RCTL_CLUSTER and the cluster of the context.
 
+To see what a run with overrides would do, give the same override flags as to run start. A plan needs no --reason.
+
 With --file, PLAYBOOK is needed only if the file has several playbooks.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.showPlan(cmd.Context(), strings.Join(args, ""), flags)
@@ -46,6 +49,11 @@ With --file, PLAYBOOK is needed only if the file has several playbooks.`,
 	f.StringArrayVarP(&flags.params, "param", "p", nil, "a param as `name=value` (write lists and maps as YAML or JSON); repeatable")
 	f.StringVar(&flags.where, "where", "", "plan only for the nodes for which this `expression` is true, such as 'node.attributes.zone == \"a\"'")
 	f.StringArrayVar(&flags.nodes, "node", nil, "plan only for this `node`; repeatable")
+	f.BoolVar(&flags.overrideFreeze, "override-freeze", false, "plan a run that starts even if the cluster is frozen")
+	f.BoolVar(&flags.overrideLimit, "override-limit", false, "plan a run that does not wait for nodes that are down, for missing copies, or for the rules of the cluster")
+	rulesFlag(cmd, &flags.overrideRules)
+	f.Lookup("override").Usage = "plan a run that ignores this `rule` (" + strings.Join(record.RuleNames(record.Rules), ", ") + "); repeatable"
+	f.StringVar(&flags.reason, "reason", "", "the reason, as for run start; a plan does not need it")
 	f.Int64Var(&flags.revision, "revision", 0, "the revision of the playbook; 0 is the latest")
 	f.StringVarP(&flags.file, "file", "f", "", "plan the playbook in this `file` without applying it; use - for standard input")
 	return t.complete.Args(cmd, lookup.Playbooks)
@@ -74,7 +82,11 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if err != nil {
 		return err
 	}
-	start := record.RunRequest{Playbook: name, Revision: flags.revision, Cluster: cluster, Params: params, Where: flags.where, Nodes: flags.nodes}
+	start := record.RunRequest{Playbook: name, Revision: flags.revision, Cluster: cluster, Params: params, Where: flags.where, Nodes: flags.nodes,
+		Reason: flags.reason, OverrideFreeze: flags.overrideFreeze, OverrideLimit: flags.overrideLimit, Override: flags.overrideRules}
+	if start.OverrideFreeze || start.OverrideLimit || len(start.Override) > 0 {
+		start.Reason = cmp.Or(start.Reason, "only a plan") // the API requires a reason with each override
+	}
 	var plan record.Plan
 	if flags.file != "" {
 		plan, err = c.PlanDraft(ctx, draft, start)
@@ -82,13 +94,38 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 		plan, err = c.Plan(ctx, start)
 	}
 	if err != nil {
-		return t.refusal(ctx, c, start, err)
+		return t.refusedPlan(ctx, c, start, flags.file, err)
 	}
 	if err := t.printPlan(plan); err != nil || !plan.Refused() {
 		return err
 	}
 	t.Note("")
 	return &exit.Status{Code: exit.Error, Next: []render.Suggestion{render.OverrideAtStart(start, record.RuleBadStart)}}
+}
+
+// refusedPlan handles the error of a request for a plan. After a refusal, scripts get a plan that has only the verdict and the error,
+// and people the command that shows the plan with overrides. The argument file is that of --file, or "".
+func (t *tool) refusedPlan(ctx context.Context, c *client.Client, start record.RunRequest, file string, err error) error {
+	err = t.refusal(ctx, c, start, err)
+	refused, _ := errors.AsType[*hinted](err)
+	if !isRefusal(err) {
+		return err
+	}
+	if rules := refusingRules(err); rules != nil {
+		refused.next = append(refused.next, render.OverrideInPlan(start, file, rules...))
+	}
+	if t.ForPeople() {
+		return err
+	}
+	answer, _ := errors.AsType[*client.Error](err)
+	why := &record.Error{Code: answer.Code, Message: answer.Message, Explanation: answer.Explanation}
+	plan := record.Plan{Cluster: start.Cluster, Playbook: record.PlanPlaybook{Name: start.Playbook, Revision: start.Revision}, Params: start.Params,
+		Where: start.Where, Only: start.Nodes, ObservedTS: t.Now(), Stages: []record.PlanStage{}, Error: why,
+		Summary: &record.PlanSummary{Verdict: record.VerdictRefused, Headline: text.Refused(start), Reasons: []record.Explanation{*why.Explained()}}}
+	return cmp.Or(t.Print(struct {
+		record.Plan
+		Also []string `json:"also,omitempty"`
+	}{plan, answer.Also}), err)
 }
 
 // refusal prints the verdict if the control plane has refused a plan or a start. It returns err with what follows the reason: the

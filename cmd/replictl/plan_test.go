@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
 // somePlan returns a plan that exercises every part of the text output.
@@ -130,4 +131,45 @@ func TestAStartDoesNotDependOnItsPlan(t *testing.T) {
 	if _, starts, _ := d.Received(); len(starts) != 1 {
 		t.Errorf("want the start, and no plan; got %+v", starts)
 	}
+}
+
+func TestARefusedPlanSuggestsThePlanWithTheOverride(t *testing.T) {
+	d := newOperator(t)
+	d.Fail(&record.RejectedError{Code: record.CodeSharedMachine})
+	const line = "plan builtin.reboot --cluster demo --node node-1 --override-freeze --override shared_machine"
+	d.fails(exit.Error, "replictl "+line+"\n", "plan", "builtin.reboot", "-c", "demo", "--node", "node-1", "--override-freeze")
+	d.Fail(nil)
+	d.Planned(record.Plan{Cluster: "demo", Stages: []record.PlanStage{}})
+	d.ok(strings.Fields(line + " --override-limit")...)
+	_, starts, _ := d.Received()
+	if got := starts[len(starts)-1]; fmt.Sprint(got.Override) != "[shared_machine]" || !got.OverrideFreeze || !got.OverrideLimit {
+		t.Errorf("want the overrides; got %+v", got)
+	}
+	d.fails(exit.Usage, "shared_machine", "plan", "builtin.reboot", "--override", "shared")
+}
+
+func TestARefusedPlanIsJSONToo(t *testing.T) {
+	d := newOperator(t)
+	for _, code := range []string{record.CodeDataLoss, record.CodeSharedMachine, record.CodeUnsupported, record.CodeNoSwitchover} {
+		d.Fail(&record.RejectedError{Code: code, Data: record.Document{"node": "node-1"}})
+		plan := read[record.Plan](t, d.fails(exit.Error, "replictl: ", "plan", "builtin.restart", "-c", "demo", "-o", "json").out)
+		if plan.Summary.Verdict != record.VerdictRefused || len(plan.Summary.Reasons) != 1 || plan.Error.Code != code || plan.Cluster != "demo" {
+			t.Errorf("%s: want a refused plan; got %+v", code, plan)
+		}
+		d.shows(d.run("plan", "builtin.restart", "-c", "demo", "-o", "yaml").out, "verdict: refused")
+	}
+}
+
+func TestOnlyAnAuthorIsAdvisedToEditAStep(t *testing.T) {
+	d := newOperator(t)
+	d.Fail(&record.RejectedError{Code: record.CodeArgumentRefused})
+	if own, builtin := d.run("plan", "restart", "-c", "demo").err, d.run("plan", "builtin.restart", "-c", "demo").err; !strings.Contains(own, "step's args") ||
+		strings.Contains(builtin, "step's args") {
+		t.Errorf("want the advice only for the first; got\n%s\n%s", own, builtin)
+	}
+	d.Fail(nil)
+	run := d.start()
+	d.Move(run.ID, apitest.Change{State: record.RunFailed, Event: record.EventRunFinished, Nodes: []record.RunNode{{Node: "node-1", State: record.NodeFailed,
+		Membership: record.MemberKnown, Error: &record.Error{Code: record.CodeTimeout, Data: record.Document{"step": "s", "timeout": "1m"}}}}})
+	d.shows(d.ok("run", "nodes", run.ID, "-o", "json"), "raise its timeout")
 }

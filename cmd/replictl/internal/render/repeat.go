@@ -22,6 +22,18 @@ func OverrideAtStart(start record.RunRequest, rules ...record.Rule) Suggestion {
 	return withOverrides(line, start.OverrideFreeze, start.Override, rules)
 }
 
+// OverrideInPlan suggests the command that repeats a plan with more overrides. The argument file is that of --file, or "".
+func OverrideInPlan(start record.RunRequest, file string, rules ...record.Rule) Suggestion {
+	line := "plan " + requestWords(start)
+	if file != "" {
+		line += " --file " + layout.ShellWord(file)
+	}
+	if start.OverrideLimit {
+		line += " --override-limit"
+	}
+	return Suggest("see what that run would do", line+overrideWords(start.OverrideFreeze, slices.Concat(start.Override, rules)))
+}
+
 // OverrideFreezeAtStart suggests what to type after a freeze has refused a start.
 func OverrideFreezeAtStart(start record.RunRequest) []Suggestion {
 	start.OverrideFreeze = true
@@ -40,13 +52,19 @@ func OverrideAtHold(node record.NodeKey, holder string, ask record.HoldRequest, 
 	return withOverrides(line, ask.OverrideFreeze, ask.Override, rules)
 }
 
-func withOverrides(line string, freeze bool, given, more []record.Rule) Suggestion {
+// overrideWords returns the flags for overrides, each after a space.
+func overrideWords(freeze bool, rules []record.Rule) (words string) {
 	if freeze {
-		line += " --override-freeze"
+		words = " --override-freeze"
 	}
-	for _, rule := range slices.Concat(given, more) {
-		line += " --override " + string(rule)
+	for _, rule := range rules {
+		words += " --override " + string(rule)
 	}
+	return words
+}
+
+func withOverrides(line string, freeze bool, given, more []record.Rule) Suggestion {
+	line += overrideWords(freeze, slices.Concat(given, more))
 	purpose := "start the run anyway"
 	if len(more) == 1 {
 		purpose = overridePurposes[more[0]]
@@ -56,8 +74,11 @@ func withOverrides(line string, freeze bool, given, more []record.Rule) Suggesti
 	return Suggest(purpose, line+" --reason WHY")
 }
 
-func startLine(start record.RunRequest) string {
-	words := []string{"run", "start", start.Playbook, "--cluster", layout.ShellWord(start.Cluster)}
+func startLine(start record.RunRequest) string { return "run start " + requestWords(start) }
+
+// requestWords returns the arguments that "run start" and "plan" share, without the overrides.
+func requestWords(start record.RunRequest) string {
+	words := []string{start.Playbook, "--cluster", layout.ShellWord(start.Cluster)}
 	if start.Revision != 0 {
 		words = append(words, "--revision", fmt.Sprint(start.Revision))
 	}
