@@ -29,6 +29,7 @@ func (r *fleetRoutes) registerClusters(s *server) {
 type clustersInput struct {
 	Selector string `query:"selector" maxLength:"4096" doc:"Only clusters with these labels, such as engine=redis,env!=staging. A missing label counts as an empty string."`
 	Holds    bool   `query:"holds" doc:"Also summarize the held nodes of each cluster."`
+	Servers  bool   `query:"servers" doc:"Also name the datastores and primaries of each cluster. They are cached for at least 2 seconds, and longer in a large installation."`
 }
 
 func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*listOutput[Cluster], error) {
@@ -47,6 +48,13 @@ func (r *fleetRoutes) listClusters(ctx context.Context, in *clustersInput) (*lis
 		if err := r.clusters.AddHolds(ctx, clusters); err != nil {
 			return nil, err
 		}
+	}
+	if in.Servers {
+		survey, err := r.surveyor.Survey(ctx)
+		if err != nil {
+			return nil, err
+		}
+		survey.AddServers(clusters)
 	}
 	for _, term := range terms {
 		if err := term.check(clusters); err != nil {

@@ -34,7 +34,7 @@ func TestAClusterIsDescribedSelectedAndDeleted(t *testing.T) {
 			t.Errorf("want revision 1 of a Cluster, without warnings; got %+v", got)
 		}
 	}
-	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1 [] <nil> <nil>}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1 [] <nil> <nil>}", "{{plain 1 1 0  0} map[]  0 [] <nil> <nil>}"
+	const coming, demo, plain = "{{coming 0 0 0  0} map[engine:redis] about coming 1 [] <nil> <nil> <nil>}", "{{demo 3 3 0  0} map[engine:redis env:production] about demo 1 [] <nil> <nil> <nil>}", "{{plain 1 1 0  0} map[]  0 [] <nil> <nil> <nil>}"
 	for selector, want := range map[string][]string{
 		"": {coming, demo, plain}, "engine=redis": {coming, demo}, "engine==redis, env = production": {demo},
 		"env!=production": {coming, plain}, "engine=": {plain}, "env=a,env=production": nil,

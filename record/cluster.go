@@ -13,6 +13,15 @@ type Cluster struct {
 	UpdateTS  time.Time `json:"update_ts"` // when the latest revision was applied
 }
 
+// Servers summarizes the servers of a cluster's enabled nodes.
+type Servers struct {
+	// Datastores has at most 3 names, such as "redis". It is empty if no agent has a driver.
+	Datastores []string `json:"datastores,omitempty"`
+	// Primaries names at most 3 nodes that are the primary of the cluster or of a shard. MorePrimaries counts the others.
+	Primaries     []string `json:"primaries,omitempty"`
+	MorePrimaries int      `json:"more_primaries,omitempty"`
+}
+
 // Selector selects the clusters that have all these labels. A missing label counts as an empty text. An empty selector selects all.
 type Selector map[string]string
 

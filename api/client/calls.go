@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"mime/multipart"
@@ -69,6 +70,8 @@ type Cluster struct {
 	Labels      map[string]string `json:"labels,omitempty"`
 	Description string            `json:"description,omitempty"`
 	Revision    int64             `json:"revision,omitempty"`
+	// Servers is set only by ClustersWithServers, and is nil if the cluster has no enabled node, or the replica is older.
+	Servers *record.Servers `json:"servers,omitempty"`
 }
 
 // Leader describes the leader, or another replica in the list of replicas. Term is 0 until the leader has announced its term.
@@ -278,6 +281,15 @@ func (c *Client) Clusters(ctx context.Context) ([]Cluster, error) { return c.Sel
 // all.
 func (c *Client) SelectClusters(ctx context.Context, selector string) ([]Cluster, error) {
 	return all[Cluster](ctx, c, "/clusters", queryOf(map[string]string{"selector": selector}), 0)
+}
+
+// ClustersWithServers is like SelectClusters, and also asks for the datastores and primaries.
+func (c *Client) ClustersWithServers(ctx context.Context, selector string) ([]Cluster, error) {
+	found, err := all[Cluster](ctx, c, "/clusters", queryOf(map[string]string{"selector": selector, "servers": "true"}), 0)
+	if answer, ok := errors.AsType[*Error](err); ok && answer.Status == http.StatusBadRequest { // an older replica rejects the parameter
+		return c.SelectClusters(ctx, selector)
+	}
+	return found, err
 }
 
 // ClusterDocument reads the document of a cluster.

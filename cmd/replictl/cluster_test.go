@@ -1,6 +1,9 @@
 package main
 
 import (
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -88,4 +91,64 @@ spec:
 	if out := d.ok("__complete", "run", "start", "restart", "--node", ""); out != ":4\n" {
 		t.Errorf("with two clusters: %q", out)
 	}
+}
+
+// withOrders adds a cluster that has no document.
+func withOrders(d *operator, reason string) {
+	for _, n := range []record.Node{{NodeID: "db-1", Role: "SECONDARY"}, {NodeID: "db-2", Role: record.RolePrimary}, {NodeID: "db-3", StatusReason: reason}} {
+		n.ClusterID, n.Present, n.Status, n.Upkeep = "orders", true, record.StatusHealthy, &record.Upkeep{Driver: "redis", Product: "Redis 7.0"}
+		if n.StatusReason != "" {
+			n.Status = record.StatusUnhealthy
+		}
+		d.Know(n)
+	}
+}
+
+func TestAClusterShowsItsServersWithOrWithoutADocument(t *testing.T) {
+	d := newOperator(t)
+	withOrders(d, "")
+	const servers = `^Cluster: +orders\nDatastore: +Redis 7.0\nPrimary: +db-2\nNodes: +db-1, db-2, db-3\nCondition: +no findings\n( .*\n)*`
+	d.matches(servers+`$`, "cluster get orders")
+	d.matches(`CONDITION +DATASTORE +PRIMARY\n.*\norders .* redis +db-2\n`, "cluster list")
+	if got := read[map[string]any](t, d.ok("cluster", "get", "orders", "-o", "json")); got["name"] != "orders" || got["primaries"] == nil || got["revision"] != nil {
+		t.Errorf("want the servers, and no document; got %v", got)
+	}
+	d.fails(exit.Error, "no Cluster document", "cluster", "get", "orders", "-o", "yaml")
+	for _, format := range []string{"table", "json", "yaml"} {
+		if s := d.fails(exit.Error, "did you mean orders?", "cluster", "get", "ordres", "-o", format); s.out != "" {
+			t.Errorf("%s: want no output for an unknown cluster; got %s", format, s.out)
+		}
+	}
+
+	d.applyText("kind: Cluster\nmetadata: {name: orders}\nspec: {max_unavailable: 1}", "kind: Cluster\nmetadata: {name: planned}")
+	d.matches(servers+`Document: +revision 1\nMax unavailable: +1\n$`, "cluster get orders")
+	d.matches(`^Cluster: +planned\nNodes: +none\nDocument: +revision 1\n$`, "cluster get planned")
+	if got := read[record.Cluster](t, d.ok("cluster", "get", "orders", "-o", "json")); got.Name != "orders" || got.Revision != 1 || len(got.Spec) != 1 {
+		t.Errorf("want the document; got %+v", got)
+	}
+}
+
+func TestClustersAreListedByAReplicaThatKnowsNoServers(t *testing.T) {
+	d := newOperator(t)
+	server, _ := url.Parse(d.url)
+	older := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(server)
+		r.Out.URL.RawQuery = strings.Replace(r.In.URL.RawQuery, "servers=", "unknown=", 1)
+	}})
+	defer older.Close()
+	t.Setenv("RCTL_SERVER", older.URL)
+	d.matches(`\ndemo .* - +-\n`, "cluster list")
+}
+
+func TestALongReasonDoesNotWidenTheListOfNodes(t *testing.T) {
+	d := newOperator(t)
+	reason := strings.Repeat("it is far behind; ", 25) + "the end"
+	withOrders(d, reason)
+	for line := range strings.Lines(d.ok("node", "list", "-c", "orders")) {
+		if len(line) > 200 {
+			t.Errorf("want a shorter line; got %s", line)
+		}
+	}
+	d.shows(d.ok("node", "list", "-c", "orders", "-o", "wide"), reason)
+	d.shows(d.runAt(t.Context(), at(100), "node", "list", "-c", "orders").out, reason)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
-	"github.com/replicante-io/playbooks/record"
 )
 
 // aboutCluster completes a command that takes its cluster from an argument, from --cluster, or from the context.
@@ -39,31 +37,38 @@ func aboutCluster(t *tool, cmd *cobra.Command, show func(c *client.Client, clust
 }
 
 func clusterGet(t *tool) *cobra.Command {
-	cmd := &cobra.Command{Use: "get CLUSTER", Short: "Show the condition of a cluster, and its document with labels and rules", Args: usage.Needs("CLUSTER"),
-		Long: `Show the condition of a cluster, and its document with labels and rules. The output of -o yaml has only the document,
-and can be applied again. If the cluster has no document, the command shows the condition, and then fails.`,
+	cmd := &cobra.Command{Use: "get CLUSTER", Short: "Show a cluster's datastore, nodes and condition, and its labels and rules", Args: usage.Needs("CLUSTER"),
+		Long: `Show a cluster's datastore, primary, nodes and condition, and the labels and rules of its document, if it has one.
+
+The output of -o yaml has only the document, and can be applied again. That format fails if the cluster has no document.`,
 		RunE: t.calling(func(ctx context.Context, c *client.Client, args []string) error {
-			document, err := c.ClusterDocument(ctx, args[0])
-			answer, _ := errors.AsType[*client.Error](err)
+			shown := render.ClusterView{Name: args[0]}
+			document, err := c.ClusterDocument(ctx, shown.Name)
 			switch {
-			case err != nil && (!t.ForPeople() || answer == nil || answer.Code != render.NotFound):
-				return err
-			case !t.ForPeople() && t.Format != "json":
+			case err == nil && t.Format == "yaml":
 				return t.PrintDocument(document.Manifest(), "")
+			case err == nil:
+				shown.Cluster = &document
+			case t.Format == "yaml" || !isNotFound(err):
+				return err
 			}
-			condition, shown := conditionOf(ctx, c, args[0]), ""
-			if err == nil {
-				shown = render.Cluster(&document)
+			nodes, unread := c.Nodes(ctx, shown.Name)
+			switch {
+			case unread != nil && !isNotFound(unread):
+				return unread
+			case err != nil && len(nodes) == 0:
+				return err
 			}
-			if condition != nil {
-				shown += render.Condition(condition, t.Width(0))
-			}
-			return cmp.Or(t.Show(struct {
-				record.Cluster
-				Condition *record.Condition `json:"condition,omitempty"`
-			}{document, condition}, shown), err)
+			shown.SetNodes(nodes)
+			shown.Condition = conditionOf(ctx, c, shown.Name)
+			return t.Show(shown, shown.Text(t.Width(0)))
 		})}
 	return t.complete.Args(cmd, lookup.Clusters)
+}
+
+func isNotFound(err error) bool {
+	answer, answered := errors.AsType[*client.Error](err)
+	return answered && answer.Code == render.NotFound
 }
 
 func clusterHistory(t *tool) *cobra.Command {

@@ -285,7 +285,7 @@ func TestEachViewShowsTheSameFindings(t *testing.T) {
 		"doctor -c demo":          `no problems found\nexit 0`,
 		"doctor -c ordres":        `did you mean orders.*exit 1`,
 		"cluster get orders":      all,
-		"cluster list":            `orders +3 +3 +writes are down \(\+3\)\n`,
+		"cluster list":            `orders +3 +3 +writes are down \(\+3\) +redis +\S+\n`,
 		"node list -c orders":     `db-2 +HEALTHY [^\n]* writes are down \(\+1\)\n`,
 		"node get db-2 -c orders": `^db-2 of orders: HEALTHY.*\nerror: node db-2 would not start again`,
 	} {

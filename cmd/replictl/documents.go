@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/text"
 )
 
 // kind configures the list, get and delete commands for one kind of document. Item is an element of the list, and Document is
@@ -179,7 +180,7 @@ func (t *tool) cluster() *cobra.Command {
 	k := kind[client.Cluster, record.Cluster]{name: "cluster", names: lookup.Clusters,
 		listHelp: "List the clusters", table: clusterTable,
 		list: func(c *client.Client, ctx context.Context) ([]client.Cluster, error) {
-			return c.SelectClusters(ctx, strings.Join(selector, ","))
+			return c.ClustersWithServers(ctx, strings.Join(selector, ","))
 		},
 		deleteHelp: "Delete the document of a cluster, with its labels and rules; its nodes stay", deleted: "the document of cluster",
 		delete: func(c *client.Client, ctx context.Context, name string) error {
@@ -215,9 +216,14 @@ func clusterTable(items []client.Cluster) layout.Listing {
 	if slices.ContainsFunc(items, func(c client.Cluster) bool { return c.Revision > 0 }) {
 		as, columns = layout.Table{Columns: as.Columns + "\tLABELS\tDESCRIPTION", Text: "DESCRIPTION"}, 5
 	}
-	as.Columns, as.Text = as.Columns+"\tCONDITION", cmp.Or(as.Text, "CONDITION")
+	as.Columns, as.Text = as.Columns+"\tCONDITION\tDATASTORE\tPRIMARY", cmp.Or(as.Text, "CONDITION")
 	return layout.List(as, items, func(c *client.Cluster) []string {
 		cells := []string{c.ClusterID, strconv.Itoa(c.Nodes), strconv.Itoa(c.Present), layout.Dash(render.Labels(c.Labels)), layout.Dash(layout.OneLine(c.Description))}
-		return append(cells[:columns], render.ConditionCell(c.Condition))
+		servers := cmp.Or(c.Servers, &record.Servers{})
+		primaries := strings.Join(servers.Primaries, ",")
+		if servers.MorePrimaries > 0 {
+			primaries = text.Plural(len(servers.Primaries)+servers.MorePrimaries, "node")
+		}
+		return append(cells[:columns], render.ConditionCell(c.Condition), layout.Dash(strings.Join(servers.Datastores, ",")), layout.Dash(primaries))
 	})
 }

@@ -118,7 +118,7 @@ func TestDeletingAClusterAsksAndNamesWhatIsLeft(t *testing.T) {
 	}{{true, "n\n", "--", exit.Error}, {true, "y\n", "--", exit.Done}, {true, "", "-y", exit.Done}, {false, "", "--", exit.Done}} {
 		d.applyText(cluster)
 		s := d.runAt(t.Context(), console.Terminal{Asks: c.terminal, In: strings.NewReader(c.answer)}, "cluster", "delete", c.arg, "demo")
-		if s.code != c.code || !strings.Contains(s.err, "still start runs in it: nightly\n") || (d.run("cluster", "get", "demo").code == 0) == (c.code == 0) {
+		if s.code != c.code || !strings.Contains(s.err, "still start runs in it: nightly\n") || (d.run("cluster", "get", "demo", "-o", "yaml").code == 0) == (c.code == 0) {
 			t.Errorf("%+v: got %+v", c, s)
 		}
 	}

@@ -572,7 +572,7 @@ func TestAStartForPeopleAsksTheLeaderWhatTheRunWaitsFor(t *testing.T) {
 
 func TestNodesClustersAndTheLeaderAreShown(t *testing.T) {
 	d := newOperator(t)
-	if out := d.ok("cluster", "list"); !strings.Contains(out, "demo     3      3        no findings, settings not checked, writes unknown\n") {
+	if out := d.ok("cluster", "list"); !strings.Contains(out, "demo     3      3        no findings, settings not checked, writes unknown  -          -\n") {
 		t.Fatal(out)
 	}
 	if nodes := read[[]record.Node](t, d.ok("node", "list", "--cluster", "demo", "-o", "json")); len(nodes) != 3 {

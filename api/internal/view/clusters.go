@@ -23,6 +23,7 @@ type Cluster struct {
 	Freezes     []ClusterFreeze   `json:"freezes,omitempty" doc:"At most 10 freezes that are in effect now, starting with the freeze that ends last."`
 	Held        *HeldNodes        `json:"held,omitempty" doc:"Set only on request, and only if a node is held."`
 	Condition   *record.Condition `json:"condition,omitempty" doc:"The findings have only their summaries. Absent if the cluster has no nodes."`
+	Servers     *record.Servers   `json:"servers,omitempty" doc:"Set only on request, and only if the cluster has an enabled node."`
 }
 
 // HeldNodes summarizes the holds of a cluster.
@@ -98,6 +99,34 @@ func (c *Clusters) List(ctx context.Context) ([]Cluster, error) {
 	slices.SortFunc(clusters, func(a, b Cluster) int { return cmp.Compare(a.ClusterID, b.ClusterID) })
 	sees := c.Rights.Sees(ctx)
 	return slices.DeleteFunc(clusters, func(c Cluster) bool { return !sees(c.ClusterID, "") }), nil
+}
+
+// AddServers adds what the survey knows about the servers of each cluster.
+func (s *Survey) AddServers(clusters []Cluster) {
+	const maxNamed = 3
+	found := make(map[string]*surveyed, len(s.clusters))
+	for _, c := range s.clusters {
+		found[c.id] = c
+	}
+	for i := range clusters {
+		c := found[clusters[i].ClusterID]
+		if c == nil {
+			continue
+		}
+		servers := &record.Servers{}
+		for _, n := range c.nodes {
+			if n.Datastore != "" && len(servers.Datastores) < maxNamed && !slices.Contains(servers.Datastores, n.Datastore) {
+				servers.Datastores = append(servers.Datastores, n.Datastore)
+			}
+			switch {
+			case n.Primary && len(servers.Primaries) < maxNamed:
+				servers.Primaries = append(servers.Primaries, n.NodeID)
+			case n.Primary:
+				servers.MorePrimaries++
+			}
+		}
+		clusters[i].Servers = servers
+	}
 }
 
 // AddConditions adds the condition of each cluster that has nodes.

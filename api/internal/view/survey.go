@@ -121,7 +121,7 @@ func (s *Survey) add(n *record.Node) {
 	cluster := s.clusters[len(s.clusters)-1]
 	version := cmp.Or(n.StoreVersion, n.LastVersion) // a server that is down has not been upgraded by that
 	short := surveyedNode{BehindNode: record.BehindNode{ClusterID: cluster.id, NodeID: n.NodeID, Datastore: Datastore(n), Version: version,
-		Primary: n.Role == record.RolePrimary, ObservedTS: n.ObservedTS, Updates: uncounted}}
+		Primary: n.IsPrimary(), ObservedTS: n.ObservedTS, Updates: uncounted}}
 	if n.Upkeep != nil {
 		short.NeedsRestart, short.NeedsReboot = n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot
 		short.Updates = cmp.Or(n.Upkeep.Updates, uncounted)
@@ -130,7 +130,6 @@ func (s *Survey) add(n *record.Node) {
 	}
 	cluster.dateFacts(n, s.readTS)
 	for _, shard := range n.Shards {
-		short.Primary = short.Primary || shard.Role == record.RolePrimary
 		if shard.Lag.IsFar() && (short.Lag == nil || shard.Lag.Unit == short.Lag.Unit && shard.Lag.Value > short.Lag.Value) {
 			short.Lag = shard.Lag
 		}

@@ -18,6 +18,9 @@ type Table struct {
 	Runs bool
 	// Text names the column with long text. On a narrow terminal, that text is printed below its row instead.
 	Text string
+	// MaxText is the width at which a list cuts the column Text if it is not printed to a terminal, and not with -o wide. Without
+	// it, one long text moves the later columns of all rows. 0 is unlimited.
+	MaxText int
 	// Spare names the columns that may be left out, the least important first.
 	Spare []string
 	// Wide names the columns that only -o wide shows.
@@ -193,6 +196,11 @@ func (t Table) styled(cells [][]string, style Style) string {
 			}
 		}
 		t.Columns = strings.Join(names, "\t")
+		if at := slices.Index(names, t.Text); t.MaxText > 0 && style.Width <= 0 {
+			for i := range cells {
+				cells[i][at] = Cut(cells[i][at], t.MaxText)
+			}
+		}
 	}
 	text := t.Fitted(cells, style.Width)
 	if style.NoHeaders {

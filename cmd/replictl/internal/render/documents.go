@@ -179,16 +179,3 @@ func periodText(spec *record.FreezeSpec) string {
 	}
 	return strings.Join(parts, " ")
 }
-
-// Cluster shows the document of a cluster.
-func Cluster(c *record.Cluster) string {
-	lines := [][]string{{"Cluster:", c.Name + " revision " + strconv.FormatInt(c.Revision, 10)}, {"Labels:", layout.Dash(Labels(c.Labels))}}
-	for _, key := range [][2]string{{"Description:", "description"}, {"Windows:", "windows"}, {"Max unavailable:", "max_unavailable"}, {"Guard:", "guard"}} {
-		value, isText := c.Spec[key[1]].(string)
-		if !isText && c.Spec[key[1]] != nil {
-			value = layout.JSON(c.Spec[key[1]])
-		}
-		lines = append(lines, []string{key[0], layout.Dash(layout.OneLine(value))})
-	}
-	return layout.Rows(lines)
-}

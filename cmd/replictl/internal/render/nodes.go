@@ -16,7 +16,7 @@ import (
 // Nodes lists the nodes of one cluster, or of all.
 func Nodes(items []record.Node, allClusters bool) layout.Listing {
 	as := layout.Table{Columns: "NODE\tSTATUS\tROLE\tPRESENT\tVERSION\tOBSERVED\tAGENT\tREASON\tCLUSTER\tAGENT VERSION\tMACHINE\tFINDINGS", Text: "REASON",
-		Spare: []string{"OBSERVED", "AGENT", "VERSION"}, Wide: []string{"AGENT VERSION", "MACHINE"}}
+		MaxText: 90, Spare: []string{"OBSERVED", "AGENT", "VERSION"}, Wide: []string{"AGENT VERSION", "MACHINE"}}
 	if !allClusters {
 		as.Wide = append(as.Wide, "CLUSTER")
 	}
