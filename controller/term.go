@@ -11,10 +11,10 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/children"
-	"github.com/replicante-io/playbooks/controller/internal/conditions"
 	"github.com/replicante-io/playbooks/controller/internal/exec"
 	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/controller/internal/holds"
+	"github.com/replicante-io/playbooks/controller/internal/keeper"
 	"github.com/replicante-io/playbooks/controller/internal/planner"
 	"github.com/replicante-io/playbooks/controller/internal/rules"
 	"github.com/replicante-io/playbooks/controller/internal/runners"
@@ -39,7 +39,7 @@ type term struct {
 	starter    *start.Starter
 	planner    *planner.Planner
 	history    *history.Recorder
-	conditions *conditions.Keeper
+	conditions *keeper.Keeper
 	executor   *exec.Executor
 	holds      *holds.Manager
 	children   *children.Manager
@@ -95,7 +95,7 @@ func newTerm(config Config, of record.Term) *term {
 		}),
 		HigherTerm: t.higherTerm, Rules: t.rules.For, ChildCommitted: t.runners.ChildCommitted,
 	}
-	t.conditions = conditions.New(conditions.Config{
+	t.conditions = keeper.New(keeper.Config{
 		Store: config.Store, Term: of.Term, Clock: clock, Version: config.Version, Inventory: t.shared.Inventory, History: t.history,
 		Notifier: t.notifier, Work: t.runners.Work, ShownCertificate: config.ShownCertificate, Log: t.log,
 	})

@@ -14,7 +14,7 @@ import (
 // The inventory sees every report of a node, whoever has asked for it. So the inventory tracks whether each shard accepts writes, and
 // passes that state on to runs and conditions.
 
-// conditions keeps the conditions of clusters. See conditions.Keeper for its methods.
+// conditions keeps the conditions of clusters. See keeper.Keeper for its methods.
 type conditions interface {
 	Touch(cluster string, ended []outage.Ended)
 	Update(ctx context.Context) error

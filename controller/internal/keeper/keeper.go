@@ -1,5 +1,5 @@
-// Package conditions keeps the stored condition of each cluster current during one term. It passes the changes on to the history and to hooks.
-package conditions
+// Package keeper keeps the stored condition of each cluster current during one term. It passes the changes on to the history and to hooks.
+package keeper
 
 import (
 	"cmp"

@@ -1,4 +1,4 @@
-package conditions
+package keeper
 
 import (
 	"context"
