@@ -85,7 +85,7 @@ func TestAnOutageHasOneBeginningAndOneEndWhateverHappensMeanwhile(t *testing.T) 
 	for name, happen := range map[string]func(*shard){
 		"the control plane restarts": (*shard).restartPlane,
 		"the cause changes":          func(s *shard) { s.publish("node-1", reportsWrites(record.WritesDown, "The disk is full.")) },
-		"the witness falls silent for a while": func(s *shard) {
+		"the reporting node falls silent for a while": func(s *shard) {
 			s.switchOff("node-1")
 			s.wantFindings(20*time.Second, "writes_down node_unreachable")
 			s.startAgent("node-1")

@@ -55,9 +55,17 @@ type agents interface {
 	Exec(ctx context.Context, agent wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error)
 }
 
-// Witness stores a marker of the latest commit outside the primary store, so that a leader can detect a restore from a backup.
-type Witness interface {
+// NoteStore keeps a note of the latest commit outside the primary store, so that a leader can detect a restore from a backup.
+type NoteStore interface {
 	// Read returns nil if nothing has been written.
+	Read(ctx context.Context) ([]byte, error)
+	Write(ctx context.Context, note []byte) error
+}
+
+// Witness is a NoteStore.
+//
+// Deprecated: use NoteStore.
+type Witness interface {
 	Read(ctx context.Context) ([]byte, error)
 	Write(ctx context.Context, note []byte) error
 }
@@ -88,8 +96,12 @@ type Config struct {
 	// KnownToOthers rejects documents that another replica does not support, because any replica may lead next. It is nil if there
 	// are no other replicas.
 	KnownToOthers func(ctx context.Context, documents record.Documents) error
-	// Witness lets a leader detect that the store has been restored from a backup. If it is nil, only the responses of agents reveal
+	// LastCommit lets a leader detect that the store has been restored from a backup. If it is nil, only the responses of agents reveal
 	// a restore.
+	LastCommit NoteStore
+	// Witness is used if LastCommit is nil.
+	//
+	// Deprecated: set LastCommit.
 	Witness Witness
 	// Concurrency limits the short requests to agents that are in flight. Zero selects the default.
 	Concurrency int

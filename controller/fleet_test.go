@@ -291,21 +291,21 @@ func (f *fleet) starts() (byID map[string]int, byNode map[string]int) {
 
 // installation is a test setup with a store, agents, nodes and a succession of leaders.
 type installation struct {
-	t       testing.TB
-	store   store.Store
-	memory  *storetest.Memory // the store, if the test uses the in-memory store
-	fleet   *fleet
-	nodes   []string
-	keys    map[string][]string    // the action kinds that each node's etcd key lists
-	editKey func(*membership.Node) // may be nil
-	join    chan membership.Update
-	current *controller.Controller
-	aside   []record.NodeKey // the next leader's Config.SetAside
-	wall    func() time.Time // the next leader's Config.Wall
-	wrap    func(store.Store) store.Store
-	log     hclog.Logger // the next leader's logger
-	hooks   *notify.Hooks
-	witness controller.Witness
+	t          testing.TB
+	store      store.Store
+	memory     *storetest.Memory // the store, if the test uses the in-memory store
+	fleet      *fleet
+	nodes      []string
+	keys       map[string][]string    // the action kinds that each node's etcd key lists
+	editKey    func(*membership.Node) // may be nil
+	join       chan membership.Update
+	current    *controller.Controller
+	aside      []record.NodeKey // the next leader's Config.SetAside
+	wall       func() time.Time // the next leader's Config.Wall
+	wrap       func(store.Store) store.Store
+	log        hclog.Logger // the next leader's logger
+	hooks      *notify.Hooks
+	lastCommit controller.NoteStore
 	// forgetAfter is the next leader's Config.ForgetAfter, if it is set.
 	forgetAfter time.Duration
 	// scheduleResult is the next leader's Config.ScheduleResult.
@@ -375,7 +375,7 @@ func (h *installation) leadAs(term record.Term) {
 	}
 	h.current = controller.New(controller.Config{
 		Store: leads, Agents: h.fleet, Grace: 30 * time.Second, ForgetAfter: cmp.Or(h.forgetAfter, 72*time.Hour), Log: h.log,
-		SetAside: h.aside, Wall: h.wall, ScheduleResult: h.scheduleResult, KnownToOthers: h.knownToOthers, Hooks: h.hooks, Witness: h.witness,
+		SetAside: h.aside, Wall: h.wall, ScheduleResult: h.scheduleResult, KnownToOthers: h.knownToOthers, Hooks: h.hooks, LastCommit: h.lastCommit,
 		Watch: func(ctx context.Context, deliver func(membership.Update) error) error {
 			update := membership.Update{Complete: true}
 			for _, name := range h.nodes {

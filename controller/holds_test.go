@@ -513,7 +513,7 @@ func TestAHoldEndsIfItsAgentReturnsWithoutJournalAndWithoutRejoin(t *testing.T) 
 func TestARestoredHoldThatMayHaveBeenGrantedSinceDoesNotLetItsNodeRejoin(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		h.kill()
-		h.witness, h.keys = &memoryWitness{}, map[string][]string{"node-1": {record.ActionLeave, record.ActionRejoin}}
+		h.lastCommit, h.keys = &memoryNote{}, map[string][]string{"node-1": {record.ActionLeave, record.ActionRejoin}}
 		h.lead()
 		waiting := h.hold("ann", "node-1")
 		waiting.dead = true // simulate a hold that was granted after the backup

@@ -10,19 +10,19 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// memoryWitness is a controller.Witness in memory.
-type memoryWitness struct {
+// memoryNote is a controller.NoteStore in memory.
+type memoryNote struct {
 	mu   sync.Mutex
 	note []byte
 }
 
-func (n *memoryWitness) Read(context.Context) ([]byte, error) {
+func (n *memoryNote) Read(context.Context) ([]byte, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.note, nil
 }
 
-func (n *memoryWitness) Write(_ context.Context, note []byte) error {
+func (n *memoryNote) Write(_ context.Context, note []byte) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.note = note
@@ -34,7 +34,7 @@ const minutes = "  stages: [{name: a, health: none, steps: [{name: a, action: x/
 func TestOpenRunsPauseOnceIfTheStoreLacksTheLastCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 3, minutes)
-		h.witness = &memoryWitness{}
+		h.lastCommit = &memoryNote{}
 		h.lead()
 		defer func() { h.kill() }()
 		first := h.start(record.Request{}, record.RunRequest{}).ID
@@ -62,18 +62,18 @@ func TestOpenRunsPauseOnceIfTheStoreLacksTheLastCommit(t *testing.T) {
 	})
 }
 
-// silentWitness is a Witness whose writes never succeed.
-type silentWitness struct{ memoryWitness }
+// silentNote is a controller.NoteStore whose writes never succeed.
+type silentNote struct{ memoryNote }
 
-func (*silentWitness) Write(ctx context.Context, _ []byte) error {
+func (*silentNote) Write(ctx context.Context, _ []byte) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-func TestAWitnessThatHangsDoesNotProlongATerm(t *testing.T) {
+func TestANoteStoreThatHangsDoesNotProlongATerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 1, minutes)
-		h.witness = &silentWitness{}
+		h.lastCommit = &silentNote{}
 		h.lead()
 		h.await(h.start(record.Request{}, record.RunRequest{}).ID, record.RunRunning)
 		begun := time.Now()

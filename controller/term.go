@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -35,7 +36,7 @@ type term struct {
 
 	rules      *rules.Cache
 	runners    *runners.Pool
-	witness    *runners.Witness
+	restores   *runners.RestoreDetector
 	starter    *start.Starter
 	planner    *planner.Planner
 	history    *history.Recorder
@@ -64,7 +65,7 @@ func newTerm(config Config, of record.Term) *term {
 	t := &term{
 		log:      config.Log.With("term", of.Term),
 		wall:     config.Wall,
-		witness:  runners.NewWitness(config.Witness, of),
+		restores: runners.NewRestoreDetector(cmp.Or(config.LastCommit, NoteStore(config.Witness)), of),
 		changing: make(chan struct{}, 1),
 		work:     make(chan func(ctx context.Context) error),
 		over:     make(chan struct{}),
@@ -80,13 +81,13 @@ func newTerm(config Config, of record.Term) *term {
 	t.notifier = config.Hooks.Lead(config.Store, of, clock, t.log)
 	t.rules = rules.New(t.wall, t.log, func() { t.runners.RulesChanged() })
 	t.runners = runners.New(runners.Config{
-		Shared: &t.shared, Rules: t.rules, Witness: t.witness, Grace: config.Grace, Log: t.log,
+		Shared: &t.shared, Rules: t.rules, Restores: t.restores, Grace: config.Grace, Log: t.log,
 		Spawn: t.spawn, Fail: func(err error) { t.fail(err) },
 	})
 	capacity := cluster.NewCapacity(clock)
 	t.history = history.New(history.Config{Store: config.Store, Term: of.Term, Clock: clock, WorkOn: capacity.WorkOn, Log: t.log})
 	t.shared = run.Shared{
-		Store: t.notifier.Store(), Agents: config.Agents, Term: of, Clock: clock, Pulse: new(run.Pulse), Stored: t.witness.Stored,
+		Store: t.notifier.Store(), Agents: config.Agents, Term: of, Clock: clock, Pulse: new(run.Pulse), Stored: t.restores.Stored,
 		Limiter: cluster.NewLimiter(config.Concurrency), Capacity: capacity,
 		Inventory: cluster.NewInventory(cluster.InventoryConfig{
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
@@ -179,7 +180,7 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 	group.Go(func() error { return inventory.Refresh(groupCtx) })
 	group.Go(func() error { return t.notifier.Run(groupCtx) })
 	group.Go(func() error { t.shared.Pulse.Run(groupCtx); return nil })
-	group.Go(func() error { t.witness.Run(groupCtx); return nil })
+	group.Go(func() error { t.restores.Run(groupCtx); return nil })
 	group.Go(func() error {
 		if err := t.takeOver(groupCtx, ready); err != nil {
 			return err
@@ -250,6 +251,6 @@ func (t *term) spawn(work func(ctx context.Context) error) bool {
 	}
 }
 
-// MovedNote returns the Witness marker for a store whose data has moved to another store. If the old store is later restored from a
+// MovedNote returns the note in Config.LastCommit for a store whose data has moved to another store. If the old store is later restored from a
 // backup, the marker makes the leader pause the open runs.
 func MovedNote(installation string) []byte { return runners.MovedNote(installation) }

@@ -72,8 +72,8 @@ type Inventory struct {
 	split      map[string]bool                    // the clusters that have a split shard
 	confirming map[record.NodeKey]bool            // the nodes that confirmSide is asking
 	writes     map[string]*outage.Tracker         // by cluster
-	witnesses  map[record.NodeKey]bool            // the nodes that askWitness is asking
 	names      map[string]*memberNames            // by cluster; see namesIn
+	reporters  map[record.NodeKey]bool            // the nodes that askReporter is asking
 	dirty      map[record.NodeKey]struct{}
 	save       chan struct{} // buffers one signal
 	refresh    chan struct{} // wakes Refresh; buffers one signal
@@ -93,8 +93,8 @@ func NewInventory(config InventoryConfig) *Inventory {
 		InventoryConfig: config, limiter: NewLimiter(config.Concurrency),
 		nodes: map[string]map[string]*record.Node{}, unreadable: map[record.NodeKey]string{}, dirty: map[record.NodeKey]struct{}{}, took: map[record.NodeKey]time.Duration{},
 		due: map[record.NodeKey]time.Time{}, split: map[string]bool{}, confirming: map[record.NodeKey]bool{},
-		writes: map[string]*outage.Tracker{}, witnesses: map[record.NodeKey]bool{},
-		names:   map[string]*memberNames{},
+		names:  map[string]*memberNames{},
+		writes: map[string]*outage.Tracker{}, reporters: map[record.NodeKey]bool{},
 		tunnels: tunnels{byInstance: map[string]*relay{}, byNode: map[record.NodeKey]*relay{}, heard: map[record.NodeKey]*time.Time{}},
 		save:    make(chan struct{}, 1), refresh: make(chan struct{}, 1), writing: make(chan struct{}, 1), ready: make(chan struct{}),
 	}

@@ -36,7 +36,7 @@ func (v *Inventory) Refresh(ctx context.Context) error {
 	for {
 		v.checkRelays()
 		askEach(v.takeUnconfirmed(), v.confirmSide)
-		askEach(v.takeWitnesses(), v.askWitness)
+		askEach(v.takeReporters(), v.askReporter)
 		askEach(v.takeDue(), v.poll)
 		select {
 		case <-ticker.C:

@@ -83,16 +83,16 @@ func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]o
 	do(nodes, v.writes[cluster].Shards())
 }
 
-// takeWitnesses returns the nodes to ask whether their shards accept writes. A node is not returned again until askWitness() has asked
+// takeReporters returns the nodes to ask whether their shards accept writes. A node is not returned again until askReporter() has asked
 // it.
-func (v *Inventory) takeWitnesses() (nodes []record.Node) {
+func (v *Inventory) takeReporters() (nodes []record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	now := v.Clock.Now()
 	for cluster, t := range v.writes {
 		for _, id := range t.TakeDue(now) {
-			if n := v.nodes[cluster][id]; n != nil && n.Present && !v.witnesses[n.Key()] {
-				v.witnesses[n.Key()] = true
+			if n := v.nodes[cluster][id]; n != nil && n.Present && !v.reporters[n.Key()] {
+				v.reporters[n.Key()] = true
 				nodes = append(nodes, *n)
 			}
 		}
@@ -100,13 +100,13 @@ func (v *Inventory) takeWitnesses() (nodes []record.Node) {
 	return nodes
 }
 
-// askWitness asks a node for its status. Without an answer, its key keeps counting: the agent may only be out of the leader's reach.
-func (v *Inventory) askWitness(ctx context.Context, n *record.Node) {
+// askReporter asks a node for its status. Without an answer, its key keeps counting: the agent may only be out of the leader's reach.
+func (v *Inventory) askReporter(ctx context.Context, n *record.Node) {
 	v.askNode(ctx, n, new(atomic.Pointer[time.Time]))
 	if ctx.Err() == nil && n.Status != record.StatusUnreachable {
 		v.applyResponses(n.ClusterID, []*record.Node{n})
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	delete(v.witnesses, n.Key())
+	delete(v.reporters, n.Key())
 }

@@ -129,7 +129,7 @@ func TestTheReportsOfAShardAreWeighedByTheirAge(t *testing.T) {
 			w.says("node-1", func(n *record.Node) { n.ObservedTS = new(w.now) })
 			w.reportsWrites("node-2", writesDown)
 		}, record.WritesDown, 1},
-		"the only witness dies": {func(w *world) {
+		"the only node that reports it dies": {func(w *world) {
 			w.reportsWrites("node-1", writesDown)
 			w.watch(2 * time.Second)
 			w.says("node-1", silent)

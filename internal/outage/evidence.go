@@ -52,8 +52,8 @@ func (e Evidence) With(fact *record.Node, at time.Time) Evidence {
 func (e Evidence) down() bool { return e.Report.Is(record.WritesDown) }
 func (e Evidence) up() bool   { return e.Report.Is(record.WritesUp) || e.Leads }
 
-// Witness is a member of a shard with its evidence.
-type Witness struct {
+// Reporter is a member of a shard with its evidence.
+type Reporter struct {
 	Node string
 	Evidence
 	Healthy bool
@@ -62,7 +62,7 @@ type Witness struct {
 
 // Weigh returns the state of a shard's writes, given its previous state. The argument lastUp is the latest time at which writes are known
 // to have worked, and the second result is its new value.
-func Weigh(old *record.ShardWrites, lastUp time.Time, members []Witness) (record.ShardWrites, time.Time) {
+func Weigh(old *record.ShardWrites, lastUp time.Time, members []Reporter) (record.ShardWrites, time.Time) {
 	next := record.ShardWrites{Shard: old.Shard, State: record.WritesUnknown}
 	nobodyKnows := true
 	for _, m := range members {
@@ -74,25 +74,25 @@ func Weigh(old *record.ShardWrites, lastUp time.Time, members []Witness) (record
 			lastUp = later(lastUp, m.At)
 		}
 	}
-	proves := func(m Witness) bool { return !lastUp.After(m.DownSince) || m.At.Sub(lastUp) >= upLasts }
+	proves := func(m Reporter) bool { return !lastUp.After(m.DownSince) || m.At.Sub(lastUp) >= upLasts }
 	// A primary may have said "down" just before another node last saw a write, and then cannot prove the outage yet. But it still
 	// knows the cause best, if it has repeated its report since.
-	explains := func(m Witness) bool { return proves(m) || m.Primary && m.At.After(lastUp) }
-	switch proof := bestWitness(members, proves); {
+	explains := func(m Reporter) bool { return proves(m) || m.Primary && m.At.After(lastUp) }
+	switch proof := bestReporter(members, proves); {
 	case proof != nil:
-		w := bestWitness(members, explains)
+		r := bestReporter(members, explains)
 		next.State, next.Since = record.WritesDown, cmp.Or(old.Since, new(record.Time(later(proof.DownSince, lastUp))))
-		next.Node, next.Cause, next.Advice = w.Node, w.Report.Cause, w.Report.Advice
+		next.Node, next.Cause, next.Advice = r.Node, r.Report.Cause, r.Report.Advice
 	case old.State == record.WritesDown && !lastUp.After(*old.Since) && !nobodyKnows:
-		next = *old // the witness can no longer tell, but nobody has seen the outage end
+		next = *old // the reporter can no longer tell, but nobody has seen the outage end
 	}
 	return next, lastUp
 }
 
-// bestWitness returns an eligible node that reports "down", or nil. Among the fresh reports, it prefers that of a primary, which
+// bestReporter returns an eligible node that reports "down", or nil. Among the fresh reports, it prefers that of a primary, which
 // knows the cause best, and then one with advice.
-func bestWitness(members []Witness, eligible func(Witness) bool) *Witness {
-	var candidates []*Witness
+func bestReporter(members []Reporter, eligible func(Reporter) bool) *Reporter {
+	var candidates []*Reporter
 	var newest time.Time
 	for i, m := range members {
 		if m.down() && eligible(m) {
@@ -102,11 +102,11 @@ func bestWitness(members []Witness, eligible func(Witness) bool) *Witness {
 	if len(candidates) == 0 {
 		return nil
 	}
-	rank := func(w *Witness) int {
-		fresh := newest.Sub(w.At) < upLasts
-		return slices.Index([]bool{fresh && w.Primary, fresh && w.Report.Advice != "", fresh, true}, true)
+	rank := func(r *Reporter) int {
+		fresh := newest.Sub(r.At) < upLasts
+		return slices.Index([]bool{fresh && r.Primary, fresh && r.Report.Advice != "", fresh, true}, true)
 	}
-	return slices.MinFunc(candidates, func(a, b *Witness) int { return cmp.Or(rank(a)-rank(b), record.CompareIDs(a.Node, b.Node)) })
+	return slices.MinFunc(candidates, func(a, b *Reporter) int { return cmp.Or(rank(a)-rank(b), record.CompareIDs(a.Node, b.Node)) })
 }
 
 func later(a, b time.Time) time.Time {

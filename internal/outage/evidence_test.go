@@ -9,18 +9,18 @@ import (
 
 func TestAPrimaryExplainsAnOutageThatOnlyItsReplicaCanProve(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(1000+second, 0) }
-	down := func(node string, since, asked int64) Witness {
-		return Witness{Node: node, Primary: node == "primary",
+	down := func(node string, since, asked int64) Reporter {
+		return Reporter{Node: node, Primary: node == "primary",
 			Evidence: Evidence{Report: &record.WritesReport{State: record.WritesDown}, DownSince: at(since), At: at(asked)}}
 	}
 	for name, c := range map[string]struct {
-		members []Witness
+		members []Reporter
 		want    string
 	}{
-		"both say down":                  {[]Witness{down("primary", 0, 8), down("replica", 3, 9)}, "primary"},
-		"the primary's report is older":  {[]Witness{down("primary", 0, 1), down("replica", 3, 9)}, "replica"},
-		"the primary has fallen silent":  {[]Witness{down("primary", 0, 8), down("replica", 3, 30)}, "replica"},
-		"only a refuted report is there": {[]Witness{down("primary", 0, 8)}, ""},
+		"both say down":                  {[]Reporter{down("primary", 0, 8), down("replica", 3, 9)}, "primary"},
+		"the primary's report is older":  {[]Reporter{down("primary", 0, 1), down("replica", 3, 9)}, "replica"},
+		"the primary has fallen silent":  {[]Reporter{down("primary", 0, 8), down("replica", 3, 30)}, "replica"},
+		"only a refuted report is there": {[]Reporter{down("primary", 0, 8)}, ""},
 	} {
 		if got, _ := Weigh(&record.ShardWrites{}, at(2), c.members); got.Node != c.want || c.want != "" && !got.Since.Equal(at(3)) {
 			t.Errorf("%s: want the cause from %q, and the replica's time; got %+v", name, c.want, got)

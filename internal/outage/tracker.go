@@ -21,7 +21,7 @@ type Tracker struct {
 }
 
 type member struct {
-	Witness
+	Reporter
 	shard  *shard
 	saidUp bool // true if the last report was "up", even if the agent has been silent since
 	// dead is true while the server does not answer. Its agent cannot learn of a failover then, so the reports of a replaced primary
@@ -109,7 +109,7 @@ func (t *Tracker) member(n *record.Node) *member {
 	s := t.shard(n.WriteShard())
 	if s.members[n.NodeID] == nil {
 		t.Forget(n.NodeID)
-		s.members[n.NodeID] = &member{Witness: Witness{Node: n.NodeID}, shard: s}
+		s.members[n.NodeID] = &member{Reporter: Reporter{Node: n.NodeID}, shard: s}
 		t.members[n.NodeID] = s.members[n.NodeID]
 	}
 	return s.members[n.NodeID]
@@ -209,16 +209,16 @@ func (t *Tracker) Judge(now time.Time) (changed bool, ended []Ended) {
 
 func (s *shard) judge(now time.Time) {
 	s.markReplaced(func(successor, dead *member) bool { return successor.up() && successor.At.After(dead.DownSince) })
-	witnesses := make([]Witness, 0, len(s.members))
+	reporters := make([]Reporter, 0, len(s.members))
 	for _, m := range s.members {
 		if m.replaced {
 			m.Report = nil
 		}
-		witnesses = append(witnesses, m.Witness)
+		reporters = append(reporters, m.Reporter)
 	}
-	s.ShardWrites, s.lastUp = Weigh(&s.ShardWrites, s.lastUp, witnesses)
+	s.ShardWrites, s.lastUp = Weigh(&s.ShardWrites, s.lastUp, reporters)
 	s.doubtedSince = cmp.Or(s.doubtedSince, now)
-	if s.State != record.WritesDown && !slices.ContainsFunc(witnesses, func(w Witness) bool { return w.down() && now.Sub(w.At) < upLasts }) {
+	if s.State != record.WritesDown && !slices.ContainsFunc(reporters, func(r Reporter) bool { return r.down() && now.Sub(r.At) < upLasts }) {
 		s.doubtedSince = time.Time{}
 	}
 }

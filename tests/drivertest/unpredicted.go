@@ -86,9 +86,9 @@ func (u *unpredictedTrial) isAcceptedOnce(id string) {
 	f := u.f
 	f.Do("run", "cancel", id)
 	f.AwaitState(id, record.RunCancelled)
-	witness := f.Lab.Servers[1]
-	f.Agents[witness.Name].Kill()
-	f.StartAgentOf(witness)
+	bystander := f.Lab.Servers[1]
+	f.Agents[bystander.Name].Kill()
+	f.StartAgentOf(bystander)
 	f.AwaitHealthy()
 	u.wantShown("plan", Quick)
 	id = u.runToPause()

@@ -101,7 +101,7 @@ func CopyStore(ctx context.Context, path string, target store.CopyTarget, target
 	}
 	defer func() { _ = source.Close() }()
 	printed := time.Now()
-	return (&store.Copy{From: replica.WitnessedSource{Source: source, Path: path}, To: target, TargetName: targetName,
+	return (&store.Copy{From: replica.NotedSource{Source: source, Path: path}, To: target, TargetName: targetName,
 		Progress: func(verb, collection string, done, total int) {
 			if done == total || time.Since(printed) >= 2*time.Second {
 				fmt.Fprintf(progress, "%s %s: %d of %d\n", verb, collection, done, total)

@@ -79,7 +79,7 @@ func (r *Replica) control(ctx context.Context, term record.Term, ready func(open
 		Grace: r.config.Membership.Grace, ForgetAfter: r.config.Membership.ForgetAfter,
 		StoreUnavailable: r.monitor.Unavailable, Ready: ready, SetAside: slices.Collect(maps.Keys(r.raisedTerm)),
 		Wall: record.Now, ScheduleResult: r.metrics.scheduleResult, Hooks: r.hooks, KnownToOthers: r.others.Know,
-		Bindings: r.config.Auth.Records(), Witness: r.witness(), Version: r.config.Version, ShownCertificate: api.ShownCertificates(r.config.Credentials.Peers),
+		Bindings: r.config.Auth.Records(), LastCommit: r.lastCommit(), Version: r.config.Version, ShownCertificate: api.ShownCertificates(r.config.Credentials.Peers),
 	})
 	outer := ctx
 	ctx, stepDown := context.WithCancelCause(outer)

@@ -36,7 +36,7 @@ func (p *Pool) Create(ctx context.Context, create *record.Commit, spec *playbook
 		return record.Run{}, fmt.Errorf("create run %s: %w", create.Run.ID, err)
 	}
 	failpoint.Point(failpoint.Created)
-	p.config.Witness.Stored(&create.Run)
+	p.config.Restores.Stored(&create.Run)
 	r := p.newRunner(claimed{run: run.Snapshot(create.Run), nodes: create.Nodes, spec: spec, isNew: true}, policy.Refused{})
 	if options.AwaitPlace {
 		return p.ownAndAwaitDecision(ctx, r), nil

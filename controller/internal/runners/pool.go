@@ -26,11 +26,11 @@ var ErrNotLeading error = &record.RejectedError{Code: record.CodeNotLeading}
 
 // Config holds the dependencies of a Pool.
 type Config struct {
-	Shared  *run.Shared // passed to each runner; must be complete before TakeOver
-	Rules   *rules.Cache
-	Witness *Witness
-	Grace   time.Duration // how long a run waits for a vanished node by default
-	Log     hclog.Logger
+	Shared   *run.Shared // passed to each runner; must be complete before TakeOver
+	Rules    *rules.Cache
+	Restores *RestoreDetector
+	Grace    time.Duration // how long a run waits for a vanished node by default
+	Log      hclog.Logger
 	// Spawn runs work in a goroutine of the term. It returns false if the term is over.
 	Spawn func(work func(context.Context) error) bool
 	// Fail ends the term with an error.
@@ -184,6 +184,6 @@ func (p *Pool) claim(ctx context.Context, id string) (claimed, error) {
 func (p *Pool) newRunner(c claimed, refused policy.Refused) *run.Runner {
 	return run.New(run.Config{
 		Shared: *p.shared, Run: c.run, Nodes: c.nodes, Spec: c.spec, Log: p.config.Log,
-		Policy: policy.Config{Grace: p.config.Grace, Claimed: !c.isNew, Restored: p.config.Witness.predatesRestore(&c.run), Refused: refused},
+		Policy: policy.Config{Grace: p.config.Grace, Claimed: !c.isNew, Restored: p.config.Restores.predatesRestore(&c.run), Refused: refused},
 	})
 }

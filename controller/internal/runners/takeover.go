@@ -24,7 +24,7 @@ const maxClaims = 16
 // No run continues until all are claimed, because an action in flight must keep other runs off its node. The runs also wait until
 // the inventory knows which nodes have a live key.
 func (p *Pool) TakeOver(ctx context.Context, ready func(open []record.Run, continued int)) error {
-	restored, err := p.config.Witness.check(ctx, p.shared.Store, p.shared.Clock.Now())
+	restored, err := p.config.Restores.check(ctx, p.shared.Store, p.shared.Clock.Now())
 	if err != nil {
 		return err
 	}

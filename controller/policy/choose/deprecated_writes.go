@@ -27,9 +27,9 @@ func (old WritesEvidence) With(fact *record.Node, at time.Time) WritesEvidence {
 //
 // Deprecated: use RunWrites.
 func ShardWrites(r *ledger.Records, old record.ShardWrites, lastUp time.Time, nodes []*ledger.Node, evidence map[*ledger.Node]WritesEvidence) (record.ShardWrites, time.Time) {
-	var members []outage.Witness
+	var members []outage.Reporter
 	for _, n := range nodes {
-		members = append(members, outage.Witness{Node: n.ID(), Evidence: outage.Evidence(evidence[n]), Healthy: n.Fact.Status == record.StatusHealthy,
+		members = append(members, outage.Reporter{Node: n.ID(), Evidence: outage.Evidence(evidence[n]), Healthy: n.Fact.Status == record.StatusHealthy,
 			Primary: lastRole(&n.Fact) == record.RolePrimary})
 	}
 	now, lastUp := outage.Weigh(&old, lastUp, members)

@@ -31,8 +31,8 @@ func WriteShards(r *ledger.Records) map[string][]*ledger.Node {
 func RunWrites(r *ledger.Records, old, now record.ShardWrites, nodes []*ledger.Node) record.ShardWrites {
 	announced := slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return causesAnnouncedDowntime(r, n, old.Announced) })
 	// The announced downtime of one node does not cover a crash of the shard's primary on another node.
-	witness := r.Node(now.Node)
-	crashed := witness != nil && witness.Fact.Status == record.StatusUnavailable && !witness.NeedsLock() && r.HoldOn(witness) == nil && !tookOut(r, witness)
+	reporter := r.Node(now.Node)
+	crashed := reporter != nil && reporter.Fact.Status == record.StatusUnavailable && !reporter.NeedsLock() && r.HoldOn(reporter) == nil && !tookOut(r, reporter)
 	now.Continue(&old, announced && !crashed, r.Now)
 	return now
 }

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// witnessEvery is the minimum interval between writes of the note. witnessTimeout limits each write.
-	witnessEvery   = 2 * time.Second
-	witnessTimeout = time.Second
+	// noteEvery is the minimum interval between writes of the note. noteTimeout limits each write.
+	noteEvery   = 2 * time.Second
+	noteTimeout = time.Second
 	// lastWriteTimeout bounds the write at the end of a term, which may have ended because etcd does not answer.
 	lastWriteTimeout = 250 * time.Millisecond
 )
 
-// note is the value that a Witness writes outside the store.
+// note is the value that a RestoreDetector writes outside the store.
 type note struct {
 	Installation string `json:"installation"`
 	// Run and Seq are the run and the last event of the latest commit. ExpiresTS is when the store may delete that run.
@@ -45,9 +45,9 @@ type noteStore interface {
 	Write(ctx context.Context, note []byte) error
 }
 
-// Witness detects that the store has been restored from a backup. A restored store cannot know what it has lost. So each leader
+// RestoreDetector detects that the store has been restored from a backup. A restored store cannot know what it has lost. So each leader
 // notes its latest commit outside the store, and the next leader checks that the store has that commit.
-type Witness struct {
+type RestoreDetector struct {
 	notes   noteStore
 	term    record.Term
 	changed chan struct{} // buffers one signal
@@ -56,20 +56,20 @@ type Witness struct {
 	note note
 }
 
-// NewWitness returns the Witness of a term. If notes is nil, it never detects a restore.
-func NewWitness(notes noteStore, term record.Term) *Witness {
-	return &Witness{notes: notes, term: term, changed: make(chan struct{}, 1)}
+// NewRestoreDetector returns the RestoreDetector of a term. If notes is nil, it never detects a restore.
+func NewRestoreDetector(notes noteStore, term record.Term) *RestoreDetector {
+	return &RestoreDetector{notes: notes, term: term, changed: make(chan struct{}, 1)}
 }
 
 // check finds out whether the store has been restored since the note was written. Call it before any run is claimed.
-func (w *Witness) check(ctx context.Context, s store.Store, now time.Time) (restored bool, err error) {
+func (d *RestoreDetector) check(ctx context.Context, s store.Store, now time.Time) (restored bool, err error) {
 	var last note
-	if w.notes != nil {
-		raw, err := w.notes.Read(ctx)
+	if d.notes != nil {
+		raw, err := d.notes.Read(ctx)
 		if err != nil {
 			return false, fmt.Errorf("read the note of the latest commit: %w", err)
 		}
-		if json.Unmarshal(raw, &last) != nil || last.Installation != w.term.Installation {
+		if json.Unmarshal(raw, &last) != nil || last.Installation != d.term.Installation {
 			last = note{}
 		}
 	}
@@ -82,72 +82,72 @@ func (w *Witness) check(ctx context.Context, s store.Store, now time.Time) (rest
 		missing := errors.Is(err, store.ErrNotFound) && (last.ExpiresTS == nil || now.Before(*last.ExpiresTS))
 		restored = missing || err == nil && run.Seq < last.Seq
 	}
-	restored = restored || last.RestoredIn > w.term.Term
+	restored = restored || last.RestoredIn > d.term.Term
 	if restored {
-		last = note{RestoredIn: w.term.Term}
+		last = note{RestoredIn: d.term.Term}
 	}
-	last.Installation = w.term.Installation
-	w.note = last
+	last.Installation = d.term.Installation
+	d.note = last
 	if restored { // write now, so that the next leader pauses the remaining runs if this one dies
-		err = w.write(ctx)
+		err = d.write(ctx)
 	}
 	return restored, err
 }
 
 // predatesRestore reports whether a run's last commit is older than the last restore.
-func (w *Witness) predatesRestore(run *record.Run) bool {
+func (d *RestoreDetector) predatesRestore(run *record.Run) bool {
 	var term int64
 	_, _ = fmt.Sscanf(run.CommitID, "%d.", &term)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return term < w.note.RestoredIn
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return term < d.note.RestoredIn
 }
 
 // Stored records a commit in the note. It does not block.
-func (w *Witness) Stored(run *record.Run) {
-	w.mu.Lock()
-	w.note.Run, w.note.Seq, w.note.ExpiresTS = run.ID, run.Seq, nil
-	if ttl := w.term.FinishedTTL(); run.State.Final() && ttl > 0 {
-		w.note.ExpiresTS = new(run.UpdateTS.Add(ttl))
+func (d *RestoreDetector) Stored(run *record.Run) {
+	d.mu.Lock()
+	d.note.Run, d.note.Seq, d.note.ExpiresTS = run.ID, run.Seq, nil
+	if ttl := d.term.FinishedTTL(); run.State.Final() && ttl > 0 {
+		d.note.ExpiresTS = new(run.UpdateTS.Add(ttl))
 	}
-	w.mu.Unlock()
+	d.mu.Unlock()
 	select {
-	case w.changed <- struct{}{}:
+	case d.changed <- struct{}{}:
 	default:
 	}
 }
 
 // Run writes the note as it changes, and once more when ctx ends. A write that fails is repeated.
-func (w *Witness) Run(ctx context.Context) {
-	if w.notes == nil {
+func (d *RestoreDetector) Run(ctx context.Context) {
+	if d.notes == nil {
 		return
 	}
 	due := false
 	for ctx.Err() == nil {
 		if !due {
 			select {
-			case <-w.changed:
+			case <-d.changed:
 			case <-ctx.Done():
 				continue
 			}
 		}
-		due = w.write(ctx) != nil
-		retry.Sleep(ctx, witnessEvery)
+		due = d.write(ctx) != nil
+		retry.Sleep(ctx, noteEvery)
 	}
-	if due || len(w.changed) > 0 {
+	if due || len(d.changed) > 0 {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastWriteTimeout)
 		defer cancel()
-		_ = w.write(last) // if this write fails, the next leader uses the previous note
+		_ = d.write(last) // if this write fails, the next leader uses the previous note
 	}
 }
 
-func (w *Witness) write(ctx context.Context) error {
-	w.mu.Lock()
-	raw, _ := json.Marshal(w.note) // cannot fail for strings, numbers and a time
-	w.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
+func (d *RestoreDetector) write(ctx context.Context) error {
+	d.mu.Lock()
+	raw, _ := json.Marshal(d.note) // cannot fail for strings, numbers and a time
+	d.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, noteTimeout)
 	defer cancel()
-	if err := w.notes.Write(ctx, raw); err != nil {
+	if err := d.notes.Write(ctx, raw); err != nil {
 		return fmt.Errorf("write the note of the latest commit: %w", err)
 	}
 	return nil
