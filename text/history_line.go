@@ -75,7 +75,8 @@ func (o *Occurrence) describe(now time.Time) (what, cause string) {
 		what, cause = o.describeNodes(v)
 	case o.End == nil:
 	case e.Kind == record.HistoryWritesDown:
-		what = v.text("writes") + " were down for " + pauseText(o.End.PauseMS) + when(o.End.To != string(record.WritesUp), ", and then no node could tell")
+		what = v.text("writes") + " were down for " + when(o.End.Late, "up to ") + pauseText(o.End.PauseMS) +
+			when(o.End.To != string(record.WritesUp), ", and then no node could tell")
 	case e.Kind == record.HistoryFinding:
 		what = v.headline("found for {length}: {finding}").Headline
 	}

@@ -109,4 +109,8 @@ func (v *Inventory) askReporter(ctx context.Context, n *record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.reporters, n.Key())
+	if known, t := v.nodes[n.ClusterID][n.NodeID], v.writes[n.ClusterID]; n.Status == record.StatusUnreachable && known != nil && t != nil {
+		t.Unanswered(known, v.Clock.Now())
+		v.judgeWrites(n.ClusterID, false)
+	}
 }

@@ -9,9 +9,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// watchFor is how long a new agent has to watch a running server before its word can end an outage. A driver needs five seconds to tell
-// stalled writes from slow ones.
-const watchFor = 6 * time.Second
+const (
+	// watchFor is how long a new agent has to watch a running server before its word can begin or end an outage. A driver needs five
+	// seconds to tell stalled writes from slow ones, and meanwhile the agent repeats the outage that its predecessor has saved.
+	watchFor = 6 * time.Second
+	// keyConfirmsAfter is how long a key has to stay unchanged to replace the answer of an agent that the leader cannot reach. By then,
+	// the agent has published a new status check, or its key has expired.
+	keyConfirmsAfter = time.Minute
+)
 
 // Tracker follows the shards of one cluster. All times are on the leader's clock. It is not safe for concurrent use.
 type Tracker struct {
@@ -32,13 +37,21 @@ type member struct {
 	askedAt        time.Time
 	countsFrom     time.Time // see watchFor
 	earlyUp        time.Time // since when the node has reported "up" without counting; zero if it has not
+	// mayRepeat is true from a silence or a start of the agent until the agent has given a report that is certainly new. Meanwhile, a
+	// "down" may describe an outage that is over, so it opens none. unconfirmedSince is when the agent first gave such a "down", and an
+	// answer confirms it from confirmsFrom.
+	mayRepeat                      bool
+	unconfirmedSince, confirmsFrom time.Time
 }
 
 type shard struct {
 	Shard
 	members map[string]*member
 	lastUp  time.Time
-	// doubtedSince is when a member began to report "down", and is zero if none does and there is no outage.
+	// lastDown is the time of the latest "down" that was no repetition of an old report.
+	lastDown time.Time
+	// doubtedSince is when a member began to report "down" or came back from a silence. It is zero if no member reports "down", and there
+	// is no outage.
 	doubtedSince, askedAt time.Time
 }
 
@@ -54,6 +67,8 @@ type Ended struct {
 	record.ShardWrites // the last state during the outage
 	At                 time.Time
 	Writes             record.WriteState // up or unknown
+	// Late is true if writes may have returned long before At, because no node could report on them.
+	Late bool
 }
 
 // NewTracker continues from the nodes that an earlier leader has stored. Call Adopt with that leader's outages.
@@ -67,7 +82,7 @@ func NewTracker(nodes []*record.Node, now time.Time) *Tracker {
 		m.agentStart, m.startID = *cmp.Or(n.StartTS, new(time.Time)), n.StartID
 		m.describe(n)
 		m.saidUp = m.saidUp || n.Upkeep != nil && n.Upkeep.Writes.Is(record.WritesUp)
-		m.Evidence = m.With(n, now)
+		m.Evidence, m.mayRepeat = m.With(n, now), n.Status == record.StatusUnreachable
 		m.DownSince = m.DownSince.Add(-time.Millisecond) // a stored "up" has refuted a stored "down", or there would be an outage
 	}
 	for _, s := range t.shards {
@@ -125,11 +140,11 @@ func (t *Tracker) Forget(node string) {
 }
 
 // Key takes a node's state after its key has changed or vanished. A key does not say how old its report is: a frozen agent registers
-// again with its last one. So a repeated "up" cannot end an outage.
+// again with its last one. So a repeated "up" cannot end an outage, and a "down" after a silence cannot begin one.
 func (t *Tracker) Key(n *record.Node, now time.Time) {
 	m := t.member(n)
 	if m != nil && !(m.shard.State == record.WritesDown && m.saidUp && m.With(n, now).up()) {
-		m.take(n, now)
+		m.take(n, now, false)
 	}
 }
 
@@ -139,22 +154,31 @@ func (t *Tracker) Answer(n *record.Node, at time.Time) {
 		return
 	}
 	if m := t.member(n); m != nil {
-		m.take(n, at)
+		m.take(n, at, true)
 	}
 }
 
-func (m *member) take(n *record.Node, at time.Time) {
-	m.describe(n)
-	if !m.dead && n.Status != record.StatusUnreachable {
-		if n.StartTS != nil && !n.StartTS.Equal(m.agentStart) {
-			if n.StartID == m.startID || m.startID == "" { // no agent could have watched a new server process for longer
-				m.countsFrom = at.Add(watchFor)
-			}
-			m.agentStart = *n.StartTS
-		}
-		m.startID = n.StartID
+// Unanswered takes the state in a node's key after a status request has failed. If the agent is only out of the leader's reach, its
+// key has to confirm its "down".
+func (t *Tracker) Unanswered(n *record.Node, now time.Time) {
+	if m := t.members[n.NodeID]; m != nil && m.unconfirmed() && now.Sub(m.unconfirmedSince) >= keyConfirmsAfter {
+		t.Answer(n, now)
 	}
-	m.Evidence, m.Healthy = m.With(n, at), n.Status == record.StatusHealthy
+}
+
+// take updates a member from a key or an answer. The argument asked is true for an answer.
+func (m *member) take(n *record.Node, at time.Time, asked bool) {
+	m.describe(n)
+	m.noteSilence(n, at)
+	if m.mayRepeat && n.Status != record.StatusUnreachable {
+		m.confirm(n, at, asked)
+	} else {
+		m.Evidence = m.With(n, at)
+	}
+	m.Healthy = n.Status == record.StatusHealthy && !m.unconfirmed()
+	if m.down() && !m.mayRepeat {
+		m.shard.lastDown = later(m.shard.lastDown, m.At)
+	}
 	if !m.up() || m.shard.State != record.WritesDown {
 		m.earlyUp = time.Time{}
 	}
@@ -165,6 +189,56 @@ func (m *member) take(n *record.Node, at time.Time) {
 		m.Evidence, m.Healthy = Evidence{At: at}, false
 	}
 }
+
+// noteSilence detects that the agent is gone, is new, or has not been heard for a while. A frozen agent can keep its key.
+func (m *member) noteSilence(n *record.Node, at time.Time) {
+	silent := n.Status == record.StatusUnreachable
+	if silent || m.down() && at.Sub(m.At) >= upLasts {
+		m.mayRepeat, m.unconfirmedSince = true, time.Time{}
+	}
+	if silent || m.dead {
+		return
+	}
+	if n.StartTS != nil && !n.StartTS.Equal(m.agentStart) {
+		if n.StartID == m.startID || m.startID == "" { // no agent could have watched a new server process for longer
+			m.countsFrom, m.mayRepeat, m.unconfirmedSince = at.Add(watchFor), true, time.Time{}
+		}
+		m.agentStart = *n.StartTS
+	}
+	m.startID = n.StartID
+}
+
+// confirm takes the report of an agent that may repeat an old one. Its "down" can continue an outage. It begins one only as the answer
+// to a request, once the agent has watched long enough. That outage then dates from the first "down" after the silence.
+func (m *member) confirm(n *record.Node, at time.Time, asked bool) {
+	report := Evidence{}.With(n, at)
+	inOutage := m.shard.State == record.WritesDown
+	if inOutage {
+		m.Evidence = m.With(n, at)
+	} else {
+		m.Evidence = report
+	}
+	if !m.unconfirmed() { // the first report after the silence
+		m.unconfirmedSince, m.confirmsFrom = at, m.countsFrom
+		if asked && !m.dead { // only a key shows whether the agent is new
+			m.confirmsFrom = at.Add(watchFor)
+		}
+		m.shard.doubtedSince = later(m.shard.doubtedSince, at) // ask often again
+	}
+	switch {
+	case !report.down():
+		m.mayRepeat, m.unconfirmedSince = false, time.Time{}
+	case asked && !at.Before(m.confirmsFrom):
+		if m.unconfirmedSince.Before(m.DownSince) {
+			m.DownSince = m.unconfirmedSince
+		}
+		m.mayRepeat, m.unconfirmedSince = false, time.Time{}
+	case !inOutage:
+		m.Evidence = Evidence{At: at}
+	}
+}
+
+func (m *member) unconfirmed() bool { return !m.unconfirmedSince.IsZero() }
 
 func (m *member) describe(n *record.Node) {
 	m.Primary = cmp.Or(n.Role, n.LastRole) == record.RolePrimary
@@ -197,7 +271,8 @@ func (t *Tracker) Judge(now time.Time) (changed bool, ended []Ended) {
 			s.EndedAt = later(s.upAgainAt(now), old.Since.Add(time.Millisecond))
 			s.Lasted = s.EndedAt.Sub(*old.Since)
 			s.lastUp = later(s.lastUp, s.EndedAt) // the next outage cannot begin earlier
-			ended = append(ended, Ended{old, s.EndedAt, s.State})
+			late := s.State == record.WritesUp && s.EndedAt.Sub(later(s.lastDown, *old.Since)) >= upLasts
+			ended = append(ended, Ended{old, s.EndedAt, s.State, late})
 		}
 		if len(s.members) == 0 {
 			delete(t.shards, s.ShardWrites.Shard)
@@ -210,15 +285,17 @@ func (t *Tracker) Judge(now time.Time) (changed bool, ended []Ended) {
 func (s *shard) judge(now time.Time) {
 	s.markReplaced(func(successor, dead *member) bool { return successor.up() && successor.At.After(dead.DownSince) })
 	reporters := make([]Reporter, 0, len(s.members))
+	doubted := false
 	for _, m := range s.members {
 		if m.replaced {
 			m.Report = nil
 		}
+		doubted = doubted || m.unconfirmed() || m.down() && now.Sub(m.At) < upLasts
 		reporters = append(reporters, m.Reporter)
 	}
 	s.ShardWrites, s.lastUp = Weigh(&s.ShardWrites, s.lastUp, reporters)
 	s.doubtedSince = cmp.Or(s.doubtedSince, now)
-	if s.State != record.WritesDown && !slices.ContainsFunc(reporters, func(r Reporter) bool { return r.down() && now.Sub(r.At) < upLasts }) {
+	if s.State != record.WritesDown && !doubted {
 		s.doubtedSince = time.Time{}
 	}
 }

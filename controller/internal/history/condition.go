@@ -74,6 +74,7 @@ func (r *Recorder) OutageBegan(cluster string, o *record.ShardWrites) {
 func (r *Recorder) OutageEnded(cluster string, o *outage.Ended, hadAlarm bool) {
 	c := newChange(record.HistoryWritesUp, "", string(o.Writes), o.Cause)
 	c.node, c.at, c.alone, c.PauseMS = record.NodeKey{Cluster: cluster, Node: o.Node}, o.At, hadAlarm, o.At.Sub(*o.Since).Milliseconds()
+	c.Late = o.Late
 	r.addOutage(c, o.Shard)
 }
 
