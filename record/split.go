@@ -35,7 +35,7 @@ func (s *Side) storable() *Side {
 		return nil
 	}
 	stored := &Side{Shard: CleanText(s.Shard, maxID), ID: CleanText(s.ID, maxID), Size: min(max(s.Size, 1), maxMemberCount),
-		Repair: CleanText(s.Repair, MaxName), Settled: s.Settled}
+		Repair: CleanCause(s.Repair, MaxName), Settled: s.Settled}
 	for _, origin := range s.Origins[:min(len(s.Origins), MaxOrigins)] {
 		stored.Origins = append(stored.Origins, CleanText(origin, maxID))
 	}

@@ -117,7 +117,7 @@ func (r *StartReport) Storable() *StartReport {
 	}
 	const maxItems = 16
 	short := func(text string) string { return CleanText(text, maxSettingText) }
-	stored := &StartReport{NotChecked: CleanText(r.NotChecked, maxSentences), Unpredicted: StorableUnpredicted(r.Unpredicted)}
+	stored := &StartReport{NotChecked: CleanCause(r.NotChecked, maxSentences), Unpredicted: StorableUnpredicted(r.Unpredicted)}
 	for _, c := range r.Changes[:min(len(r.Changes), MaxSettingChanges)] {
 		c.Name, c.Before, c.After, c.File = short(c.Name), short(c.Before), short(c.After), short(c.File)
 		stored.Changes = append(stored.Changes, c)
@@ -135,7 +135,7 @@ func (r *StartReport) Storable() *StartReport {
 }
 
 func storableHarm(h Harm) Harm {
-	return Harm{HarmKind(CleanText(string(h.Kind), maxSettingText)), CleanText(h.Setting, maxSettingText), CleanText(h.Cause, maxSentences), CleanText(h.Advice, maxSentences)}
+	return Harm{HarmKind(CleanText(string(h.Kind), maxSettingText)), CleanText(h.Setting, maxSettingText), CleanCause(h.Cause, maxSentences), CleanCause(h.Advice, maxSentences)}
 }
 
 // LowersLimit reports whether the restart lowers any ReplicaLimit.

@@ -141,6 +141,10 @@ func printedLine(lines iter.Seq2[int, string], most int) string {
 // terminalSequence matches ECMA-48 control sequences, control strings such as hyperlinks, and other escape sequences.
 var terminalSequence = regexp.MustCompile(`\x1b\[[0-?]*[ -/]*[@-~]|\x1b[\]PX^_][^\a\x1b\n]*\a?|\x1b[ -/]*[0-~]`)
 
+// CleanCause is CleanText for a cause or an advice in an agent's report. It first hides the logins in URLs, because a truncated URL may
+// have lost its "@". Hooks, the log, the history and findings all get the result.
+func CleanCause(text string, most int) string { return CleanText(WithoutLogins(text), most) }
+
 // CleanText makes external text safe to store. It replaces NUL and invalid UTF-8, and truncates the text to the given number of bytes.
 func CleanText(text string, most int) string {
 	text = strings.ToValidUTF8(strings.ReplaceAll(text, "\x00", "\uFFFD"), "\uFFFD")

@@ -39,9 +39,9 @@ func (s *Switchover) storable() *Switchover {
 	if s == nil {
 		return nil
 	}
-	stored := &Switchover{Impossible: CleanText(s.Impossible, MaxName), NoChoice: CleanText(s.NoChoice, MaxName)}
+	stored := &Switchover{Impossible: CleanCause(s.Impossible, MaxName), NoChoice: CleanCause(s.NoChoice, MaxName)}
 	for _, m := range s.Barred[:min(len(s.Barred), MaxMembers)] {
-		stored.Bar(CleanText(m.ID, maxID), CleanText(m.Why, MaxName))
+		stored.Bar(CleanText(m.ID, maxID), CleanCause(m.Why, MaxName))
 	}
 	return stored
 }

@@ -41,7 +41,7 @@ func (r *WritesReport) storable() *WritesReport {
 		return nil
 	}
 	const year = 365 * 24 * time.Hour
-	return &WritesReport{r.State, CleanText(r.Cause, maxSentences), CleanText(r.Advice, maxSentences), min(max(r.ForMS, 0), year.Milliseconds())}
+	return &WritesReport{r.State, CleanCause(r.Cause, maxSentences), CleanCause(r.Advice, maxSentences), min(max(r.ForMS, 0), year.Milliseconds())}
 }
 
 // RunWrites says whether the shards of a run's nodes take writes. After the run has ended, it shows the state at the end. Treat it
