@@ -51,7 +51,8 @@ type RunWrites struct {
 	Shards []ShardWrites `json:"shards"`
 	// MoreShards counts the shards that are not listed.
 	MoreShards int `json:"more_shards,omitempty"`
-	// LongestPause is nil if the run has seen no pause. It includes a pause that lasted until the end of the run.
+	// LongestPause is nil if the run has seen no pause. It includes a pause that lasted until the end of the run, but none that began
+	// before the run's first action.
 	LongestPause *WritePause `json:"longest_pause,omitempty"`
 }
 
@@ -66,6 +67,8 @@ type ShardWrites struct {
 	Node   string     `json:"node,omitempty"` // the node that has reported the cause
 	Cause  string     `json:"cause,omitempty"`
 	Advice string     `json:"advice,omitempty"`
+	// BeforeRun is true if the outage began before the run's first action, so the run has not caused it.
+	BeforeRun bool `json:"before_run,omitempty"`
 	// Alarm is true once writes have been down for WritesAlarmAfter. Announced downtime does not count.
 	Alarm bool `json:"alarm,omitempty"`
 	// Announced is true while the run works on a node whose stop was known to interrupt clients.
@@ -115,6 +118,11 @@ func (w *RunWrites) Down() []ShardWrites {
 		return w.Shards[:end]
 	}
 	return w.Shards
+}
+
+// DownDuringRun returns those shards of Down whose outage began after the run's first action. The receiver may be nil.
+func (w *RunWrites) DownDuringRun() []ShardWrites {
+	return slices.DeleteFunc(slices.Clone(w.Down()), func(s ShardWrites) bool { return s.BeforeRun })
 }
 
 // Alarmed reports whether any shard has an alarm. The receiver may be nil.

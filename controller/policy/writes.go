@@ -85,10 +85,11 @@ func (e *stepper) noteHandOver(n *ledger.Node) {
 		return
 	}
 	result := record.HandOver{To: successor.ID()}
-	if shard.EndedAt.Add(e.ledger.Offset).After(a.StartTS) {
-		result.PauseMS = new(shard.Lasted.Milliseconds())
-	} else if shard.State == record.WritesUp {
+	switch end := shard.EndedAt.Add(e.ledger.Offset); {
+	case !end.After(a.StartTS) && shard.State == record.WritesUp:
 		result.PauseMS = new(int64(0))
+	case end.After(a.StartTS) && e.ledger.ActedBy(end.Add(-shard.Lasted)): // an earlier outage hides the pause of the hand-over
+		result.PauseMS = new(shard.Lasted.Milliseconds())
 	}
 	e.ledger.SetHandOver(n, a, result)
 }

@@ -18,6 +18,12 @@ var (
 
 // withDrivers returns a run that hands over and restarts node-1, the primary of three nodes with drivers.
 func withDrivers(t *testing.T, change func(*record.Upkeep)) *world {
+	w := queuedWithDrivers(t, change)
+	w.admit()
+	return w
+}
+
+func queuedWithDrivers(t *testing.T, change func(*record.Upkeep)) *world {
 	w := newWorld(t, 3, today+`  stages:
     - name: s
       targets: node.id == "node-1"
@@ -37,7 +43,6 @@ func withDrivers(t *testing.T, change func(*record.Upkeep)) *world {
 		w.upkeep("node-1", change)
 	}
 	w.members(true)
-	w.admit()
 	return w
 }
 
@@ -349,5 +354,48 @@ func TestAHandOverRecordsTheNewPrimaryAndThePauseOfWrites(t *testing.T) {
 		if got == nil || got.To != "node-2" || got.PauseMS == nil || (time.Duration(*got.PauseMS)*time.Millisecond-pause).Abs() > pause/2 {
 			t.Errorf("want node-2 after a pause of %s; got %+v\n%s", pause, got, w.story())
 		}
+	}
+}
+
+func TestAnOutageFromBeforeTheFirstActionIsNoPauseOfTheRun(t *testing.T) {
+	for name, begin := range map[string]func(*testing.T) *world{
+		"in the queue": func(t *testing.T) *world {
+			w := queuedWithDrivers(t, func(u *record.Upkeep) { u.Writes = writesDown })
+			w.pass(5 * time.Second)
+			w.admit()
+			return w
+		},
+		"while the run waits": func(t *testing.T) *world {
+			w := withDrivers(t, backsUp)
+			w.does("-")
+			w.reportsWrites("node-1", writesDown)
+			w.members(true)
+			w.watch(5 * time.Second)
+			w.upkeep("node-1", func(u *record.Upkeep) { u.OtherWork = nil })
+			return w
+		},
+	} {
+		t.Run(name+", and the run ends it", func(t *testing.T) {
+			w := begin(t)
+			w.does("hand_over")
+			w.watch(2 * time.Second)
+			w.says("node-1", func(n *record.Node) { n.Role = "SECONDARY" })
+			w.says("node-2", func(n *record.Node) { n.Role = record.RolePrimary })
+			w.reportsWrites("node-2", writesUp)
+			w.reportsWrites("node-1", nil)
+			w.does("hand_over restart -")
+			if h := w.nodes["node-1"].Actions[0].HandOver; w.run.Writes.LongestPause != nil || h == nil || h.To != "node-2" || h.PauseMS != nil {
+				t.Errorf("want a hand-over, and no pause; got %+v and %+v", h, w.run.Writes.LongestPause)
+			}
+		})
+		t.Run(name+", and it outlasts the run", func(t *testing.T) {
+			w := begin(t)
+			w.does("hand_over restart -")
+			w.watch(time.Minute)
+			w.ended(record.RunDone)
+			if got := w.run.Writes; got.LongestPause != nil || len(got.Down()) != 1 || len(got.DownDuringRun()) != 0 {
+				t.Errorf("want an outage from before the run, and no pause; got %+v", got)
+			}
+		})
 	}
 }

@@ -54,7 +54,9 @@ func (tr *FaultTrial) judgeAlarms(follower, stayer *Writer) {
 	}
 	var outage, estimate time.Duration
 	for _, g := range gaps(follower, stayer) {
-		outage = max(outage, g.length())
+		if tr.actedBy(g.from) { // an earlier outage is no pause of the run
+			outage = max(outage, g.length())
+		}
 		if g.length() > record.WritesAlarmAfter+alarmSlack && !slices.ContainsFunc(told, g.covers) {
 			tr.T.Errorf("want an alarm for the %s without writes from %s; got none", g.length(), g.from.Format(time.TimeOnly))
 		}
@@ -68,6 +70,11 @@ func (tr *FaultTrial) judgeAlarms(follower, stayer *Writer) {
 		tr.T.Errorf("want the longest pause estimated at about %s; got %s", outage, estimate)
 	}
 	tr.T.Logf("longest pause: %s measured, %s estimated; %d alarms, %d retries", follower.LongestPause().Round(100*time.Millisecond), estimate, len(told), run.Retries)
+}
+
+// actedBy reports whether the run had started an action at the given time.
+func (tr *FaultTrial) actedBy(t time.Time) bool {
+	return slices.ContainsFunc(tr.RunNodes(tr.runID), func(n record.RunNode) bool { return len(n.Actions) > 0 && !n.Actions[0].StartTS.After(t) })
 }
 
 func (g gap) covers(t time.Time) bool { return t.After(g.from) && t.Before(g.to.Add(alarmSlack)) }

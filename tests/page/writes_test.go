@@ -18,19 +18,19 @@ func TestThePageShowsOtherWorkAndPutsAnOutageFirst(t *testing.T) {
 	backup := []record.OtherWork{{Kind: record.WorkBackup, What: "a dump is being saved", Since: time.Now().Add(-time.Hour)}}
 	in, agents := installWith(t, []simulated{
 		{cluster: "orders", name: "db-1", primary: true, upkeep: writes(record.WritesReport{State: record.WritesUp}), restart: &record.StartReport{}},
-		{cluster: "orders", name: "db-2", upkeep: &record.Upkeep{Driver: "redis", OtherWork: backup}, restart: &record.StartReport{}},
-		{cluster: "orders", name: "db-3", upkeep: &record.Upkeep{Driver: "redis"}, restart: &record.StartReport{}},
+		{cluster: "orders", name: "db-2", upkeep: &record.Upkeep{Driver: "redis"}, restart: &record.StartReport{}},
+		{cluster: "orders", name: "db-3", upkeep: &record.Upkeep{Driver: "redis", OtherWork: backup}, restart: &record.StartReport{}},
 	})
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitText("orders")
 	tab.move("/start?playbook=builtin.restart&cluster=orders")
-	tab.awaitIn(".plan", "db-2 is busy with a backup")
-	tab.move("/clusters/orders?node=db-2")
+	tab.awaitIn(".plan", "db-3 is busy with a backup")
+	tab.move("/clusters/orders?node=db-3")
 	tab.awaitIn("aside", "a dump is being saved; began 1 h")
 
-	id := in.begin("builtin.restart", "--cluster", "orders", "--yes")
+	id := in.begin("builtin.restart", "--cluster", "orders", "--param", "first_settle=0s", "--yes") // restarts db-2, so the outage begins during the run
 	tab.move("/runs/" + id)
-	tab.awaitMessage(".sentence", "db-2 is busy with a backup", "a dump is being saved", "without a deadline")
+	tab.awaitMessage(".sentence", "db-3 is busy with a backup", "a dump is being saved", "without a deadline")
 	tab.awaitText("Ignore other work")
 	tab.awaitText("Writes: up.")
 

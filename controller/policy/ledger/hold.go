@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -28,4 +29,10 @@ func (r *Records) HoldOn(n *Node) *record.Hold {
 // The run does not watch a held node, because the hold is responsible for that node.
 func (r *Records) MustStayHealthy(n *Node) bool {
 	return n.PassedHealthy() != nil && r.HoldOn(n) == nil
+}
+
+// grantedBy reports whether the run is a hold that had been granted at the given time.
+func (r *Records) grantedBy(t time.Time) bool {
+	h := r.Run.Hold
+	return h != nil && h.GrantedTS != nil && !h.GrantedTS.After(t)
 }

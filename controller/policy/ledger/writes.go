@@ -19,6 +19,7 @@ func (l *runWriter) SetWritesWithEnds(shards []record.ShardWrites, ends map[stri
 		return
 	}
 	next := listShards(shards)
+	l.markEarlierOutages(next.Down())
 	if old != nil {
 		next.LongestPause = old.LongestPause
 	}
@@ -40,6 +41,18 @@ func (l *runWriter) SetWritesWithEnds(shards []record.ShardWrites, ends map[stri
 	if !reflect.DeepEqual(old, next) {
 		l.change().Writes = next
 	}
+}
+
+// markEarlierOutages sets BeforeRun.
+func (r *Records) markEarlierOutages(down []record.ShardWrites) {
+	for i := range down {
+		down[i].BeforeRun = down[i].Since != nil && !r.ActedBy(*down[i].Since)
+	}
+}
+
+// ActedBy reports whether the run had started an action, or granted its hold, at the given time.
+func (r *Records) ActedBy(t time.Time) bool {
+	return r.grantedBy(t) || slices.ContainsFunc(r.Nodes, func(n *Node) bool { return len(n.Actions) > 0 && !n.Actions[0].StartTS.After(t) })
 }
 
 // ShardWrites returns the recorded state of a shard's writes.
@@ -65,9 +78,9 @@ func byUrgency(a, b record.ShardWrites) int {
 	return cmp.Or(cmp.Compare(rank(&a), rank(&b)), cmp.Compare(a.Shard, b.Shard))
 }
 
-// longerPause returns the outage of a shard until the given end, if that is longer than the given pause.
+// longerPause returns the outage of a shard until the given end, if that is longer than the given pause, and may be due to the run.
 func longerPause(longest *record.WritePause, down *record.ShardWrites, end time.Time) *record.WritePause {
-	if ms := end.Sub(*down.Since).Milliseconds(); longest == nil || ms > longest.MS {
+	if ms := end.Sub(*down.Since).Milliseconds(); !down.BeforeRun && (longest == nil || ms > longest.MS) {
 		return &record.WritePause{Shard: down.Shard, Since: *down.Since, MS: ms}
 	}
 	return longest
@@ -77,7 +90,9 @@ func longerPause(longest *record.WritePause, down *record.ShardWrites, end time.
 func (l *runWriter) endWrites(data record.Document) record.Document {
 	if down := l.Run.Writes.Down(); len(down) > 0 {
 		ended := *l.Run.Writes
-		ended.LongestPause = longerPause(ended.LongestPause, &down[0], l.Now)
+		for i := range down {
+			ended.LongestPause = longerPause(ended.LongestPause, &down[i], l.Now)
+		}
 		l.change().Writes, data["writes_down"] = &ended, map[string]any(down[0].Data())
 		if !slices.ContainsFunc(down, func(s record.ShardWrites) bool { return !s.Announced }) {
 			data["announced"] = true

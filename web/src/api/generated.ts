@@ -701,6 +701,7 @@ export interface ShardWrites {
   alarm?: boolean
   announced?: boolean
   announced_until?: string
+  before_run?: boolean
   cause?: string
   explanation?: Explanation
   node?: string
