@@ -200,6 +200,21 @@ func TestTheHistoryTellsThePauseOfAFailoverButNotThatOfARun(t *testing.T) {
 	})
 }
 
+func TestAShortOutageFromBeforeARunIsInTheHistoryAndNoPauseOfTheRun(t *testing.T) {
+	withShard(t, slow, func(s *shard) {
+		s.publish("node-1", reportsWrites(record.WritesDown, "Commits hang."))
+		time.Sleep(3 * time.Second)
+		s.restart(record.Document{"first_settle": "1m"})
+		time.Sleep(8 * time.Second)
+		s.heal("node-1")
+		s.wantFindings(2*time.Second, "")
+		s.wantHistory("writes went down", "writes were up again after about 11s")
+		if pause := s.read(s.run).Writes.LongestPause; s.touched() == "" || pause != nil {
+			t.Errorf("want a run that has acted, and has no pause; got the nodes %q and %+v", s.touched(), pause)
+		}
+	})
+}
+
 func TestAgentsHaveAMomentToRegisterWithANewLeader(t *testing.T) {
 	withShard(t, slow, func(s *shard) {
 		s.wantFindings(time.Second, "")

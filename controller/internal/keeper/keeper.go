@@ -72,6 +72,8 @@ type kept struct {
 	due, restUntil time.Time
 	takenOver      time.Time
 	workedAt       time.Time // when a run or a hold last had a node
+	// beforeWork has the beginnings of the current outages that began while no run or hold had a node, by shard.
+	beforeWork map[string]time.Time
 }
 
 // New returns a Keeper.
@@ -244,7 +246,8 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 	}
 	k.History.ObserveCondition(&previous.Condition, &next.Condition)
 	next.Failover = k.History.RecentFailover(id, previous.Failover)
-	k.reportOutages(previous, &next, ended, c.workedAt)
+	k.reportOutages(previous, &next, ended, c.mayBeDueToWork)
+	c.noteOutages(next.Outages)
 	if !reflect.DeepEqual(previous, &next) {
 		c.latest = &next
 	}

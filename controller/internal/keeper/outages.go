@@ -23,9 +23,25 @@ const (
 	maxSendDelay = time.Minute
 )
 
+// mayBeDueToWork reports whether an outage began while a run or a hold had a node, or just afterwards.
+func (c *kept) mayBeDueToWork(o *record.ShardWrites) bool {
+	return o.Since.Sub(c.workedAt) <= afterWork && !c.beforeWork[o.Shard].Equal(*o.Since)
+}
+
+// noteOutages remembers which of the current outages are not due to work, because work may begin before they end.
+func (c *kept) noteOutages(outages []record.ShardWrites) {
+	beforeWork := map[string]time.Time{}
+	for _, o := range outages {
+		if !c.mayBeDueToWork(&o) {
+			beforeWork[o.Shard] = *o.Since
+		}
+	}
+	c.beforeWork = beforeWork
+}
+
 // reportOutages gives each outage with an alarm one beginning and one end, in the history and in next.Unsent. The history also gets the
 // shorter outages that no work explains, such as that of a failover.
-func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []outage.Ended, workedAt time.Time) {
+func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []outage.Ended, mayBeDueToWork func(*record.ShardWrites) bool) {
 	alarmed := map[string]bool{}
 	for _, o := range previous.Outages {
 		alarmed[o.Shard] = o.Alarm
@@ -51,7 +67,7 @@ func (k *Keeper) reportOutages(previous, next *record.ConditionRecord, ended []o
 			k.History.OutageEnded(next.Cluster, &o, true)
 			tell(record.Event{Type: record.EventClusterWritesUp, TS: k.Clock.Now(),
 				Data: record.Document{"shard": o.Shard, "since": o.Since.Format(time.RFC3339Nano), "writes": string(o.Writes), "pause_ms": pause.Milliseconds()}})
-		case pause >= shortestPause && o.Since.Sub(workedAt) > afterWork:
+		case pause >= shortestPause && !mayBeDueToWork(&o.ShardWrites):
 			k.History.OutageBegan(next.Cluster, &o.ShardWrites)
 			k.History.OutageEnded(next.Cluster, &o, false)
 		}
