@@ -92,11 +92,14 @@ func explainWrites(s *record.ShardWrites, ended bool) draft {
 	cause := []string{"Node {node} reports: {cause}", when(s.Node == "", "{cause}"), when(s.Cause == "", "The cause is not known.")}
 	switch {
 	case ended:
-		return v.headline("{Where} were still down when the run ended").cause("They had been down since {Since}.").cause(cause...).
+		return v.headline("{Where} were still down when the run ended").
+			cause("They had been down since {Since}"+when(s.BeforeRun, ", before the run had changed anything")+".").cause(cause...).
 			advice("The run no longer watches writes, so check the cluster.", "{advice}")
 	case s.Alarm:
 		return v.headline("{Where} have been down since {Since}", "{Where} are down").cause(cause...).advice("{advice}").
 			defaultAdvice("Check the primary and its log now.")
+	case s.BeforeRun:
+		return v.headline("{Where} have been down since {Since}, before the run had changed anything").cause(cause[:2]...)
 	case s.Announced:
 		return v.headline("{Where} have been down since {Since}, as the plan announced").cause(cause[:2]...)
 	}
@@ -163,7 +166,7 @@ func LongestPause(w *record.RunWrites) string {
 		return ""
 	}
 	p := w.LongestPause
-	if down := w.Down(); len(down) > 0 && down[0].Since != nil && down[0].Since.Equal(p.Since) {
+	if down := w.DownDuringRun(); len(down) > 0 && down[0].Since != nil && down[0].Since.Equal(p.Since) {
 		return pauseText(p.MS) + " or more" + inShard(p.Shard) + ", from " + Time(p.Since) + " (the run did not see its end)"
 	}
 	return pauseText(p.MS) + inShard(p.Shard) + ", from " + Time(p.Since) + " (an estimate)"

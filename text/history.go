@@ -91,23 +91,29 @@ func lengthOf(from, to time.Time) string {
 	return max(time.Second, (to.Sub(from) + time.Second - 1).Truncate(time.Second)).String()
 }
 
+// startOf returns when a run has left the queue. For a run that has not, it returns the time of the request.
+func startOf(run *record.Run) time.Time { return *cmp.Or(run.StartTS, &run.CreatedTS) }
+
 // RunInHistory returns the entry that stands for a run or a hold. An open run lasts until now.
 func RunInHistory(run *record.Run, now time.Time) record.HistoryEntry {
 	e := record.HistoryEntry{ID: run.ID, Cluster: run.Cluster, Kind: record.HistoryRun, TS: run.CreatedTS, LastTS: *cmp.Or(run.EndTS, &now), Times: 1,
 		HistoryDetails: record.HistoryDetails{RunID: run.ID, Reason: run.Reason}, State: cmp.Or(string(run.DoingAt(now)), string(run.State))}
 	v := values{"playbook": run.Playbook.Name, "by": run.RequestedBy, "reason": Shorten(run.Reason), "state": string(run.State)}
 	if run.EndTS != nil {
-		v["length"], v["end"] = lengthOf(e.TS, e.LastTS), Time(e.LastTS)
+		v["length"], v["end"] = lengthOf(startOf(run), e.LastTS), Time(e.LastTS)
+	}
+	if startOf(run).Sub(run.CreatedTS) >= time.Second {
+		v["start"] = Time(startOf(run))
 	}
 	d := v.headline("run of {playbook} ended {state} after {length}", "run of {playbook} is {state}").
-		causeLines(strings.Join(v.sentences("Requested by {by}.", `The reason is "{reason}".`, "It ended at {end}."), " "))
+		causeLines(strings.Join(v.sentences("Requested by {by}.", `The reason is "{reason}".`, "It waited to start until {start}.", "It ended at {end}."), " "))
 	if d.Cause[0] == "" {
 		d.Cause = nil
 	}
 	if run.Hold != nil {
 		e.Kind, e.Nodes, e.NodeCount, d = record.HistoryHold, []string{run.Hold.Node}, 1, explainHoldRun(run).withoutAdvice().command("")
 	}
-	if run.EndTS != nil && len(run.Writes.Down()) > 0 {
+	if run.EndTS != nil && len(run.Writes.DownDuringRun()) > 0 {
 		d.Headline += ", with writes still down"
 	}
 	if run.Error != nil {

@@ -134,7 +134,7 @@ func (o *Occurrence) describeRun(now time.Time) (what, cause string) {
 			cause = e.Headline
 		}
 	default:
-		what = "run of " + run.Playbook.Name + " is " + o.First.State + " after " + RoughAge(run.CreatedTS, now)
+		what = "run of " + run.Playbook.Name + " is " + o.First.State + " after " + RoughAge(startOf(run), now)
 	}
 	if run.Error != nil {
 		cause = errorInBrief(run.Error)
@@ -179,7 +179,7 @@ func (o *Occurrence) runEffects() (clauses []string) {
 			clauses = append(clauses, "several changes of "+string(kind))
 		}
 	}
-	if w := o.Run.Writes; w != nil && w.LongestPause != nil && len(w.Down()) == 0 {
+	if w := o.Run.Writes; w != nil && w.LongestPause != nil && len(w.DownDuringRun()) == 0 {
 		clauses = append(clauses, "writes paused for "+pauseText(w.LongestPause.MS))
 	}
 	return clauses

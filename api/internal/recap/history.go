@@ -59,6 +59,11 @@ func (h *History) Lines() (lasting, past []record.HistoryLine) {
 			l.findFollowers()
 		}
 	}
+	for _, l := range lines {
+		if l.Run != nil {
+			l.mergeInterruptions(lines)
+		}
+	}
 	for _, f := range h.Condition.Problems() {
 		if shown := h.lastingProblem(&f, open); !f.Code.AboutSetup() && f.Code != record.FindingHoldOverdue { // the hold has a line
 			lasting = append(lasting, shown)
@@ -310,6 +315,32 @@ func (l *line) mergeSymptoms(lines []*line) {
 	}
 }
 
+// mergeInterruptions takes the nodes that were briefly not healthy while the line's run had nodes out of service, and whose servers kept
+// running. For example, a standby cannot stream while its primary restarts in place.
+func (l *line) mergeInterruptions(lines []*line) {
+	var pause time.Duration
+	if w := l.Run.Writes; w != nil && w.LongestPause != nil {
+		pause = time.Duration(w.LongestPause.MS) * time.Millisecond
+	}
+	for _, e := range l.Changes {
+		if e.Kind != record.HistoryInterrupted {
+			continue
+		}
+		from := slices.MaxFunc([]time.Time{e.TS.Add(-reportDelay), *cmp.Or(l.Run.StartTS, &l.First.TS)}, time.Time.Compare)
+		for _, o := range beginning(lines, from, e.LastTS.Add(reportDelay)) {
+			if o.merged || o.End == nil || !o.OnlyUnhealthy() {
+				continue
+			}
+			switch beyondPause := o.End.LastTS.Sub(o.First.TS) - pause; {
+			case beyondPause < following:
+				l.entries, o.merged = append(l.entries, o.entries...), true
+			case beyondPause < recovery:
+				l.merge(o)
+			}
+		}
+	}
+}
+
 // findFollowers marks the nodes that were unhealthy for hardly longer than the line's change of primary and its outage took.
 func (l *line) findFollowers() {
 	for _, e := range l.entries {
@@ -384,9 +415,14 @@ func (l *line) done(now time.Time) record.HistoryLine {
 	return shown
 }
 
+// answersForOutage reports whether an outage that began during a run has an alarm, or has outlasted the run.
+func answersForOutage(run *record.Run) bool {
+	return slices.ContainsFunc(run.Writes.DownDuringRun(), func(s record.ShardWrites) bool { return s.Alarm || run.EndTS != nil })
+}
+
 func (l *line) severity() record.Severity {
 	switch e, run := l.First, l.Run; {
-	case run != nil && (run.State == record.RunFailed || run.Writes.Alarmed() || run.EndTS != nil && len(run.Writes.Down()) > 0),
+	case run != nil && (run.State == record.RunFailed || answersForOutage(run)),
 		isOneOf(e, record.HistoryWritesDown, record.HistoryWritesUp):
 		return record.SeverityError
 	case l.isAboutNodes(), e.Kind == record.HistoryFinding, e.Unplanned && isOneOf(e, record.HistoryPrimary, record.HistoryRestart, record.HistoryReboot):

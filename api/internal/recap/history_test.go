@@ -12,7 +12,7 @@ import (
 )
 
 // told returns the lines of a history, the newest first. Each change is "TIME|KIND|NODES|FROM|TO|REASON|late", and may end early. TIME may be
-// a period, such as 1s-9s. If there is a run, it has caused the changes of primary.
+// a period, such as 1s-9s. If there is a run, it has caused the changes of primary and the interruptions.
 func told(t *testing.T, run *record.Run, changes ...string) string {
 	h := History{Condition: &record.Condition{}, Now: noon.Add(time.Hour)}
 	if run != nil {
@@ -30,7 +30,7 @@ func told(t *testing.T, run *record.Run, changes ...string) string {
 		nodes := strings.Fields(f[2])
 		e := record.HistoryEntry{ID: fmt.Sprintf("%03d", i), Kind: record.HistoryKind(f[1]), TS: noon.Add(after), LastTS: noon.Add(last), Nodes: nodes,
 			NodeCount: len(nodes), Times: len(nodes), HistoryDetails: record.HistoryDetails{From: f[3], To: f[4], Reason: f[5], Unplanned: true, Late: f[6] != ""}}
-		if run != nil && e.Kind == record.HistoryPrimary {
+		if run != nil && isOneOf(&e, record.HistoryPrimary, record.HistoryInterrupted) {
 			e.RunID, e.Unplanned = run.ID, false
 		}
 		if e.Kind == record.HistoryWritesUp { // outages begin at noon
@@ -109,4 +109,34 @@ func TestAProblemNeverGetsTheEndOrTheCauseOfAnother(t *testing.T) {
 		told(t, nil, "0s|down|a||UNAVAILABLE", "600s|down|a||UNKNOWN|wrong password", "610s|up|a"))
 	wantLines(t, "node a was UNKNOWN for 10s (wrong password)\nfailover: node b took over from a as primary",
 		told(t, nil, "0s|primary|b|a", "40s|down|a|PRIMARY|UNKNOWN|wrong password", "50s|up|a"))
+}
+
+func TestStandbysThatWaitForTheirRestartedPrimaryBelongToTheLineOfTheRun(t *testing.T) {
+	const restarted = "20s-50s|interrupted|b c a"
+	const lost, starting = "45s|down|b|SECONDARY|UNHEALTHY|it does not stream", "48s|down|c|SECONDARY|UNHEALTHY|the database system is starting up"
+	wantLines(t, runDone, told(t, &record.Run{}, restarted, lost, starting, "51s|up|b c"))
+	wantLines(t, runDone+"; unhealthy meanwhile: c", told(t, &record.Run{}, restarted, lost, starting, "51s|up|b", "80s|up|c"))
+	wantLines(t, runDone+"; writes paused for about 30s",
+		told(t, &record.Run{Writes: &record.RunWrites{LongestPause: &record.WritePause{MS: 30_000}}}, restarted, "21s|down|b|SECONDARY|UNHEALTHY", "55s|up|b"))
+
+	wantLines(t, "node b was UNHEALTHY for 5m0s (it does not stream)\n"+runDone, told(t, &record.Run{}, restarted, lost, "345s|up|b"))
+	wantLines(t, "node b was UNAVAILABLE for 6s\n"+runDone, told(t, &record.Run{}, restarted, "45s|down|b|SECONDARY|UNAVAILABLE", "51s|up|b"))
+	wantLines(t, "node b was UNHEALTHY for 6s (it does not stream)\n"+runDone, told(t, &record.Run{}, lost, "51s|up|b"))
+	wantLines(t, "node b was UNHEALTHY for 2s\n"+runDone,
+		told(t, &record.Run{StartTS: new(noon)}, "2s|interrupted|a", "40s|down|b|SECONDARY|UNHEALTHY", "42s|up|b"))
+}
+
+func TestTheLengthOfARunLeavesOutItsTimeInTheQueue(t *testing.T) {
+	wantLines(t, "run of restart ended DONE after 20s", told(t, &record.Run{StartTS: new(noon.Add(40 * time.Second))}))
+}
+
+func TestARunDoesNotAnswerForAnOutageFromBeforeItsFirstAction(t *testing.T) {
+	for beforeRun, want := range map[bool]string{true: runDone + " ", false: runDone + ", with writes still down error"} {
+		run := &record.Run{ID: "run", State: record.RunDone, CreatedTS: noon, EndTS: new(noon.Add(time.Minute)),
+			Writes: &record.RunWrites{Shards: []record.ShardWrites{{State: record.WritesDown, Since: &noon, Alarm: true, BeforeRun: beforeRun}}}}
+		run.Playbook.Name = "restart"
+		h := History{Condition: &record.Condition{}, Entries: []record.HistoryEntry{text.RunInHistory(run, noon)}, Runs: map[string]*record.Run{run.ID: run}}
+		_, past := h.Lines()
+		wantLines(t, want, past[0].Text+" "+string(past[0].Severity))
+	}
 }

@@ -53,8 +53,10 @@ func Runs(items []record.Run, searched bool) layout.Listing {
 // noteColumn says what the state of a run does not show: that writes are down, or that the run is held up.
 func noteColumn(r *record.Run) string {
 	switch down := len(r.Writes.Down()) > 0; {
-	case down && r.State.Final():
+	case r.State.Final() && len(r.Writes.DownDuringRun()) > 0:
 		return "left writes down"
+	case r.State.Final() && down:
+		return "found writes down"
 	case r.Writes.Alarmed():
 		return "WRITES DOWN"
 	case down:
