@@ -40,7 +40,7 @@ func TestTheConditionsOfAnEarlierTermCountOnlyUnderALeaderThatKeepsThem(t *testi
 		nodes = append(nodes, record.Node{ClusterID: id, NodeID: fmt.Sprint(i), Status: record.StatusUnavailable})
 		stored[id] = &record.ConditionRecord{Condition: record.Condition{Cluster: id}}
 	}
-	for keptIn, want := range map[int64]string{term - 1: "[1200] 50", term: "[] 0"} {
+	for keptIn, want := range map[int64]string{term - 1: "[1200 1200] 50", term: "[] 0"} {
 		stored[record.AllClusters] = &record.ConditionRecord{Condition: record.Condition{Cluster: record.AllClusters}, Term: keptIn}
 		if err := errors.Join(p.SaveNodes(t.Context(), term, nodes), store.SaveConditions(t.Context(), p.Memory, term, stored)); err != nil {
 			t.Fatal(err)

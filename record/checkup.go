@@ -17,6 +17,8 @@ type Checkup struct {
 	Findings Findings       `json:"findings"`
 	// Conditions has the 50 worst clusters with findings. Findings lists the same problems by code.
 	Conditions []Condition `json:"conditions,omitempty"`
+	// Incomplete has up to 10 clusters without findings about which something is excused or unknown, those with excuses first.
+	Incomplete []Condition `json:"incomplete,omitempty"`
 	// Redundancy is nil in the report of an older version.
 	Redundancy *Redundancy `json:"redundancy,omitempty"`
 }
@@ -46,6 +48,17 @@ type Certificate struct {
 
 // Expired reports whether the certificate has expired. The receiver may be nil.
 func (c *Certificate) Expired(now time.Time) bool { return c != nil && now.After(c.NotAfter) }
+
+// Finding returns the first code if the certificate expires soon, the second if it has expired, and otherwise "". The receiver may be nil.
+func (c *Certificate) Finding(now time.Time, ends, ended FindingCode) FindingCode {
+	switch {
+	case c.Expired(now):
+		return ended
+	case c.ExpiresSoon(now):
+		return ends
+	}
+	return ""
+}
 
 // ExpiresSoon reports whether the certificate needs a warning, or has expired. The receiver may be nil. The warning starts in the last
 // quarter of the lifetime, because renewal is due when a third is left. However, there is no warning until the last 30 days. For a
@@ -177,9 +190,11 @@ const (
 	FindingIncomplete         FindingCode = "incomplete"
 )
 
-// The findings about a datastore's writes and its next restart.
+// The findings about a datastore's servers, its writes and its next restart.
 const (
 	FindingWritesDown         FindingCode = "writes_down"
+	FindingServerDown         FindingCode = "server_down"
+	FindingNoFailover         FindingCode = "no_failover"
 	FindingBadStart           FindingCode = "bad_start"
 	FindingDatastoreCertEnds  FindingCode = "datastore_certificate_expires"
 	FindingDatastoreCertEnded FindingCode = "datastore_certificate_expired"
@@ -224,7 +239,7 @@ func WithoutLogins(text string) string { return loginInURL.ReplaceAllString(text
 
 // Add adds a case to the finding with this code. It limits the number and length of cases, and redacts credentials in URLs.
 func (f *Findings) Add(code FindingCode, c Case) {
-	const maxCases, maxDetail = 10, 600
+	const maxDetail = 600
 	if !f.Has(code) {
 		*f = append(*f, Finding{Code: code})
 	}
@@ -234,6 +249,13 @@ func (f *Findings) Add(code FindingCode, c Case) {
 		c.Name, c.Detail = CleanText(WithoutLogins(c.Name), MaxName), CleanText(WithoutLogins(c.Detail), maxDetail)
 		finding.Cases = append(finding.Cases, c)
 	}
+}
+
+const maxCases = 10
+
+// Full reports whether Add would only count a further case with this code.
+func (f Findings) Full(code FindingCode) bool {
+	return f.Has(code) && len(f[f.index(code)].Cases) >= maxCases
 }
 
 // Has reports whether there is a finding with this code.

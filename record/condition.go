@@ -8,24 +8,72 @@ import (
 // Condition is what a person should know about one cluster. The leader judges it, and all views show it. It decides nothing in a run.
 type Condition struct {
 	Cluster string `json:"cluster"`
-	// Findings has the worst finding first.
+	// Findings is ordered by harm, and the notes come last. A finding is followed by those that it explains.
 	Findings []ClusterFinding `json:"findings,omitempty"`
 	// Excused names the nodes that are not HEALTHY, and have no finding for that: a run or a hold is at work, or the state has just begun.
 	Excused []string `json:"excused,omitempty"`
+	// Excuses says which of those nodes a run or a hold has taken. The others are not yet judged.
+	Excuses []Excuse `json:"excuses,omitempty"`
 	// WritesExcused is true if a shard takes no writes, and that is no finding: the downtime was announced, or has just begun.
 	WritesExcused bool `json:"writes_excused,omitempty"`
-	// Unchecked counts the enabled nodes whose settings for the next start are not checked, or only in part.
-	Unchecked int `json:"unchecked,omitempty"`
+	// Unchecked counts the enabled nodes whose settings for the next start are not checked, or only in part. UncheckedNodes names the
+	// first 10.
+	Unchecked      int      `json:"unchecked,omitempty"`
+	UncheckedNodes []string `json:"unchecked_nodes,omitempty"`
 	// WritesUnknown is true if the cluster has a shard for which no node can tell whether it takes writes.
 	WritesUnknown bool `json:"writes_unknown,omitempty"`
 	// Failover is the latest failover of the last 24 hours, or nil. It is no finding.
 	Failover *Failover `json:"failover,omitempty"`
 }
 
+// Excuse names the nodes that one run or hold has taken out of service.
+type Excuse struct {
+	Nodes []string `json:"nodes"`
+	// RunID and Holder are empty if they are unknown, or if the caller may not see them.
+	RunID  string `json:"run_id,omitempty"`
+	Held   bool   `json:"held,omitempty"`
+	Holder string `json:"holder,omitempty"`
+}
+
+// Unjudged returns the excused nodes that no run or hold has taken.
+func (c *Condition) Unjudged() []string {
+	taken := map[string]bool{}
+	for _, e := range c.Excuses {
+		for _, node := range e.Nodes {
+			taken[node] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(c.Excused), func(node string) bool { return taken[node] })
+}
+
+// Rank says how much harm a finding means.
+type Rank string
+
+// The ranks, the worst first.
+const (
+	RankWrites     Rank = "writes"     // Writes are down or split.
+	RankRedundancy Rank = "redundancy" // A copy or the failover is lost.
+	RankRestart    Rank = "restart"    // The next restart would wait, be refused, or do harm.
+	RankVisibility Rank = "visibility" // The control plane cannot see something.
+)
+
+// Ranks lists the ranks, the worst first.
+var Ranks = []Rank{RankWrites, RankRedundancy, RankRestart, RankVisibility}
+
+// Compare sorts the worse rank first.
+func (r Rank) Compare(other Rank) int { return slices.Index(Ranks, r) - slices.Index(Ranks, other) }
+
 // ClusterFinding is one problem of a cluster. Nodes with the same code and cause share a finding.
 type ClusterFinding struct {
 	Code     FindingCode `json:"code"`
 	Severity Severity    `json:"severity"`
+	// Rank is the worst rank of this finding and of those that it explains. It is empty if an older leader has judged the cluster.
+	Rank Rank `json:"rank,omitempty"`
+	// ID tells the findings of one condition apart. ExplainedBy is the ID of the finding whose repair would end this one.
+	ID          string `json:"id,omitempty"`
+	ExplainedBy string `json:"explained_by,omitempty"`
+	// Explains has the codes of the findings that this one explains, directly or not, the worst first.
+	Explains []FindingCode `json:"explains,omitempty"`
 	// Nodes is sorted, and is empty if the finding is about the whole cluster. The API lists at most 10 nodes, and counts the others.
 	Nodes     []string `json:"nodes,omitempty"`
 	MoreNodes int      `json:"more_nodes,omitempty"`
@@ -50,6 +98,38 @@ func (c *Condition) Problems() []ClusterFinding {
 		return c.Findings[:end]
 	}
 	return c.Findings
+}
+
+// Fold returns the findings that no other finding of the list explains.
+func Fold(findings []ClusterFinding) []ClusterFinding {
+	return slices.DeleteFunc(slices.Clone(findings), func(f ClusterFinding) bool {
+		return f.ExplainedBy != "" && slices.ContainsFunc(findings, func(cause ClusterFinding) bool { return cause.ID == f.ExplainedBy })
+	})
+}
+
+// Means reports whether the finding has a code, or explains a finding that has it.
+func (f *ClusterFinding) Means(code FindingCode) bool {
+	return f.Code == code || slices.Contains(f.Explains, code)
+}
+
+// CauseID returns the NodeReason.CauseID of the reasons behind the finding, or "".
+func (f *ClusterFinding) CauseID() string {
+	id, _ := f.Data["cause_id"].(string)
+	return id
+}
+
+// CauseOn returns the cause that one of the finding's nodes reports. It returns "" if the nodes' causes differ, and that one is not kept.
+func (f *ClusterFinding) CauseOn(node string) (cause string) {
+	causes, differ := f.Data["causes"].([]any)
+	if !differ || node == "" {
+		cause, _ = f.Data["cause"].(string)
+	}
+	for _, one := range causes {
+		if one, _ := one.(map[string]any); one["node"] == node && cause == "" {
+			cause, _ = one["cause"].(string)
+		}
+	}
+	return cause
 }
 
 // Concerns reports whether a finding with all its nodes is about this node, or about the whole cluster.

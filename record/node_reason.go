@@ -194,7 +194,7 @@ func (r NodeReason) Storable() NodeReason {
 	if r.field() == statusField {
 		most = MaxReason - MaxName // leaves room for the agent's own warnings
 	}
-	parts := Reason{WithoutLogins(r.Cause), WithoutLogins(r.Advice)}.Within(most)
+	parts := Reason{r.Cause, r.Advice}.Within(most)
 	r.Cause, r.Advice, r.Logged = parts.Cause, parts.Advice, storableID(r.Logged)
 	r.Key, r.Subject = ReasonKey(CleanText(string(r.Key), maxKey)), CleanText(r.Subject, maxKey)
 	r.Obstacle, r.Work, r.Since = ObstacleKind(storableID(string(r.Obstacle))), WorkKind(storableID(string(r.Work))), Time(r.Since)

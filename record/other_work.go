@@ -32,7 +32,7 @@ const OtherWorkOverdueAfter = 10 * time.Minute
 func storableWork(all []OtherWork) (stored []OtherWork) {
 	const maxItems, maxKind = 8, 32
 	for _, w := range all[:min(len(all), maxItems)] {
-		stored = append(stored, OtherWork{WorkKind(CleanText(string(w.Kind), maxKind)), CleanText(w.What, MaxName), Time(w.Since), CleanText(w.Advice, maxSentences)})
+		stored = append(stored, OtherWork{WorkKind(CleanText(string(w.Kind), maxKind)), CleanCause(w.What, MaxName), Time(w.Since), CleanText(w.Advice, maxSentences)})
 	}
 	return stored
 }

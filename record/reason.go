@@ -48,7 +48,7 @@ func (r Reason) AdviceSentence() string {
 
 // Within returns a storable copy whose message has at most the given number of bytes, which must exceed MaxAdvice. It shortens the cause.
 func (r Reason) Within(most int) Reason {
-	r.Cause, r.Advice = CleanText(r.Cause, most), CleanText(r.Advice, MaxAdvice)
+	r.Cause, r.Advice = CleanCause(r.Cause, most), CleanText(r.Advice, MaxAdvice)
 	if excess := len(r.String()) - most; excess > 0 {
 		r.Cause = CleanText(r.Cause, max(0, len(r.Cause)-excess-len("…")))
 	}

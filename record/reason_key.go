@@ -70,24 +70,24 @@ const (
 
 // The agent and its machine.
 const (
-	ReasonNoHandOver        ReasonKey = "no_hand_over"        // The agent cannot, or may not, hand the primary's role over.
-	ReasonHeld              ReasonKey = "held"                // A hold has taken the node out of service.
-	ReasonStopOrdered       ReasonKey = "stop_ordered"        // A restart, a reboot or a shutdown has been ordered.
-	ReasonUnfinished        ReasonKey = "unfinished"          // The agent has yet to finish a hand-over or a start.
-	ReasonWarmingUp         ReasonKey = "warming_up"          // The agent has just started, and has to watch the server first.
-	ReasonUnit              ReasonKey = "unit"                // The systemd unit is wrong, does not start at boot, or has too short a timeout.
-	ReasonSharedMachine     ReasonKey = "shared_machine"      // The machine also runs another server.
-	ReasonAgentVersion      ReasonKey = "agent_version"       // The agent is too old for a safe run.
-	ReasonWarning           ReasonKey = "warning"             // The agent has a warning that does not affect the server's health.
-	ReasonProbe             ReasonKey = "probe"               // A user's probe or health reading gives the cause, in its own words.
-	ReasonQueryFailed       ReasonKey = "query_failed"        // The server runs, and the driver cannot query it, for example with a wrong password.
-	ReasonMissingRight      ReasonKey = "missing_right"       // The driver's user lacks a right.
-	ReasonUnknownValue      ReasonKey = "unknown_value"       // The server reports a value that the agent does not know.
-	ReasonUnsupported       ReasonKey = "unsupported"         // The driver does not support this version or topology.
-	ReasonSettingsUnread    ReasonKey = "settings_unread"     // The agent cannot tell all settings of the next start.
-	ReasonAgentUnreachable  ReasonKey = "agent_unreachable"   // The agent does not report.
-	ReasonBadReport         ReasonKey = "bad_report"          // The agent's report is incomplete, or cannot be used.
-	ReasonDisabled          ReasonKey = "disabled"            // A person has disabled the node.
-	ReasonOlderAgent        ReasonKey = "older_agent"         // An older agent gives a cause and advice, but no key.
-	ReasonOlderAgentMessage ReasonKey = "older_agent_message" // A still older agent gives only a message.
+	ReasonNoHandOver         ReasonKey = "no_hand_over"        // The agent cannot, or may not, hand the primary's role over.
+	ReasonHeld               ReasonKey = "held"                // A hold has taken the node out of service.
+	ReasonStopOrdered        ReasonKey = "stop_ordered"        // A restart, a reboot or a shutdown has been ordered.
+	ReasonUnfinished         ReasonKey = "unfinished"          // The agent has yet to finish a hand-over or a start.
+	ReasonWarmingUp          ReasonKey = "warming_up"          // The agent has just started, and has to watch the server first.
+	ReasonUnit               ReasonKey = "unit"                // The systemd unit is wrong, does not start at boot, or has too short a timeout.
+	ReasonSharedMachine      ReasonKey = "shared_machine"      // The machine also runs another server.
+	ReasonWarning            ReasonKey = "warning"             // The agent has a warning that does not affect the server's health.
+	ReasonProbe              ReasonKey = "probe"               // A user's probe or health reading gives the cause, in its own words.
+	ReasonQueryFailed        ReasonKey = "query_failed"        // The server runs, and the driver cannot query it, for example with a wrong password.
+	ReasonCertificateExpired ReasonKey = "certificate_expired" // The driver cannot query the server, because the server's certificate has expired.
+	ReasonMissingRight       ReasonKey = "missing_right"       // The driver's user lacks a right.
+	ReasonUnknownValue       ReasonKey = "unknown_value"       // The server reports a value that the agent does not know.
+	ReasonUnsupported        ReasonKey = "unsupported"         // The driver does not support this version or topology.
+	ReasonSettingsUnread     ReasonKey = "settings_unread"     // The agent cannot tell all settings of the next start.
+	ReasonAgentUnreachable   ReasonKey = "agent_unreachable"   // The agent does not report.
+	ReasonBadReport          ReasonKey = "bad_report"          // The agent's report is incomplete, or cannot be used.
+	ReasonDisabled           ReasonKey = "disabled"            // A person has disabled the node.
+	ReasonOlderAgent         ReasonKey = "older_agent"         // An older agent gives a cause and advice, but no key.
+	ReasonOlderAgentMessage  ReasonKey = "older_agent_message" // A still older agent gives only a message.
 )

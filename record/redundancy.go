@@ -1,10 +1,19 @@
 package record
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Redundancy says whether the control plane, as it is now, would survive the loss of any one machine. It would if there are no gaps.
 type Redundancy struct {
 	Gaps []RedundancyGap `json:"gaps"`
+}
+
+// Lost reports whether a control plane that is meant to survive the loss of one machine would not. The receiver may be nil.
+func (r *Redundancy) Lost() bool {
+	return r != nil && !slices.ContainsFunc(r.Gaps, func(gap RedundancyGap) bool { return gap.Part == PartSQLite }) &&
+		slices.ContainsFunc(r.Gaps, func(gap RedundancyGap) bool { return gap.NotChecked == "" })
 }
 
 // The parts of an installation that need redundancy.

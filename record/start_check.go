@@ -1,6 +1,9 @@
 package record
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // StartReport describes a restart of one node's server. Before the restart, it is a prediction. After the restart, it lists what
 // the agent has observed.
@@ -60,6 +63,9 @@ type Harm struct {
 	Cause  string `json:"cause"`
 	Advice string `json:"advice,omitempty"`
 }
+
+// CauseID is equal for harms with the same cause. See NodeReason.CauseID.
+func (h *Harm) CauseID() string { return string(h.Kind) + "/" + SubjectOf(cmp.Or(h.Setting, h.Cause)) }
 
 // Data returns the data for an error with CodeBadStart or CodeStartedBadly.
 func (h *Harm) Data(node string) Document {

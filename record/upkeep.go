@@ -96,6 +96,8 @@ type Upkeep struct {
 	GoesLate bool `json:"goes_late,omitempty" urgent:"no"`
 	// StopsInPlace is true for a primary that is stopped without a hand-over.
 	StopsInPlace bool `json:"stops_in_place,omitempty" urgent:"no"`
+	// Elects is true if the members or their manager assign the primary's role, so that a former primary returns as a replica.
+	Elects bool `json:"elects,omitempty" urgent:"no"`
 	// Switchover is nil unless the node is a primary whose agent supports switchovers.
 	Switchover *Switchover `json:"switchover,omitempty" urgent:"no"`
 	// Individual names the attributes that differ between the nodes of a sound cluster, such as addresses and counters.

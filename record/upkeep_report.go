@@ -104,7 +104,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.Individual, stored.Marks = storableList(u.Individual, maxIndividual, storableID), storableList(u.Marks, MaxMarks, storableID)
 	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })
 	stored.Caveats = storableList(u.Caveats, maxCaveats, func(c Caveat) Caveat {
-		c.Code, c.Message, c.Actions = storableName(c.Code), storableName(c.Message), storableList(c.Actions, maxCaveats, storableName)
+		c.Code, c.Message, c.Actions = storableName(c.Code), CleanCause(c.Message, MaxName), storableList(c.Actions, maxCaveats, storableName)
 		c.Key, c.Subject = ReasonKey(storableID(string(c.Key))), storableID(c.Subject)
 		if c.Reason != nil {
 			c.Reason = new(c.Reason.Within(MaxName))
@@ -115,7 +115,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.Reasons = storableList(u.Reasons, maxReasons, func(r Reason) Reason { return r.Within(MaxReason) })
 	stored.Lasting = storableList(u.Lasting, maxFindings, func(o Obstacle) Obstacle {
 		o.Kind, o.Work, o.Since = ObstacleKind(storableID(string(o.Kind))), WorkKind(storableID(string(o.Work))), Time(o.Since)
-		o.Cause, o.Advice, o.Actions = storableName(o.Cause), CleanText(o.Advice, maxSentences), storableList(o.Actions, maxCaveats, storableID)
+		o.Cause, o.Advice, o.Actions = CleanCause(o.Cause, MaxName), CleanText(o.Advice, maxSentences), storableList(o.Actions, maxCaveats, storableID)
 		return o
 	})
 	stored.Certificates = storableList(u.Certificates, maxFindings, func(c Certificate) Certificate {

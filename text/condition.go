@@ -26,6 +26,12 @@ func BriefFinding(f record.ClusterFinding) record.ClusterFinding {
 	if f.Data["harm"] == string(record.HarmFileError) {
 		f.Summary = "would not start again"
 	}
+	for _, c := range consequences {
+		if slices.Contains(f.Explains, c.code) {
+			f.Summary += ", so " + c.summary
+			break
+		}
+	}
 	f.Data, f.LaterMS = nil, nil
 	return f
 }
@@ -34,16 +40,42 @@ func BriefFinding(f record.ClusterFinding) record.ClusterFinding {
 func ForCondition(c record.Condition, now time.Time) *record.Condition {
 	shown := BriefCondition(c)
 	for i := range c.Findings {
-		shown.Findings[i].Data, shown.Findings[i].Explanation = c.Findings[i].Data, explainFinding(c.Cluster, &c.Findings[i], findingValues(&c.Findings[i], now)).done()
+		f := &c.Findings[i]
+		shown.Findings[i].Data, shown.Findings[i].Explanation = f.Data, explainFinding(c.Cluster, f, findingValues(f, now)).done()
+		addConsequence(shown.Findings[i].Explanation, f, c.Findings[i+1:], now)
 	}
 	return shown
+}
+
+// addConsequence lets a finding tell the worst of what it explains, because the views hide that. The later findings may lack it.
+func addConsequence(e *record.Explanation, f *record.ClusterFinding, later []record.ClusterFinding, now time.Time) {
+	for _, c := range consequences {
+		if !slices.Contains(f.Explains, c.code) {
+			continue
+		}
+		effect, causes := &record.ClusterFinding{}, []string{f.ID}
+		for i := 0; i < len(later) && effect.Code == "" && slices.Contains(causes, later[i].ExplainedBy); i++ {
+			if later[i].Code == c.code {
+				effect = &later[i]
+			}
+			causes = append(causes, later[i].ID)
+		}
+		v := findingValues(effect, now)
+		headline, _ := v.fill(c.headline)
+		e.Headline += ", so " + headline
+		if effect.Code != "" && !slices.Contains(f.Nodes, v.text("node")) { // a node's own report of the outage only repeats its status
+			e.Cause = slices.Concat(e.Cause, causeOfFinding(effect, v), v.sentences("{advice}"))
+		}
+		return
+	}
 }
 
 // ServerFinding explains a finding about a server that is no node. It gives only the driver's advice, because the general advice needs
 // a control plane.
 func ServerFinding(f *record.ClusterFinding, now time.Time) record.Explanation {
-	v := findingValues(f, now).with("Nodes", "this server")
+	v := findingValues(f, now).with("Nodes", "this server").with("Servers", "this server")
 	e := *explainFinding("", f, v).done()
+	addConsequence(&e, f, nil, now)
 	e.Advice, e.Command = v.text("advice"), ""
 	return e
 }
@@ -53,30 +85,49 @@ func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
 	if f.Code == record.FindingShardSplit && f.Data != nil {
 		return explainSplit(v.with("cluster", cluster))
 	}
-	d := v.headline(about.headline, "{Code}")
-	cause, known := v.fill(about.cause)
-	switch {
-	case known && f.Code == record.FindingWritesDown:
-		d = d.cause("Node {node} reports: {cause}")
-	case known && about.cause == "{cause}" && !endsSentence(cause): // an agent's clause may begin with a name, so it is not capitalized
-		d = d.cause("Cause: {cause}" + when(!record.EndsInCode(cause), "."))
-	case known && f.Code == record.FindingHoldOverdue: // it ends with a command
-		d = d.causeLines(capitalized(cause))
-	case known:
-		d = d.causeLines(sentence(cause))
-	}
-	d = d.cause(when(v["last_report"] == true, "That is the last report. The node is checked again when its agent and its server answer."))
+	d := v.headline(when(f.Code == record.FindingNodeUnhealthy, reasonTexts[record.ReasonKey(v.text("key"))].headline), about.headline, "{Code}").
+		causeLines(causeOfFinding(f, v)...).
+		cause("Run {run} has left {Them} down.", when(v["seen_by"] != nil, "{Its} {Agents} {Does} not report, and the other members get no answer from {Them}."),
+			when(v["last_report"] == true, "That is the last report. The node is checked again when its agent and its server answer."))
 	node, advice := "NODE", about.advice
 	if len(f.Nodes) == 1 {
 		node = f.Nodes[0]
 	}
 	switch {
-	case v["status"] == string(record.StatusUnavailable):
-		advice = "The server is down. Read its log, and start it. If it was the primary, first make sure that it does not return as a second one."
+	case slices.Contains(byCause, f.Code):
+		advice = findingAdvice(f.Code, v)
 	case v["renewed"] == true:
 		advice = "The server's files have a newer certificate already. To load it: replictl run start builtin.restart -c CLUSTER"
 	}
-	return d.adviceText(v.or("advice", strings.NewReplacer("CLUSTER", cluster, "NODE", node).Replace(advice)))
+	advice = strings.NewReplacer("CLUSTER", cluster, "NODE", node).Replace(advice)
+	if own := v.text("advice"); own != "" && f.Code == record.FindingServerDown {
+		return d.causeLines(own).adviceText(advice)
+	}
+	return d.adviceText(v.or("advice", advice))
+}
+
+// causeOfFinding returns the cause of a finding. If its nodes word the cause differently, the first few get a line each.
+func causeOfFinding(f *record.ClusterFinding, v values) (lines []string) {
+	const maxLines = 3
+	if own := v.objects("causes"); len(own) > 0 {
+		for _, one := range own[:min(len(own), maxLines)] {
+			lines = append(lines, "On "+one.text("node")+": "+one.text("cause")+when(!endsSentence(one.text("cause")) && !record.EndsInCode(one.text("cause")), "."))
+		}
+		return lines
+	}
+	template := clusterFindings[f.Code].cause
+	switch cause, known := v.fill(template); {
+	case !known:
+		return nil
+	case f.Code == record.FindingWritesDown:
+		return v.sentences("Node {node} reports: {cause}")
+	case template == "{cause}" && !endsSentence(cause): // an agent's clause may begin with a name, so it is not capitalized
+		return v.sentences("Cause: {cause}" + when(!record.EndsInCode(cause), "."))
+	case f.Code == record.FindingHoldOverdue: // it ends with a command
+		return []string{capitalized(cause)}
+	default:
+		return []string{sentence(cause)}
+	}
 }
 
 // findingValues returns the data of a finding with the computed values of its templates. Those of a headline never lack, because a
@@ -84,10 +135,14 @@ func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
 func findingValues(f *record.ClusterFinding, now time.Time) values {
 	v := values(f.Data).with("shard", f.Shard)
 	v["Code"], v["Now"], v["Shard"], v["Writes"] = string(f.Code), Time(now), shardText(v), "writes"+inShard(f.Shard)
-	v["Nodes"], v["Is"], v["Has"] = "node "+List(f.Nodes), "is", "has"
-	if count := len(f.Nodes) + f.MoreNodes; count > 1 {
-		v["Nodes"], v["Is"], v["Has"] = "nodes "+listOf(f.Nodes, count), "are", "have"
+	count := len(f.Nodes) + f.MoreNodes
+	for key, forms := range map[string][2]string{"Is": {"is", "are"}, "Has": {"has", "have"}, "Does": {"does", "do"}, "Its": {"its", "their"},
+		"They": {"it", "they"}, "Them": {"it", "them"}, "Nodes": {"node ", "nodes "}, "Server": {"server", "servers"}, "Sentinel": {"Sentinel", "Sentinels"},
+		"Agents": {"agent", "agents"}, "Machines": {"machine", "machines"}, "Logs": {"log", "logs"}} {
+		v[key] = forms[min(max(count-1, 0), 1)]
 	}
+	v["Nodes"] = v.text("Nodes") + listOf(f.Nodes, count)
+	v["Servers"] = "the " + v.text("Server") + " of " + v.text("Nodes")
 	v["Start"] = cmp.Or(when(v["harm"] == string(record.HarmFileError), "start again"), "come back well from a restart")
 	v["Settings"] = cmp.Or(when(v.number("changes") > 0, Plural(v.number("changes"), "setting")), "settings")
 	v["Status"], v["Machine"] = v.text("status")+optional(": ", v.text("cause")), v.or("machine", "another machine")
@@ -126,8 +181,15 @@ func RoughAge(since, now time.Time) string {
 }
 
 // FindingDetail returns the cause of a finding in one line, for a record.Case.
-func FindingDetail(f *record.ClusterFinding) string {
-	v := findingValues(f, f.Since)
+func FindingDetail(f *record.ClusterFinding) string { return FindingDetailOn(f, "") }
+
+// FindingDetailOn is like FindingDetail, with the cause that one of the finding's nodes reports.
+func FindingDetailOn(f *record.ClusterFinding, node string) string {
+	own := *f
+	if f.Data["causes"] != nil {
+		own.Data = record.Document(values(f.Data).with("cause", f.CauseOn(node)))
+	}
+	v := findingValues(&own, f.Since)
 	switch {
 	case f.Code == record.FindingShardSplit && f.Data != nil:
 		return explainSplit(v).summary()

@@ -4,6 +4,7 @@ import "github.com/replicante-io/playbooks/record"
 
 // clusterFinding holds the texts for one kind of a cluster's findings. The summary fits into a table. The headline and the cause are
 // templates; see findingValues. The other fields are those of the type finding. An agent's own advice replaces the advice here.
+// The findings in byCause have only the advice of their cause; theirs here is for the list by code.
 type clusterFinding struct {
 	summary, headline, cause string
 	one, many, advice        string
@@ -11,6 +12,7 @@ type clusterFinding struct {
 
 const (
 	renewDatastore = "Write a new certificate over the server's file. Then make the server load it, for example with: replictl run start builtin.restart -c CLUSTER"
+	seeDoctor      = "To see the cause and the next step: replictl doctor -c CLUSTER"
 	removeObstacle = "Remove the cause before the next restart. To see what a run would do: replictl plan builtin.restart -c CLUSTER"
 )
 
@@ -19,7 +21,11 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"a shard is split, so its copies diverge", "%d shards are split, so their copies diverge",
 		"Send all clients to one side. To see the repair: replictl doctor -c CLUSTER"},
 	record.FindingWritesDown: {"writes are down", "{Writes} are down", "{cause}",
-		"a shard takes no writes", "%d shards take no writes", "Check the primary and its log now."},
+		"a shard takes no writes", "%d shards take no writes", seeDoctor},
+	record.FindingServerDown: {"server is down", "{Servers} {Is} down", "{cause}",
+		"a server is down", "%d servers are down", seeDoctor},
+	record.FindingNoFailover: {"no failover", "{Shard} could not fail over", "{cause}",
+		"a shard could not fail over", "%d shards could not fail over", seeDoctor},
 	record.FindingHoldOverdue: {"hold is overdue", "the hold of {Nodes} is overdue, and blocks the cluster", "{Hold}",
 		"a hold is overdue, and blocks its cluster", "%d holds are overdue, and block their clusters",
 		"Look at the node, and do what the hold says. Nothing frees it by itself."},
@@ -35,8 +41,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"a server would not come back well from a restart", "%d servers would not come back well from a restart",
 		"Correct the server's settings now, because a crash or a power cut restarts it too."},
 	record.FindingNodeUnhealthy: {"not healthy", "{Nodes} {Is} not healthy", "{Status}",
-		"a node is not healthy", "%d nodes are not healthy",
-		"Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."},
+		"a node is not healthy", "%d nodes are not healthy", seeDoctor},
 	record.FindingDatastoreCertEnds: {"certificate expires", "the datastore's certificate on {Nodes} expires {Soon}", "{Certificate} expires at {not_after}",
 		"the certificate of a datastore expires soon", "%d certificates of datastores expire soon", renewDatastore},
 	record.FindingNodeCertEnds: {"agent certificate expires", "the agent's certificate on {Nodes} expires {Soon}", "it expires at {not_after}",
@@ -85,4 +90,15 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 	record.FindingSeveralDatastores: {"several datastores", "the cluster has several datastores", "there are {count}; for example, {node} and {other} are in different ones",
 		"a cluster has several datastores", "%d clusters each have several datastores",
 		"If that is not intended, give each datastore its own cluster."},
+}
+
+var byCause = []record.FindingCode{record.FindingWritesDown, record.FindingServerDown, record.FindingNoFailover, record.FindingNodeUnhealthy}
+
+// consequences has what a headline and a summary say of the findings that their finding explains. The first that applies counts.
+var consequences = []struct {
+	code              record.FindingCode
+	headline, summary string
+}{
+	{record.FindingWritesDown, "{Writes} are down", "writes are down"},
+	{record.FindingNoFailover, "{Shard} could not fail over", "no failover"},
 }

@@ -61,7 +61,7 @@ The output of -o yaml has only the document, and can be applied again. That form
 			}
 			shown.SetNodes(nodes)
 			shown.Condition = conditionOf(ctx, c, shown.Name)
-			return t.Show(shown, shown.Text(t.Width(0)))
+			return t.Show(shown, shown.Text(t.Width(0), t.Wide()))
 		})}
 	return t.complete.Args(cmd, lookup.Clusters)
 }

@@ -26,7 +26,7 @@ func doctor(t *tool) *cobra.Command {
 	cmd := &cobra.Command{Use: "doctor [--cluster C]", Short: "Check the installation and its clusters, and say what to do about each problem", Args: usage.Needs(),
 		Long: `Check replicore processes, etcd, the store, clocks, certificates, and the clusters and schedules that you may read. For each cluster,
 doctor says whether writes are down, and whether its servers would survive a restart. Nothing is changed.
-
+One cause is one finding, and the most harmful comes first. With -o wide, each is followed by the findings that it explains.
 
 The exit code is 1 if doctor reports an error or a warning, or if no server answers. The output of -o json contains no
 secrets, so you can attach it to a bug report.`,
@@ -39,7 +39,7 @@ secrets, so you can attach it to a bug report.`,
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			if err := t.Show(report, render.Checkup(&report.Checkup, t.Width(0))); err != nil {
+			if err := t.Show(report, render.Checkup(&report.Checkup, t.Width(0), t.Wide())); err != nil {
 				return err
 			}
 			if report.Findings.Has(record.FindingServerUnreachable) {

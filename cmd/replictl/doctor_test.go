@@ -196,7 +196,7 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 			}
 		}},
 		{"many nodes are gone", "node_unreachable", 1, "db-10 and 1490 more", func(p *installation) { p.nodes(slices.Repeat([]func(*record.Node){gone}, 1500)...) }},
-		{"nodes are unhealthy", "node_unhealthy node_without_health agent_version node_disabled node_claimed_twice", 1, "node enable db-4 -c orders", func(p *installation) {
+		{"nodes are unhealthy", "server_down node_unhealthy node_without_health agent_version node_disabled node_claimed_twice", 1, "node enable db-4 -c orders", func(p *installation) {
 			p.nodes(func(n *record.Node) { n.Status = record.StatusUnavailable }, func(n *record.Node) { n.NoProbe = true },
 				func(n *record.Node) { n.AgentVersion = "0.9" }, func(n *record.Node) { gone(n); n.Disabled = true },
 				func(n *record.Node) { n.Refused = []record.RefusedAgent{{Machine: "clone"}} })
@@ -280,9 +280,9 @@ func TestEachViewShowsTheSameFindings(t *testing.T) {
 		reports(record.Upkeep{Certificates: []record.Certificate{*lasting(365*day, 9*day+time.Hour)}, Lasting: []record.Obstacle{{Kind: record.ObstacleUnsafe, Cause: "failover is paused"}}}))
 	const all = `writes are down \(writes_down, for 3 days\).*Commits hang.*Start the standby.*db-2 would not start again.*Line 41.*db-3 expires in 9 days.*would wait.*failover is paused`
 	for command, want := range map[string]string{
-		"doctor":                  `orders +error: ` + all + `.*1 other cluster has no findings. There, settings are not checked.*4 problems found\nexit 1`,
-		"doctor -c orders":        `3 nodes in 1 cluster.*` + all + `.*exit 1`,
-		"doctor -c demo":          `no problems found\nexit 0`,
+		"doctor":                  `^4 problems found\n\norders +error: ` + all + `.*demo +no findings\s+Settings are not checked on node-1, node-2, node-3.*exit 1`,
+		"doctor -c orders":        all + `.*3 nodes in 1 cluster.*exit 1`,
+		"doctor -c demo":          `^no problems found\n.*exit 0`,
 		"doctor -c ordres":        `did you mean orders.*exit 1`,
 		"cluster get orders":      all,
 		"cluster list":            `orders +3 +3 +writes are down \(\+3\) +redis +\S+\n`,

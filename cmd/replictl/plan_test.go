@@ -113,8 +113,8 @@ func TestARefusalComesWithTheProblemsOfItsCluster(t *testing.T) {
 	d.ok("apply", "-f", d.file)
 	d.Know(record.Node{ClusterID: "shop", NodeID: "db-1", Present: true, Status: record.StatusUnavailable, StatusReason: "its disk is full"})
 	d.Fail(&record.RejectedError{Code: record.CodeDataLoss})
-	d.fails(exit.Error, "node db-1 is not healthy", "plan", "restart", "-c", "shop")
-	d.fails(exit.Error, "node db-1 is not healthy", "run", "start", "restart", "-c", "shop", "--yes")
+	d.fails(exit.Error, "the server of node db-1 is down", "plan", "restart", "-c", "shop")
+	d.fails(exit.Error, "the server of node db-1 is down", "run", "start", "restart", "-c", "shop", "--yes")
 }
 
 func TestAStartDoesNotDependOnItsPlan(t *testing.T) {

@@ -99,7 +99,7 @@ func setSafetyFacts(n *record.Node, unsafeToStop string, minHealthyCopies int, h
 
 // takeReasons sets the reasons that an agent has sent, which may be nil. The node's messages and Upkeep must already be set.
 func takeReasons(n *record.Node, sent []record.NodeReason) {
-	n.StatusReason, n.UnsafeToStop = plain(n.StatusReason), plain(n.UnsafeToStop)
+	n.StatusReason, n.UnsafeToStop = record.WithoutLogins(plain(n.StatusReason)), record.WithoutLogins(plain(n.UnsafeToStop))
 	n.Reasons = record.StorableReasons(sent)
 	if n.Reasons == nil {
 		return

@@ -4,8 +4,8 @@ package condition
 import (
 	"cmp"
 	"maps"
-	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/outage"
@@ -29,6 +29,7 @@ type Facts struct {
 // Work is what runs and holds are doing in a cluster.
 type Work struct {
 	Out         map[string]bool         // the nodes that they may have taken out of service
+	Runs        map[string]string       // the run of each of those nodes, if it is known
 	Busy        bool                    // true if they have locked any node, if only for a hand-over
 	Holds       map[string]*record.Hold // by node
 	Announced   map[string]bool         // the shards whose downtime a run has announced
@@ -58,72 +59,24 @@ func (w *Work) Add(run *record.Run) {
 	}
 }
 
-type kind struct {
-	code     record.FindingCode
-	severity record.Severity
-}
-
-// kinds lists the findings of a cluster, the worst first.
-var kinds = []kind{
-	{record.FindingShardSplit, record.SeverityError},
-	{record.FindingWritesDown, record.SeverityError},
-	{record.FindingHoldOverdue, record.SeverityError},
-	{record.FindingNodeCertEnded, record.SeverityError},
-	{record.FindingNodeUnreachable, record.SeverityError},
-	{record.FindingDatastoreCertEnded, record.SeverityError},
-	{record.FindingBadStart, record.SeverityError},
-	{record.FindingNodeUnhealthy, record.SeverityWarning},
-	{record.FindingDatastoreCertEnds, record.SeverityWarning},
-	{record.FindingNodeCertEnds, record.SeverityWarning},
-	{record.FindingRestartRefused, record.SeverityWarning},
-	{record.FindingRestartWaits, record.SeverityWarning},
-	{record.FindingRestartRisky, record.SeverityWarning},
-	{record.FindingNodeWarns, record.SeverityWarning},
-	{record.FindingUnfinishedPackages, record.SeverityWarning},
-	{record.FindingNodeForeign, record.SeverityWarning},
-	{record.FindingMemberWithoutAgent, record.SeverityWarning},
-	{record.FindingNodeWithoutHealth, record.SeverityWarning},
-	{record.FindingAgentVersion, record.SeverityWarning},
-	{record.FindingNodeDisabled, record.SeverityWarning},
-	{record.FindingNodeTwice, record.SeverityWarning},
-	{record.FindingRestartChanges, record.SeverityNote},
-	{record.FindingRestartCaveat, record.SeverityNote},
-	{record.FindingSeveralDatastores, record.SeverityNote},
-}
-
-// Compare sorts the worse finding first.
-func Compare(a, b *record.ClusterFinding) int {
-	return cmp.Or(a.Severity.Compare(b.Severity), rank(a.Code)-rank(b.Code))
-}
-
-// Severity returns the severity of a cluster's finding, or "" for any other code.
-func Severity(code record.FindingCode) record.Severity {
-	if at := rank(code); at >= 0 {
-		return kinds[at].severity
-	}
-	return ""
-}
-
-func rank(code record.FindingCode) int {
-	return slices.IndexFunc(kinds, func(k kind) bool { return k.code == code })
-}
-
 // Judge returns the condition of a cluster. The previous result, which may be empty, says since when each problem has existed, and what
 // a node reported before it fell silent.
 func Judge(facts *Facts, previous *record.ConditionRecord) record.ConditionRecord {
-	j := &judge{Facts: facts, before: map[subject]*earlier{}, interrupted: map[string]bool{}}
+	j := &judge{Facts: facts, before: map[subject]*earlier{}, interrupted: map[string]bool{}, excused: previous.Excuses}
 	slices.SortFunc(facts.Nodes, func(a, b *record.Node) int { return record.CompareIDs(a.NodeID, b.NodeID) })
 	j.result.Cluster = facts.Cluster
 	j.recall(previous.Pending, false)
 	j.recall(previous.Findings, true)
 	j.weighWork()
+	j.survey()
 	j.judgeWrites(previous.Outages)
 	for _, n := range facts.Nodes {
 		j.judgeNode(n)
 	}
 	j.judgeSplits()
 	j.judgeDatastores()
-	j.result.Findings, j.result.Pending = j.findings.sorted(), j.pending.sorted()
+	explain(j.found)
+	j.result.Findings, j.result.Pending = grouped(j.found), grouped(j.pending)
 	return j.result
 }
 
@@ -136,33 +89,37 @@ type judge struct {
 	disturbed   bool
 	interrupted map[string]bool
 
-	findings, pending groups
-	result            record.ConditionRecord
+	excused []record.Excuse // by the previous result
+	peers   peers
+
+	found, pending []*problem
+	result         record.ConditionRecord
 }
 
 // subject identifies a problem over time, although its cause may change. The node is empty for a problem of the whole cluster.
 type subject struct {
-	code        record.FindingCode
-	shard, node string
+	code record.FindingCode
+	node string
 }
 
 // earlier is what the previous result says about a subject.
 type earlier struct {
-	since  time.Time
-	causes []record.Document // nil if the problem was pending
+	since    time.Time
+	findings []*record.ClusterFinding // nil if the problem was pending
 }
 
 func (j *judge) recall(findings []record.ClusterFinding, found bool) {
-	for _, f := range findings {
-		for i, node := range nodesOrCluster(&f) {
-			about, since := subject{f.Code, f.Shard, node}, f.Since
+	for at := range findings {
+		f := &findings[at]
+		for i, node := range nodesOrCluster(f) {
+			about, since := subject{f.Code, node}, f.Since
 			if i < len(f.LaterMS) {
 				since = since.Add(time.Duration(f.LaterMS[i]) * time.Millisecond)
 			}
 			e := cmp.Or(j.before[about], &earlier{since: since})
 			j.before[about] = e
 			if found {
-				e.causes = append(e.causes, f.Data)
+				e.findings = append(e.findings, f)
 			}
 		}
 	}
@@ -175,113 +132,94 @@ func nodesOrCluster(f *record.ClusterFinding) []string {
 	return f.Nodes
 }
 
+// node returns the node with an ID, or nil.
+func (j *judge) node(id string) *record.Node {
+	if at, known := slices.BinarySearchFunc(j.Nodes, id, func(n *record.Node, id string) int { return record.CompareIDs(n.NodeID, id) }); known {
+		return j.Nodes[at]
+	}
+	return nil
+}
+
 func (j *judge) since(about subject) time.Time {
 	if e := j.before[about]; e != nil && e.since.Before(j.At) {
 		return e.since
 	}
-	if j.Unwatched {
-		if at, known := slices.BinarySearchFunc(j.Nodes, about.node, func(n *record.Node, id string) int { return record.CompareIDs(n.NodeID, id) }); known {
-			return *cmp.Or(j.Nodes[at].ObservedTS, &j.At)
-		}
+	if j.Unwatched && j.node(about.node) != nil {
+		return *cmp.Or(j.node(about.node).ObservedTS, &j.At)
 	}
 	return j.At
 }
 
 func (j *judge) wasFound(about subject) bool {
-	return j.before[about] != nil && j.before[about].causes != nil
+	return j.before[about] != nil && j.before[about].findings != nil
 }
 
-// add adds a finding about a node, or about the cluster if the node is "".
-func (j *judge) add(code record.FindingCode, node string, data record.Document) {
-	about := subject{code: code, node: node}
-	j.findings.add(about, j.since(about), data)
+// add adds a finding. It gets the age of its subject, unless it has its own.
+func (j *judge) add(p *problem) {
+	if p.since.IsZero() {
+		p.since = j.since(p.subject())
+	}
+	p.rank = cmp.Or(p.rank, kindOf(p.code).rank)
+	j.found = append(j.found, p)
 }
 
 // addIfLasting adds a finding once the problem has lasted for a time, and reports whether it has. That time does not run while the problem
 // is expected. Work excuses no problem that was found before the work began.
-func (j *judge) addIfLasting(about subject, data record.Document, lasts time.Duration, expected bool) bool {
-	since := j.since(about)
-	found := j.once || j.wasFound(about) || !expected && j.At.Sub(since) >= lasts
+func (j *judge) addIfLasting(p *problem, lasts time.Duration, expected bool) bool {
+	found := j.once || j.wasFound(p.subject()) || !expected && j.At.Sub(j.since(p.subject())) >= lasts
 	if found {
-		j.findings.add(about, since, data)
+		j.add(p)
 	} else if !expected {
-		j.pending.add(about, since, nil) // the cause may change with each report, and is not worth a write yet
+		j.addPending(p.code, p.node)
 	}
 	return found
 }
 
+// addPending keeps only the age of a problem, because its cause may change with each report, and is not worth a write yet.
+func (j *judge) addPending(code record.FindingCode, n *record.Node) {
+	j.pending = append(j.pending, &problem{code: code, node: n, since: j.since(subject{code, n.NodeID})})
+}
+
 // keep repeats the earlier findings of a node that cannot report now, because silence proves nothing.
-func (j *judge) keep(node string, codes ...record.FindingCode) {
+func (j *judge) keep(n *record.Node, codes ...record.FindingCode) {
 	for _, code := range codes {
-		about := subject{code: code, node: node}
+		about := subject{code, n.NodeID}
 		if !j.wasFound(about) {
-			j.keepAge(about)
+			j.keepAge(code, n)
 			continue
 		}
-		for _, data := range j.before[about].causes {
-			if data != nil {
-				data = maps.Clone(data)
-				data["last_report"] = true
-			}
-			j.add(code, node, data)
+		for _, f := range j.before[about].findings {
+			j.add(lastReport(f, n))
 		}
 	}
+}
+
+// lastReport returns a node's part of an earlier finding.
+func lastReport(f *record.ClusterFinding, n *record.Node) *problem {
+	p := &problem{code: f.Code, node: n, shard: f.Shard, cause: f.CauseOn(n.NodeID), data: maps.Clone(f.Data), hints: record.Document{}}
+	if p.data == nil {
+		return p
+	}
+	for _, key := range hintKeys {
+		if value := p.data[key]; value != nil {
+			p.hints[key] = value
+		}
+		delete(p.data, key)
+	}
+	delete(p.data, "cause")
+	delete(p.data, "causes")
+	p.data["last_report"] = true
+	if key, subject, _ := strings.Cut(f.CauseID(), "/"); key != "" {
+		p.reasons = []record.NodeReason{{Key: record.ReasonKey(key), Subject: subject}}
+	}
+	return p
 }
 
 // keepAge remembers since when a silent node has had a problem, so that the problem does not have to last again when the node reports it.
-func (j *judge) keepAge(about subject) {
-	if j.before[about] != nil && !j.Out[about.node] {
-		j.pending.add(about, j.since(about), nil)
+func (j *judge) keepAge(code record.FindingCode, n *record.Node) {
+	if j.before[subject{code, n.NodeID}] != nil && !j.Out[n.NodeID] {
+		j.addPending(code, n)
 	}
-}
-
-// maxCauses limits the findings with one code. The nodes with further causes share a last finding without a cause.
-const maxCauses = 10
-
-// groups merges the nodes that have the same problem. LaterMS holds Unix times until sorted() is called.
-type groups map[record.FindingCode][]*record.ClusterFinding
-
-func (g *groups) add(about subject, since time.Time, data record.Document) {
-	if *g == nil {
-		*g = groups{}
-	}
-	same := (*g)[about.code]
-	at := slices.IndexFunc(same, func(f *record.ClusterFinding) bool { return f.Shard == about.shard && sameData(f.Data, data) })
-	switch {
-	case at >= 0:
-	case len(same) > maxCauses:
-		at = maxCauses
-	default:
-		if len(same) == maxCauses {
-			about.shard, data = "", nil
-		}
-		at, same = len(same), append(same, &record.ClusterFinding{Code: about.code, Severity: Severity(about.code), Shard: about.shard, Since: since, Data: data})
-		(*g)[about.code] = same
-	}
-	f := same[at]
-	if since.Before(f.Since) {
-		f.Since = since
-	}
-	if place, named := slices.BinarySearchFunc(f.Nodes, about.node, record.CompareIDs); about.node != "" && !named {
-		f.Nodes, f.LaterMS = slices.Insert(f.Nodes, place, about.node), slices.Insert(f.LaterMS, place, since.UnixMilli())
-	}
-}
-
-func sameData(a, b record.Document) bool { return maps.EqualFunc(a, b, reflect.DeepEqual) }
-
-func (g *groups) sorted() (findings []record.ClusterFinding) {
-	for _, k := range kinds {
-		for _, f := range (*g)[k.code] {
-			for i := range f.LaterMS {
-				f.LaterMS[i] -= f.Since.UnixMilli()
-			}
-			if !slices.ContainsFunc(f.LaterMS, func(ms int64) bool { return ms > 0 }) {
-				f.LaterMS = nil
-			}
-			findings = append(findings, *f)
-		}
-	}
-	return findings
 }
 
 // Added returns the errors and warnings that the second condition has and the first lacks. Each names only the nodes that are new to it.
@@ -289,21 +227,11 @@ func Added(first, second *record.Condition) (added []record.ClusterFinding) {
 	j := judge{before: map[subject]*earlier{}}
 	j.recall(first.Findings, true)
 	for _, f := range second.Problems() {
-		news := slices.DeleteFunc(slices.Clone(nodesOrCluster(&f)), func(node string) bool { return j.wasFound(subject{f.Code, f.Shard, node}) })
+		news := slices.DeleteFunc(slices.Clone(nodesOrCluster(&f)), func(node string) bool { return j.wasFound(subject{f.Code, node}) })
 		if len(news) > 0 {
 			f.Nodes, f.LaterMS = slices.DeleteFunc(news, func(node string) bool { return node == "" }), nil
 			added = append(added, f)
 		}
 	}
 	return added
-}
-
-// because returns the data of a finding with a cause and advice. Both may be empty.
-func because(cause, advice string) record.Document {
-	const maxText = 600
-	data := record.Document{"cause": record.CleanText(record.WithoutLogins(cause), maxText)}
-	if advice != "" {
-		data["advice"] = advice
-	}
-	return data
 }

@@ -81,7 +81,7 @@ func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
 		"announced downtime":               {changes{down, run(record.Run{Writes: &record.RunWrites{Shards: []record.ShardWrites{{Announced: true}}}})}, day, ""},
 		"a moment of lag":                  {changes{lags}, 20 * time.Second, ""},
 		"lasting lag beside a run":         {changes{lags, out("n2")}, time.Minute, "warning node_unhealthy [n1]"},
-		"a dead server":                    {changes{dead}, 0, "warning node_unhealthy [n0]"},
+		"a dead server":                    {changes{dead}, 0, "error server_down [n0]; warning node_unhealthy [n0]"},
 		"a primary that a run restarts":    {changes{dead, lags, objects(2), out("n0")}, day, ""},
 		"a held node":                      {changes{dead, run(record.Run{Hold: &record.Hold{Node: "n0", State: record.HoldGranted}})}, day, ""},
 		"a backup":                         {changes{backup}, 8 * time.Hour, ""},
@@ -97,7 +97,7 @@ func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
 		"a slot that would be lost":        {caveat(record.CodeLostSlot), 0, "warning restart_refused [n0]"},
 		"a good certificate":               {changes{certificate}, 330 * day, ""},
 		"a certificate near its end":       {changes{certificate}, 340 * day, "warning datastore_certificate_expires [n1]"},
-		"the worst comes first":            {changes{certificate, dead, down}, 366 * day, "error writes_down [n0 n1 n2]; error datastore_certificate_expired [n1]; warning node_unhealthy [n0]"},
+		"the worst comes first":            {changes{certificate, dead, down}, 366 * day, "error writes_down [n0 n1 n2]; error server_down [n0]; warning node_unhealthy [n0]; error datastore_certificate_expired [n1]"},
 	} {
 		f := sound(3)
 		for _, change := range c.changes {

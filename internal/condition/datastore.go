@@ -36,12 +36,12 @@ func (j *judge) judgeDatastores() {
 		}
 	}
 	if several {
-		j.add(record.FindingSeveralDatastores, "", record.Document{"count": int64(len(datastores)), "node": largest[0].NodeID, "other": datastores[1][0].NodeID})
+		j.add(with(record.FindingSeveralDatastores, nil, record.Document{"count": int64(len(datastores)), "node": largest[0].NodeID, "other": datastores[1][0].NodeID}))
 	}
 }
 
 func (j *judge) foreign(n, other *record.Node) {
-	j.add(record.FindingNodeForeign, n.NodeID, record.Document{"other": other.NodeID, "driver": n.Upkeep.Driver, "other_driver": other.Upkeep.Driver})
+	j.add(with(record.FindingNodeForeign, n, record.Document{"other": other.NodeID, "driver": n.Upkeep.Driver, "other_driver": other.Upkeep.Driver}))
 }
 
 // byDatastore groups nodes by datastore, with the largest group first. Two nodes are in the same group if they share an entry of
@@ -112,5 +112,5 @@ func (j *judge) judgeMembers(nodes, maybe []*record.Node) {
 	for _, name := range names[:min(len(names), maxCauses)] {
 		named = append(named, name)
 	}
-	j.add(record.FindingMemberWithoutAgent, "", record.Document{"missing": int64(missing), "count": int64(count), "named": named, "candidates": int64(len(names))})
+	j.add(with(record.FindingMemberWithoutAgent, nil, record.Document{"missing": int64(missing), "count": int64(count), "named": named, "candidates": int64(len(names))}))
 }

@@ -29,32 +29,34 @@ func (j *judge) inWork(n *record.Node) bool { return j.Out[n.NodeID] || j.Holds[
 func (j *judge) anyWork() bool { return j.Maintenance || len(j.Out)+len(j.Holds) > 0 }
 
 func (j *judge) judgeNode(n *record.Node) {
-	add := func(code record.FindingCode, data record.Document) { j.add(code, n.NodeID, data) }
+	add := func(code record.FindingCode, data record.Document) { j.add(with(code, n, data)) }
 	if h := j.Holds[n.NodeID]; h != nil && h.Overdue != "" {
 		add(record.FindingHoldOverdue, record.Document{"hold": map[string]any(h.Data())})
 	}
 	if n.Disabled {
-		add(record.FindingNodeDisabled, because(n.StatusReason, ""))
+		j.add(because(record.FindingNodeDisabled, n).saying(n.StatusCause(), ""))
 		return
 	}
 	j.judgeRestart(n)
-	j.judgeCertificate(n.NodeID, n.Certificate, record.FindingNodeCertEnds, record.FindingNodeCertEnded)
-	if n.Status == record.StatusUnreachable || n.Status == record.StatusUnknown && n.StatusReason == "" {
-		j.keep(n.NodeID, record.FindingNodeWarns, record.FindingNodeForeign)
+	j.judgeFailover(n)
+	j.addCertificate(n, n.Certificate, record.FindingNodeCertEnds, record.FindingNodeCertEnded)
+	if n.AgentSilent() {
+		j.keep(n, record.FindingNodeWarns, record.FindingNodeForeign)
 		if n.Upkeep == nil {
-			j.keep(n.NodeID, record.FindingUnfinishedPackages)
+			j.keep(n, record.FindingUnfinishedPackages)
 		}
 	} else if j.inWork(n) && n.Status != record.StatusHealthy {
-		j.keep(n.NodeID, record.FindingNodeWarns)
+		j.keep(n, record.FindingNodeWarns)
 	}
+	down := j.judgeServerDown(n)
 	if n.Certificate.Expired(j.At) { // that explains why the node is unreachable
 		return
 	}
-	if !j.judgeStatus(n) && n.Status != record.StatusHealthy {
-		j.result.Excused = append(j.result.Excused, n.NodeID)
+	if !j.judgeStatus(n) && !down && n.Status != record.StatusHealthy {
+		j.excuse(n)
 	}
 	if n.Upkeep != nil && n.Upkeep.UnfinishedPackages != "" {
-		j.addIfLasting(subject{code: record.FindingUnfinishedPackages, node: n.NodeID}, because(n.Upkeep.UnfinishedPackages, ""), 0, j.inWork(n))
+		j.addIfLasting(because(record.FindingUnfinishedPackages, n).saying(n.Upkeep.UnfinishedPackages, ""), 0, j.inWork(n))
 	}
 	if n.Status == record.StatusUnreachable && !n.Present {
 		return
@@ -70,61 +72,76 @@ func (j *judge) judgeNode(n *record.Node) {
 	}
 }
 
+// excuse notes a node that is not healthy and has no finding for that, with the run or the hold that has taken it.
+func (j *judge) excuse(n *record.Node) {
+	c := &j.result.Condition
+	c.Excused = append(c.Excused, n.NodeID)
+	if !j.inWork(n) {
+		return
+	}
+	by := record.Excuse{RunID: j.Runs[n.NodeID]}
+	if h := j.Holds[n.NodeID]; h != nil {
+		by = record.Excuse{RunID: h.RunID, Held: true, Holder: h.Holder}
+	}
+	at := slices.IndexFunc(c.Excuses, func(e record.Excuse) bool { return e.RunID == by.RunID && e.Held == by.Held })
+	if at < 0 {
+		at, c.Excuses = len(c.Excuses), append(c.Excuses, by)
+	}
+	c.Excuses[at].Nodes = append(c.Excuses[at].Nodes, n.NodeID)
+}
+
 // judgeStatus reports whether the status of a node, or its reason, has become a finding.
 func (j *judge) judgeStatus(n *record.Node) bool {
+	reasons := n.StatusReasons()
 	if n.Status == record.StatusHealthy {
-		return n.StatusReason != "" && j.addIfLasting(subject{code: record.FindingNodeWarns, node: n.NodeID}, becauseOfStatus(n), 0, j.inWork(n))
+		return reasons != nil && j.addIfLasting(because(record.FindingNodeWarns, n, reasons...), 0, j.inWork(n))
 	}
 	if j.inWork(n) {
 		return false
 	}
-	data := becauseOfStatus(n)
 	if n.Status == record.StatusUnreachable {
-		j.keepAge(subject{code: record.FindingNodeUnhealthy, node: n.NodeID})
-		about := subject{code: record.FindingNodeUnreachable, node: n.NodeID}
-		if j.At.Sub(j.TakenOver) < record.ReconnectTime && !j.wasFound(about) {
+		j.keepAge(record.FindingNodeUnhealthy, n)
+		p := because(record.FindingNodeUnreachable, n).saying(n.StatusCause(), "")
+		if j.At.Sub(j.TakenOver) < record.ReconnectTime && !j.wasFound(p.subject()) {
 			return false
 		}
-		j.findings.add(about, *cmp.Or(n.GoneTS, new(j.since(about))), data)
+		p.since = *cmp.Or(n.GoneTS, &p.since)
+		j.add(p)
 		return true
 	}
-	data["status"] = string(n.Status)
-	about := subject{code: record.FindingNodeUnhealthy, node: n.NodeID}
+	p := because(record.FindingNodeUnhealthy, n, reasons...)
+	p.data["status"] = string(n.Status)
+	if n.Status.ReasonKind() == record.ReasonNotChecked && !p.silencesMember() {
+		p.rank = record.RankVisibility
+	}
 	if !mayRecover(n) {
-		return j.addIfLasting(about, data, 0, false)
+		return j.addIfLasting(p, 0, false)
 	}
 	// A hand-over can make another replica copy all data again.
 	expected := j.interrupted[n.WriteShard()] || j.Announced[n.WriteShard()] || n.Status == record.StatusJoining && j.anyWork()
-	return j.addIfLasting(about, data, moment, expected)
-}
-
-func becauseOfStatus(n *record.Node) record.Document {
-	if parts := n.Upkeep.Parts(n.StatusReason); parts != nil {
-		return because(parts.Cause, parts.AdviceSentence())
-	}
-	return because(n.StatusReason, "")
+	return j.addIfLasting(p, moment, expected)
 }
 
 // mayRecover reports whether a status other than HEALTHY often ends by itself: the server replicates and is catching up or changing its
 // role, or the agent has yet to make its first status check.
 func mayRecover(n *record.Node) bool {
 	if n.Status == record.StatusUnknown {
-		return n.StatusReason == ""
+		return n.AgentSilent()
 	}
 	replicates := n.Upkeep.KnowsDatastore() && !n.Upkeep.RestartCures && !n.Upkeep.ClusterFault ||
 		slices.ContainsFunc(n.Shards, func(s record.Shard) bool { return s.Lag != nil && s.Lag.Value > 0 })
 	return replicates && (n.Status == record.StatusUnhealthy || n.Status == record.StatusJoining)
 }
 
-// judgeCertificate adds a finding if a certificate, which may be nil, has expired or expires soon.
-func (j *judge) judgeCertificate(node string, c *record.Certificate, ends, ended record.FindingCode) {
-	if !c.ExpiresSoon(j.At) {
+// addCertificate adds a finding if a certificate, which may be nil, has expired or expires soon.
+func (j *judge) addCertificate(n *record.Node, c *record.Certificate, ends, ended record.FindingCode) {
+	code := c.Finding(j.At, ends, ended)
+	if code == "" {
 		return
 	}
-	data := record.Document{"not_after": c.NotAfter.UTC().Format(time.RFC3339), "name": c.Name, "renewed": c.Renewed}
-	if c.Expired(j.At) {
-		j.findings.add(subject{code: ended, node: node}, c.NotAfter, data)
-	} else {
-		j.add(ends, node, data)
+	p := with(code, n, record.Document{"not_after": c.NotAfter.UTC().Format(time.RFC3339), "name": c.Name, "renewed": c.Renewed})
+	if code == ended {
+		p.since = c.NotAfter
 	}
+	j.add(p)
 }

@@ -2,7 +2,6 @@ package condition
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
@@ -19,93 +18,96 @@ const (
 
 // judgeRestart adds the findings about the next restart of a node's server.
 func (j *judge) judgeRestart(n *record.Node) {
-	silent := n.Status == record.StatusUnreachable || n.Status == record.StatusUnknown || n.Status == record.StatusUnavailable
+	silent := n.Status.ServerSilent()
 	var next *record.NextStart
 	if n.Upkeep != nil {
 		next = n.Upkeep.NextStart
 	}
 	if silent || next == nil || next.Pending || next.NotChecked {
 		j.result.Unchecked++
+		if j.result.Unchecked <= maxCauses {
+			j.result.UncheckedNodes = append(j.result.UncheckedNodes, n.NodeID)
+		}
 	}
 	if silent {
-		j.keep(n.NodeID, record.FindingRestartWaits, record.FindingRestartRefused, record.FindingRestartRisky, record.FindingRestartCaveat)
+		j.keep(n, record.FindingRestartWaits, record.FindingRestartRefused, record.FindingRestartRisky, record.FindingRestartCaveat)
 	} else {
 		j.judgeObstacles(n)
 	}
 
 	unsure := silent || next != nil && next.Pending
 	if unsure {
-		j.keep(n.NodeID, record.FindingBadStart, record.FindingRestartChanges)
+		j.keep(n, record.FindingBadStart, record.FindingRestartChanges)
 	} else if next != nil {
 		j.judgeNextStart(n, next)
 	}
 	if n.Upkeep != nil && len(n.Upkeep.Certificates) > 0 {
 		for i := range n.Upkeep.Certificates {
-			j.judgeCertificate(n.NodeID, &n.Upkeep.Certificates[i], record.FindingDatastoreCertEnds, record.FindingDatastoreCertEnded)
+			j.addCertificate(n, &n.Upkeep.Certificates[i], record.FindingDatastoreCertEnds, record.FindingDatastoreCertEnded)
 		}
 	} else if unsure {
-		j.keep(n.NodeID, record.FindingDatastoreCertEnds, record.FindingDatastoreCertEnded)
+		j.keep(n, record.FindingDatastoreCertEnds, record.FindingDatastoreCertEnded)
 	}
 }
 
 func (j *judge) judgeNextStart(n *record.Node, next *record.NextStart) {
 	for _, h := range next.Harms {
-		data := because(h.Cause, h.Advice)
-		data["harm"], data["setting"] = string(h.Kind), h.Setting
-		j.add(record.FindingBadStart, n.NodeID, data)
+		j.add(with(record.FindingBadStart, n, record.Document{"harm": string(h.Kind), "setting": h.Setting, "cause_id": h.CauseID()}).saying(h.Cause, h.Advice))
 	}
 	if next.Changes > 0 && len(next.Harms) == 0 {
-		j.add(record.FindingRestartChanges, n.NodeID, record.Document{"changes": int64(next.Changes)})
+		j.add(with(record.FindingRestartChanges, n, record.Document{"changes": int64(next.Changes)}))
 	}
 }
 
 func (j *judge) judgeObstacles(n *record.Node) {
-	var lasting []record.Obstacle
-	if n.Upkeep != nil {
-		lasting = n.Upkeep.Lasting
-	}
-	waits := subject{code: record.FindingRestartWaits, node: n.NodeID}
-	for _, o := range lasting {
-		about := waits
-		if !makesWait(o) {
-			about.code = record.FindingRestartRisky
+	lasting := n.LastingReasons()
+	for _, r := range lasting {
+		code := record.FindingRestartRisky
+		if makesWait(r) {
+			code = record.FindingRestartWaits
 		}
-		j.addIfLasting(about, because(o.Cause, o.Advice), lastingAfter, j.disturbed)
+		j.addIfLasting(because(code, n, r), lastingAfter, j.disturbed)
 	}
-	for _, o := range n.Obstacles() {
+	var objections []record.NodeReason
+	for _, r := range n.StopReasons() {
 		switch {
-		case slices.ContainsFunc(lasting, func(l record.Obstacle) bool {
-			return l.Kind == o.Kind && (makesWait(l) || strings.Contains(o.Cause, l.Cause))
+		case slices.ContainsFunc(lasting, func(l record.NodeReason) bool {
+			return l.Obstacle == r.Obstacle && (makesWait(l) || l.CauseID() == r.CauseID())
 		}):
-			// The released field repeats a lasting obstacle.
-		case o.Kind == record.ObstacleWork:
-			if age := j.At.Sub(o.Since); !o.Since.IsZero() && (age > workAfter || age > consumerAfter && o.Work == record.WorkConsumer) {
-				j.findings.add(waits, o.Since, because(o.Cause, o.Advice))
+			// The lasting reason says it better.
+		case r.Obstacle == record.ObstacleWork:
+			if age := j.At.Sub(r.Since); !r.Since.IsZero() && (age > workAfter || age > consumerAfter && r.Work == record.WorkConsumer) {
+				p := because(record.FindingRestartWaits, n, r)
+				p.since = r.Since
+				j.add(p)
 			}
-		case o.Kind == record.ObstacleUnsafe:
+		case r.Obstacle == record.ObstacleUnsafe:
 			// A primary may object to a stop only because it has to hand over first. An unhealthy node has a finding of its own.
-			if n.Status == record.StatusHealthy && (n.Role != record.RolePrimary || n.HasDowntime() || len(o.Actions) > 0) {
-				j.addIfLasting(waits, because(o.Cause, o.Advice), unsafeAfter, j.disturbed)
+			if n.Status == record.StatusHealthy && (n.Role != record.RolePrimary || n.HasDowntime() || len(r.Actions) > 0) {
+				objections = append(objections, r)
 			}
 		default:
-			if code := caveatFinding(&o); code != "" {
-				j.addIfLasting(subject{code: code, node: n.NodeID}, because(o.Cause, o.Advice), 0, j.anyWork())
+			if code := caveatFinding(r); code != "" {
+				j.addIfLasting(because(code, n, r), 0, j.anyWork())
 			}
 		}
+	}
+	if objections != nil {
+		j.addIfLasting(because(record.FindingRestartWaits, n, objections...), unsafeAfter, j.disturbed)
 	}
 }
 
-func makesWait(o record.Obstacle) bool {
-	return o.Kind == record.ObstacleUnsafe || o.Kind == record.ObstacleWork
+func makesWait(r record.NodeReason) bool {
+	return r.Obstacle == record.ObstacleUnsafe || r.Obstacle == record.ObstacleWork
 }
 
 // caveatFinding returns the finding for a caveat, or "". A set-up that may be deliberate, such as a cache without persistence, is at most a
 // note. What follows from the topology, such as the downtime of a single server, is left to plans.
-func caveatFinding(o *record.Obstacle) record.FindingCode {
+func caveatFinding(o record.NodeReason) record.FindingCode {
 	switch restart := o.Concerns(record.ActionRestart); {
-	case restart && (o.Kind == record.ObstacleUnsupported || o.Kind == record.ObstacleLostSlot):
+	case restart && (o.Obstacle == record.ObstacleUnsupported || o.Obstacle == record.ObstacleLostSlot):
 		return record.FindingRestartRefused
-	case restart && (o.Kind == record.ObstacleDataLoss || o.Kind == record.ObstacleRisk), o.Kind == record.ObstacleUnsupported && o.Concerns(record.ActionReboot):
+	case restart && (o.Obstacle == record.ObstacleDataLoss || o.Obstacle == record.ObstacleRisk), o.Obstacle == record.ObstacleUnsupported && o.Concerns(record.ActionReboot):
 		return record.FindingRestartCaveat
 	}
 	return ""

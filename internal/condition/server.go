@@ -10,12 +10,13 @@ import (
 // The findings that compare several nodes, or that concern an agent, are left out.
 func JudgeServer(n *record.Node, at time.Time) []record.ClusterFinding {
 	j := &judge{Facts: &Facts{Nodes: []*record.Node{n}, At: at}, once: true}
-	j.judgeRestart(n)
-	j.judgeStatus(n)
 	if n.Upkeep != nil && n.Upkeep.Writes.Is(record.WritesDown) {
-		data := because(n.Upkeep.Writes.Cause, n.Upkeep.Writes.Advice)
-		data["node"] = n.NodeID
-		j.add(record.FindingWritesDown, n.NodeID, data)
+		j.add(outageOf(n, &record.ShardWrites{Shard: n.WriteShard(), Node: n.NodeID, Cause: n.Upkeep.Writes.Cause, Advice: n.Upkeep.Writes.Advice}))
 	}
-	return j.findings.sorted()
+	j.judgeRestart(n)
+	j.judgeFailover(n)
+	j.judgeServerDown(n)
+	j.judgeStatus(n)
+	explain(j.found)
+	return grouped(j.found)
 }

@@ -10,7 +10,7 @@ import (
 // judgeWrites continues the outages of the previous result. An outage becomes a finding by the rule of a run's alarm, so a hand-over and
 // announced downtime do not.
 func (j *judge) judgeWrites(previous []record.ShardWrites) {
-	before, alarmed := map[string]record.ShardWrites{}, map[string]record.ShardWrites{}
+	before, alarmed := map[string]record.ShardWrites{}, map[string]*problem{}
 	for _, o := range previous {
 		before[o.Shard] = o
 	}
@@ -27,7 +27,8 @@ func (j *judge) judgeWrites(previous []record.ShardWrites) {
 		s.Continue(&old, j.Announced[id], j.At)
 		j.result.Outages = append(j.result.Outages, s.ShardWrites)
 		if s.Alarm {
-			alarmed[id] = s.ShardWrites
+			alarmed[id] = outageOf(j.node(s.Node), &s.ShardWrites)
+			alarmed[id].since = *s.Since
 		} else {
 			j.result.WritesExcused = true
 		}
@@ -36,12 +37,24 @@ func (j *judge) judgeWrites(previous []record.ShardWrites) {
 		return
 	}
 	for _, n := range j.Nodes {
-		if s, down := alarmed[n.WriteShard()]; down && n.InWriteShard() {
-			data := because(s.Cause, s.Advice)
-			data["node"] = s.Node
-			j.findings.add(subject{record.FindingWritesDown, s.Shard, n.NodeID}, *s.Since, data)
+		if p := alarmed[n.WriteShard()]; p != nil && n.InWriteShard() {
+			if p.others == nil {
+				j.add(p)
+			}
+			p.others = append(p.others, n.NodeID)
 		}
 	}
+}
+
+// outageOf returns the problem of a shard that takes no writes. The node that has reported the cause is nil if it is forgotten.
+func outageOf(reporter *record.Node, s *record.ShardWrites) *problem {
+	p := because(record.FindingWritesDown, reporter)
+	if reporter != nil {
+		p = because(p.code, reporter, reporter.WritesReasons()...)
+		delete(p.data, "advice")
+	}
+	p.shard, p.data["node"] = s.Shard, s.Node
+	return p.saying(s.Cause, s.Advice)
 }
 
 // judgeSplits adds a finding for each split that cannot be a hand-over.
@@ -57,8 +70,9 @@ func (j *judge) judgeSplits() {
 			continue
 		}
 		for _, node := range slices.Concat(split.Sides...) {
-			about := subject{record.FindingShardSplit, split.Shard, node}
-			j.findings.add(about, j.since(about), split.Data())
+			p := with(record.FindingShardSplit, j.node(node), split.Data())
+			p.shard = split.Shard
+			j.add(p)
 		}
 	}
 }

@@ -175,7 +175,7 @@ func (x *exam) judgeEtcd() {
 			add(record.FindingEtcdSize, "it has "+text.Bytes(m.Bytes)+" of "+text.Bytes(quota))
 		}
 		if m.Certificate != nil {
-			x.judgeCertificate(m.Certificate, record.Case{Name: "etcd at " + m.Endpoint}, record.FindingCertificateEnds, record.FindingCertificateEnded)
+			x.addCertificate(m.Certificate, record.Case{Name: "etcd at " + m.Endpoint}, record.FindingCertificateEnds, record.FindingCertificateEnded)
 		}
 	}
 	if state := x.Etcd; state.Uncompacted > manyRevisions && !state.Embedded {
@@ -215,10 +215,10 @@ func (x *exam) judgeReplicas(answers []answer, leader string) {
 		for _, c := range a.Certificates {
 			switch {
 			case !c.Authority:
-				x.judgeCertificate(&c, record.Case{Name: c.Name + " of " + a.Name}, record.FindingCertificateEnds, record.FindingCertificateEnded)
+				x.addCertificate(&c, record.Case{Name: c.Name + " of " + a.Name}, record.FindingCertificateEnds, record.FindingCertificateEnded)
 			case !slices.ContainsFunc(authorities, func(o record.Certificate) bool { return o.Name == c.Name && o.NotAfter.Equal(c.NotAfter) }):
 				authorities = append(authorities, c)
-				x.judgeCertificate(&c, record.Case{Name: c.Name}, record.FindingAuthorityEnds, record.FindingAuthorityEnded)
+				x.addCertificate(&c, record.Case{Name: c.Name}, record.FindingAuthorityEnds, record.FindingAuthorityEnded)
 			}
 		}
 	}
@@ -234,14 +234,10 @@ func (x *exam) isKnown(reason string) bool {
 		strings.HasPrefix(reason, "etcd: read ") && x.Findings.Has(record.FindingEtcdUnreachable)
 }
 
-// judgeCertificate adds a finding if a certificate has expired or expires soon.
-func (x *exam) judgeCertificate(c *record.Certificate, about record.Case, ends, ended record.FindingCode) {
-	switch {
-	case c.Expired(x.TS):
-		about.Detail = "expired at " + text.Time(c.NotAfter)
-		x.Findings.Add(ended, about)
-	case c.ExpiresSoon(x.TS):
-		about.Detail = "expires at " + text.Time(c.NotAfter)
-		x.Findings.Add(ends, about)
+// addCertificate adds a finding if a certificate has expired or expires soon.
+func (x *exam) addCertificate(c *record.Certificate, about record.Case, ends, ended record.FindingCode) {
+	if code := c.Finding(x.TS, ends, ended); code != "" {
+		about.Detail = map[record.FindingCode]string{ends: "expires at ", ended: "expired at "}[code] + text.Time(c.NotAfter)
+		x.Findings.Add(code, about)
 	}
 }

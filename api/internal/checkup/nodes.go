@@ -35,8 +35,10 @@ func ShownCertificate(n *record.Node, tls *transport.Credentials) *record.Certif
 	return nil
 }
 
-// maxConditions limits the clusters whose conditions a checkup lists.
-const maxConditions = 50
+// maxConditions and maxIncomplete limit the clusters that a checkup lists with and without findings.
+const maxConditions, maxIncomplete = 50, 10
+
+func isExcused(c *record.Condition) bool { return len(c.Excused) > 0 || c.WritesExcused }
 
 // addClusters adds the conditions of the clusters that the caller may see.
 func (x *exam) addClusters(ctx context.Context) error {
@@ -45,7 +47,7 @@ func (x *exam) addClusters(ctx context.Context) error {
 		return err
 	}
 	all, err := x.with.Clusters.Conditions.OfEach(ctx, clusters)
-	var listed []*record.Condition
+	var listed, incomplete []*record.Condition
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		c := all[id]
 		for i := range c.Findings {
@@ -57,11 +59,21 @@ func (x *exam) addClusters(ctx context.Context) error {
 		}
 		x.Fleet.WithoutFindings++
 		x.Fleet.Unchecked += min(c.Unchecked, 1)
-		if len(c.Excused) > 0 || c.WritesExcused {
+		if isExcused(c) {
 			x.Fleet.Excused++
 		}
 		if c.WritesUnknown {
 			x.Fleet.WritesUnknown++
+		}
+		if isExcused(c) || c.Unchecked > 0 || c.WritesUnknown {
+			incomplete = append(incomplete, c)
+		}
+	}
+	for _, excused := range []bool{true, false} {
+		for _, c := range incomplete {
+			if isExcused(c) == excused && len(x.Incomplete) < maxIncomplete {
+				x.Incomplete = append(x.Incomplete, *c)
+			}
 		}
 	}
 	slices.SortStableFunc(listed, func(a, b *record.Condition) int { return condition.Compare(&a.Findings[0], &b.Findings[0]) })
@@ -75,13 +87,16 @@ func (x *exam) addClusters(ctx context.Context) error {
 // addCases adds a cluster's finding to the list by code. It is one case for each node, unless it is about a shard or the whole cluster.
 func (x *exam) addCases(cluster string, f *record.ClusterFinding) {
 	nodes := f.Nodes
-	if len(nodes) == 0 || f.Code == record.FindingShardSplit || f.Code == record.FindingWritesDown {
+	if len(nodes) == 0 || f.Code == record.FindingShardSplit || f.Code == record.FindingWritesDown || f.Code == record.FindingNoFailover {
 		nodes = []string{""}
 	}
-	detail := text.FindingDetail(f)
 	advice, _ := f.Data["advice"].(string)
 	for _, node := range nodes {
-		x.Findings.Add(f.Code, record.Case{Cluster: cluster, Name: node, Detail: detail, Advice: advice})
+		one := record.Case{Cluster: cluster, Name: node, Advice: advice}
+		if !x.Findings.Full(f.Code) {
+			one.Detail = text.FindingDetailOn(f, node)
+		}
+		x.Findings.Add(f.Code, one)
 	}
 }
 

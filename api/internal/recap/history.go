@@ -65,7 +65,11 @@ func (h *History) Lines() (lasting, past []record.HistoryLine) {
 		}
 	}
 	for _, f := range h.Condition.Problems() {
-		if shown := h.lastingProblem(&f, open); !f.Code.AboutSetup() && f.Code != record.FindingHoldOverdue { // the hold has a line
+		switch shown := h.lastingProblem(&f, open); {
+		case f.ExplainedBy != "" && len(lasting) > 0: // it follows the finding that explains it
+			cause := &lasting[len(lasting)-1]
+			cause.Entries = append(cause.Entries, shown.Entries...)
+		case !f.Code.AboutSetup() && f.Code != record.FindingHoldOverdue: // the hold has a line
 			lasting = append(lasting, shown)
 		}
 	}
@@ -378,7 +382,7 @@ func (h *History) lastingProblem(f *record.ClusterFinding, open map[subject]*lin
 	switch f.Code {
 	case record.FindingWritesDown:
 		begin.Kind = record.HistoryWritesDown
-	case record.FindingNodeUnhealthy:
+	case record.FindingNodeUnhealthy, record.FindingServerDown:
 		begin.Kind = record.HistoryDown
 	case record.FindingNodeUnreachable:
 		begin.Kind = record.HistorySilent

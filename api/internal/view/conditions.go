@@ -71,6 +71,11 @@ func (c *Conditions) OfEach(ctx context.Context, clusters []string) (map[string]
 				found[id].Findings[i].Data = nil
 			}
 		}
+		for i, e := range found[id].Excuses {
+			if e.Held && !sees(id, record.HoldPlaybook) {
+				found[id].Excuses[i] = record.Excuse{Nodes: e.Nodes, Held: true}
+			}
+		}
 	}
 	return found, nil
 }

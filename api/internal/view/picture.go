@@ -178,6 +178,10 @@ func (n *PictureNode) needs() (needs []string) {
 	return needs
 }
 
+func (n *PictureNode) has(severity record.Severity) bool {
+	return slices.ContainsFunc(n.Findings, func(f record.ClusterFinding) bool { return f.Severity == severity })
+}
+
 // severity ranks how urgently a node needs attention. It returns 0 for a node without problems.
 func (n *PictureNode) severity() int {
 	switch {
@@ -185,11 +189,11 @@ func (n *PictureNode) severity() int {
 		return 3
 	case n.Status != record.StatusHealthy && !n.Disabled, n.Hold != nil:
 		return 5
-	case n.Behind, n.Silent != "", !n.Disabled && len(n.Findings) > 0 && n.Findings[0].Severity == record.SeverityError:
+	case n.Behind, n.Silent != "", !n.Disabled && n.has(record.SeverityError):
 		return 4
 	case n.Disabled:
 		return 3
-	case n.UnsafeToStop != "", len(n.Findings) > 0 && n.Findings[0].Severity == record.SeverityWarning:
+	case n.UnsafeToStop != "", n.has(record.SeverityWarning):
 		return 2
 	case n.Older, len(n.needs()) > 0:
 		return 1

@@ -125,7 +125,7 @@ func (s *Survey) add(n *record.Node) {
 	if n.Upkeep != nil {
 		short.NeedsRestart, short.NeedsReboot = n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot
 		short.Updates = cmp.Or(n.Upkeep.Updates, uncounted)
-	} else if n.Status == record.StatusUnknown && n.StatusReason == "" {
+	} else if n.Status == record.StatusUnknown && n.AgentSilent() {
 		short.Updates = notCountedYet
 	}
 	cluster.dateFacts(n, s.readTS)

@@ -28,11 +28,6 @@ func newChange(kind record.HistoryKind, from, to, reason string) change {
 	return change{kind: kind, HistoryDetails: record.HistoryDetails{From: clean(from), To: clean(to), Reason: clean(reason)}}
 }
 
-// isSilent reports whether the node's agent says nothing. An agent that has just started reports UNKNOWN without a reason.
-func isSilent(n *record.Node) bool {
-	return n.Status == record.StatusUnreachable || n.Status == record.StatusUnknown && n.StatusReason == ""
-}
-
 func roleOf(n *record.Node) string { return cmp.Or(n.Role, n.LastRole) }
 
 // differs reports whether two values are both known, and are not the same.
@@ -62,13 +57,13 @@ func changesOf(before, now *record.Node) (changes []change) {
 		add(record.HistoryRole, roleOf(before), now.Role, "")
 	}
 	switch {
-	case before.NeverHealthy, isSilent(before) && isSilent(now):
-	case isSilent(now):
+	case before.NeverHealthy, before.AgentSilent() && now.AgentSilent():
+	case now.AgentSilent():
 		add(record.HistorySilent, "", "", now.StatusReason)
-	case now.Status == before.Status && !isSilent(before):
+	case now.Status == before.Status && !before.AgentSilent():
 	case now.Status == record.StatusHealthy:
 		add(record.HistoryUp, string(before.Status), "", "")
-	case before.Status == record.StatusHealthy || isSilent(before) || now.Status == record.StatusUnavailable: // skip the intermediate statuses of a recovery
+	case before.Status == record.StatusHealthy || before.AgentSilent() || now.Status == record.StatusUnavailable: // skip the intermediate statuses of a recovery
 		add(record.HistoryDown, roleOf(before), string(now.Status), now.StatusCause())
 	}
 	return changes

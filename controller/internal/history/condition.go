@@ -10,7 +10,7 @@ import (
 )
 
 // withOwnKind has the findings that get another kind of entry than HistoryFinding.
-var withOwnKind = []record.FindingCode{record.FindingWritesDown, record.FindingNodeUnreachable, record.FindingNodeUnhealthy}
+var withOwnKind = []record.FindingCode{record.FindingWritesDown, record.FindingNodeUnreachable, record.FindingNodeUnhealthy, record.FindingServerDown}
 
 // RecentFailover returns a cluster's latest failover of the last 24 hours, or nil. The argument known is the previous result, which may
 // come from an earlier leader.

@@ -93,13 +93,13 @@ func (r *Recorder) Observe(before, now *record.Node, late bool) {
 		r.early[at].rival = r.early[at].rival && rolesOf(now)[r.early[at].Shard] == record.RolePrimary
 	}
 	known, awaited := r.awaited[now.Key()]
-	switch silent := isSilent(now) && !now.Disabled; {
+	switch silent := now.AgentSilent() && !now.Disabled; {
 	case awaited && silent:
 		return
 	case awaited:
 		before, late = known, true
 		delete(r.awaited, now.Key())
-	case silent && before.NodeID != "" && !isSilent(before) && r.Clock.Now().Before(r.reconnected):
+	case silent && before.NodeID != "" && !before.AgentSilent() && r.Clock.Now().Before(r.reconnected):
 		r.awaited[now.Key()] = new(*before)
 		return
 	}
@@ -109,7 +109,7 @@ func (r *Recorder) Observe(before, now *record.Node, late bool) {
 // record completes and adds the changes of a node. The caller holds mu.
 func (r *Recorder) record(changes []change, before, now *record.Node, late bool) {
 	for _, c := range changes {
-		c.node, c.at, c.Late = now.Key(), r.Clock.Now(), (late || isSilent(before) && c.kind != record.HistoryUp) && c.kind != record.HistoryJoined
+		c.node, c.at, c.Late = now.Key(), r.Clock.Now(), (late || before.AgentSilent() && c.kind != record.HistoryUp) && c.kind != record.HistoryJoined
 		switch {
 		case len(r.early)+len(r.entries.unsaved) >= maxUnsaved:
 			r.entries.addGap(c.at, c.at)

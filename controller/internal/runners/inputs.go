@@ -129,7 +129,10 @@ func (p *Pool) Work() map[string]*condition.Work {
 		}
 		if all[r.Cluster()] == nil {
 			out, busy := p.shared.Capacity.TakenOut(r.Cluster())
-			all[r.Cluster()] = &condition.Work{Out: out, Busy: busy}
+			all[r.Cluster()] = &condition.Work{Out: out, Busy: busy, Runs: map[string]string{}}
+			for node := range out {
+				all[r.Cluster()].Runs[node], _ = p.shared.Capacity.WorkOn(record.NodeKey{Cluster: r.Cluster(), Node: node})
+			}
 		}
 		r.AddWork(all[r.Cluster()])
 	}

@@ -65,6 +65,8 @@ type Server struct {
 type Finding struct {
 	Code  record.FindingCode `json:"code"`
 	State State              `json:"state"`
+	// ExplainedBy is the code of the finding whose repair would end this one. The text leaves such a finding out.
+	ExplainedBy record.FindingCode `json:"explained_by,omitempty"`
 	record.Explanation
 	Data record.Document `json:"data,omitempty"`
 }
@@ -101,12 +103,14 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 			r.NotChecked = []string{restart.NotChecked}
 		}
 	}
+	codes := map[string]record.FindingCode{}
 	for _, f := range condition.JudgeServer(n, now) {
+		codes[f.ID] = f.Code
 		state := Warning
 		if f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy {
 			state = Critical
 		}
-		r.Findings = append(r.Findings, Finding{f.Code, state, text.ServerFinding(&f, now), f.Data})
+		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], text.ServerFinding(&f, now), f.Data})
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return b.State.ExitCode() - a.State.ExitCode() })
 	switch {
@@ -131,6 +135,9 @@ func (r *Report) Print(out io.Writer) error {
 		return w.Flush()
 	}
 	for i, f := range r.Findings {
+		if f.ExplainedBy != "" {
+			continue
+		}
 		if i > 0 {
 			fmt.Fprintf(w, "\n%s: %s\n", f.State, f.Headline)
 		}

@@ -10,51 +10,71 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// Checkup shows what was checked, the findings about the control plane, and those of each cluster. A width of 0 means that lines may have any length.
-func Checkup(c *record.Checkup, width int) string {
-	var out strings.Builder
-	paragraph := func(first, content string) {
+// Checkup shows the verdict, the findings, and what was checked. Errors of the control plane come before the clusters, because the
+// clusters' findings may be outdated then. A width of 0 means that lines may have any length.
+func Checkup(c *record.Checkup, width int, wide bool) string {
+	paragraph := func(first, content string) string {
 		lines := []string{first + layout.OneLine(content)}
 		if width > 0 {
 			lines = layout.Wrap(lines[0], width, 0)
 		}
-		out.WriteString(strings.Join(lines, "\n") + "\n")
+		return strings.Join(lines, "\n") + "\n"
 	}
-	if rows := checked(c); rows != nil {
-		for _, row := range rows {
-			paragraph(fmt.Sprintf("%-11s", row[0]), row[1])
-		}
-		out.WriteString("\n")
-	}
+	var before, after string
 	problems := 0
 	for _, f := range c.Findings {
 		if len(c.Conditions) > 0 && len(f.Cases) > 0 && f.Cases[0].Cluster != "" { // it is shown with its cluster
 			continue
 		}
 		problems += record.Findings{f}.Problems()
-		paragraph(string(f.Severity)+": ", f.Message+" ("+string(f.Code)+")")
+		shown := paragraph(string(f.Severity)+": ", f.Message+" ("+string(f.Code)+")")
 		for _, one := range f.Cases {
 			if line := joinGiven(": ", joinGiven("/", one.Cluster, one.Name), one.Detail); line != "" {
-				paragraph("  - ", line)
+				shown += paragraph("  - ", line)
 			}
 		}
 		if more := f.Count - len(f.Cases); more > 0 {
-			paragraph("  - ", fmt.Sprintf("and %d more", more))
+			shown += paragraph("  - ", fmt.Sprintf("and %d more", more))
 		}
-		paragraph("  ", f.Advice)
-		out.WriteString("\n")
+		shown += paragraph("  ", f.Advice) + "\n"
+		if f.Severity == record.SeverityError {
+			before += shown
+		} else {
+			after += shown
+		}
 	}
-	out.WriteString(fleetConditions(c, width))
-	for i := range c.Conditions {
-		problems += len(c.Conditions[i].Problems())
+	for _, row := range checked(c) {
+		after += paragraph(fmt.Sprintf("%-11s", row[0]), row[1])
 	}
-	if listed := len(c.Conditions); listed > 0 && c.Fleet != nil && listed+c.Fleet.WithoutFindings < c.Fleet.Clusters && len(c.Conditions[listed-1].Problems()) > 0 {
-		out.WriteString("at least ")
+	return strings.TrimRight(paragraph("", verdict(c, problems))+"\n"+before+fleetConditions(c, width, wide)+after, "\n") + "\n"
+}
+
+// verdict counts the problems, given those of the control plane. It names what is no finding, and still no all-clear.
+func verdict(c *record.Checkup, problems int) string {
+	var unjudged, buts []string
+	for _, one := range slices.Concat(c.Conditions, c.Incomplete) {
+		problems += len(record.Fold(one.Problems()))
+		if nodes := one.Unjudged(); len(nodes) > 0 {
+			unjudged = append(unjudged, text.List(nodes)+" of "+one.Cluster)
+		}
 	}
 	if problems > 0 {
-		return out.String() + text.Plural(problems, "problem") + " found\n"
+		listed := len(c.Conditions)
+		if listed > 0 && c.Fleet != nil && listed+c.Fleet.WithoutFindings < c.Fleet.Clusters && len(c.Conditions[listed-1].Problems()) > 0 {
+			return "at least " + text.Plural(problems, "problem") + " found"
+		}
+		return text.Plural(problems, "problem") + " found"
 	}
-	return out.String() + "no problems found\n"
+	if unjudged != nil {
+		buts = append(buts, "not healthy, and not yet judged: "+text.List(unjudged))
+	}
+	if c.Redundancy.Lost() {
+		buts = append(buts, "the control plane would not survive the loss of one machine")
+	}
+	if buts == nil {
+		return "no problems found"
+	}
+	return "no problems found so far; " + strings.Join(buts, "; ")
 }
 
 // joinGiven joins the parts that are not empty.

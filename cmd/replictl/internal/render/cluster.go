@@ -43,7 +43,7 @@ func (v *ClusterView) SetNodes(nodes []record.Node) {
 
 // Text shows what runs in the cluster, its condition, and then what its document sets. It has no row without a value. A width of 0
 // means that lines may have any length.
-func (v *ClusterView) Text(width int) string {
+func (v *ClusterView) Text(width int, wide bool) string {
 	var out strings.Builder
 	add := func(label, value string) {
 		if value != "" {
@@ -56,7 +56,7 @@ func (v *ClusterView) Text(width int) string {
 	add("Primary", layout.OneLine(v.primaryText()))
 	add("Nodes", layout.OneLine(cmp.Or(v.nodesText(), "none")))
 	if v.Condition != nil && len(v.nodes) > 0 {
-		out.WriteString(Condition(v.Condition, width))
+		out.WriteString(Condition(v.Condition, width, wide))
 	}
 	if v.Cluster == nil {
 		return out.String()

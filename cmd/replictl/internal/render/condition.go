@@ -12,29 +12,61 @@ import (
 	"github.com/replicante-io/playbooks/text"
 )
 
-// finding returns the lines of a cluster's finding: its severity, headline, code and age, and below them the cause and the next step.
-func finding(f *record.ClusterFinding, now time.Time) []string {
-	e := *cmp.Or(f.Explanation, &record.Explanation{Headline: f.Summary})
-	e.Headline += fmt.Sprintf(" (%s, for %s)", f.Code, text.RoughAge(f.Since, now))
-	return Message(string(f.Severity)+": ", &e)
+// findingLines returns each finding with its severity, headline, code and age, and below them the cause and the next step. Only a wide
+// output has the findings that others explain, each below its cause.
+func findingLines(findings []record.ClusterFinding, now time.Time, wide bool) (lines []string) {
+	if !wide {
+		findings = record.Fold(findings)
+	}
+	indents := map[string]string{}
+	for _, f := range findings {
+		e := *cmp.Or(f.Explanation, &record.Explanation{Headline: f.Summary})
+		e.Headline += fmt.Sprintf(" (%s, for %s)", f.Code, text.RoughAge(f.Since, now))
+		indent := indents[f.ExplainedBy]
+		if f.ID != "" {
+			indents[f.ID] = indent + "  "
+		}
+		for _, line := range Message(string(f.Severity)+": ", &e) {
+			lines = append(lines, indent+line)
+		}
+	}
+	return lines
 }
 
-// conditionLines returns all findings of a cluster, and what is unknown about it.
-func conditionLines(c *record.Condition, now time.Time) (lines []string) {
-	for i := range c.Findings {
-		lines = append(lines, finding(&c.Findings[i], now)...)
-	}
+// conditionLines returns the findings of a cluster, and what is unknown about it.
+func conditionLines(c *record.Condition, now time.Time, wide bool) []string {
+	lines := findingLines(c.Findings, now, wide)
 	if len(lines) == 0 {
 		lines = []string{"no findings"}
 	}
-	if len(c.Excused) > 0 {
-		lines = append(lines, "Not healthy for now: "+text.List(c.Excused)+". That is no finding during a run or a hold, or in the first seconds.")
+	return slices.Concat(lines, excuseLines(c), unknownLines(c))
+}
+
+// excuseLines says what is out of service in a cluster, and is no finding.
+func excuseLines(c *record.Condition) (lines []string) {
+	for _, e := range c.Excuses {
+		by := "Taken out of service by " + cmp.Or(optional("run ", e.RunID), "a run")
+		if e.Held {
+			by = "Held" + optional(" by ", e.Holder)
+		}
+		lines = append(lines, layout.OneLine(by+": "+text.List(e.Nodes)+"."))
+	}
+	if nodes := c.Unjudged(); len(nodes) > 0 {
+		lines = append(lines, layout.OneLine("Not healthy, and not yet judged: "+text.List(nodes)+". That becomes a finding if it lasts."))
 	}
 	if c.WritesExcused {
 		lines = append(lines, "Writes are paused for now. That is no finding if a run or a hold has announced it, or in the first seconds.")
 	}
+	return lines
+}
+
+func unknownLines(c *record.Condition) (lines []string) {
 	if c.Unchecked > 0 {
-		lines = append(lines, "Settings are not checked on "+text.Plural(c.Unchecked, "node")+". replictl node get says why.")
+		nodes := text.Plural(c.Unchecked, "node")
+		if c.UncheckedNodes != nil {
+			nodes = text.SomeNodes(record.SomeNodes{Nodes: c.UncheckedNodes, Count: c.Unchecked}, 0)
+		}
+		lines = append(lines, layout.OneLine("Settings are not checked on "+nodes+". replictl node get says why."))
 	}
 	if c.WritesUnknown {
 		lines = append(lines, "It is unknown whether all shards take writes.")
@@ -43,8 +75,8 @@ func conditionLines(c *record.Condition, now time.Time) (lines []string) {
 }
 
 // Condition shows the condition of one cluster. A width of 0 means that lines may have any length.
-func Condition(c *record.Condition, width int) string {
-	return besideLabel("Condition:        ", conditionLines(c, time.Now()), width)
+func Condition(c *record.Condition, width int, wide bool) string {
+	return besideLabel("Condition:        ", conditionLines(c, time.Now(), wide), width)
 }
 
 // besideLabel prints lines in a column to the right of a label.
@@ -64,26 +96,40 @@ func besideLabel(label string, lines []string, width int) string {
 	return out.String()
 }
 
-// fleetConditions shows the clusters of a checkup that have findings, and counts the others.
-func fleetConditions(c *record.Checkup, width int) (out string) {
+// fleetConditions shows the clusters of a checkup that have findings or excuses, and counts the others.
+func fleetConditions(c *record.Checkup, width int, wide bool) (out string) {
 	const maxColumn = 20
+	shown := slices.Clone(c.Conditions)
+	others := *cmp.Or(c.Fleet, &record.FleetState{})
+	single := others.WithoutFindings == 1
+	for _, one := range c.Incomplete {
+		if excuseLines(&one) != nil || single || wide {
+			shown = append(shown, one)
+			others.WithoutFindings--
+			others.Excused -= min(len(excuseLines(&one)), 1)
+			others.Unchecked -= min(one.Unchecked, 1)
+			if one.WritesUnknown {
+				others.WritesUnknown--
+			}
+		}
+	}
 	column := 0
-	for i := range c.Conditions {
-		if length := len(c.Conditions[i].Cluster); length <= maxColumn {
+	for i := range shown {
+		if length := len(shown[i].Cluster); length <= maxColumn {
 			column = max(column, length)
 		}
 	}
-	for i := range c.Conditions {
-		name := layout.OneLine(c.Conditions[i].Cluster)
+	for i := range shown {
+		name := layout.OneLine(shown[i].Cluster)
 		if len(name) > maxColumn {
 			out, name = out+name+"\n", ""
 		}
-		out += besideLabel(fmt.Sprintf("%-*s  ", column, name), conditionLines(&c.Conditions[i], c.TS), width)
+		out += besideLabel(fmt.Sprintf("%-*s  ", column, name), conditionLines(&shown[i], c.TS, wide), width)
 	}
-	if c.Fleet == nil || len(c.Conditions)+c.Fleet.WithoutFindings == 0 { // an older replica sends neither
+	if len(shown)+others.WithoutFindings == 0 { // an older replica sends neither
 		return out
 	}
-	return out + besideLabel("", otherClusters(c.Fleet, len(c.Conditions)), width) + "\n"
+	return out + besideLabel("", otherClusters(&others, len(shown)), width) + "\n"
 }
 
 // otherClusters counts the clusters that a checkup does not list.
@@ -99,16 +145,16 @@ func otherClusters(f *record.FleetState, listed int) (lines []string) {
 		case count == 0:
 			return ""
 		case f.WithoutFindings == 1:
-			return " There, " + gap + "."
+			return " In that cluster, " + gap + "."
 		}
-		return fmt.Sprintf(" On %d of them, %s.", count, gap)
+		return fmt.Sprintf(" In %d of them, %s.", count, gap)
 	}
 	if more := f.Clusters - f.WithoutFindings - listed; more > 0 {
 		lines = append(lines, have(more, "more ")+" findings. To see them all: replictl cluster list")
 	}
 	if f.WithoutFindings > 0 {
 		lines = append(lines, have(f.WithoutFindings, strings.Repeat("other ", min(listed, 1)))+" no findings."+
-			among(f.Excused, "a node or writes are out of service for now")+among(f.Unchecked, "settings are not checked")+among(f.WritesUnknown, "the state of writes is unknown"))
+			among(f.Excused, "something is out of service, or not yet judged")+among(f.Unchecked, "settings are not checked")+among(f.WritesUnknown, "the state of writes is unknown"))
 	}
 	return lines
 }
@@ -116,7 +162,7 @@ func otherClusters(f *record.FleetState, listed int) (lines []string) {
 // Problems returns the headlines of a cluster's worst errors and warnings, for a plan or a start. The condition may be nil.
 func Problems(c *record.Condition) (lines []string) {
 	const maxShown = 5
-	problems := c.Problems()
+	problems := record.Fold(c.Problems())
 	for _, f := range problems[:min(len(problems), maxShown)] {
 		lines = append(lines, "finding: "+layout.OneLine(cmp.Or(f.Explanation, &record.Explanation{Headline: f.Summary}).Headline))
 	}
@@ -131,7 +177,7 @@ func Problems(c *record.Condition) (lines []string) {
 
 // worstProblem returns the summary of the worst error or warning for a table, and counts the other kinds. It returns "" if there is none.
 func worstProblem(findings []record.ClusterFinding) string {
-	kinds := slices.CompactFunc(slices.Clone((&record.Condition{Findings: findings}).Problems()), func(a, b record.ClusterFinding) bool { return a.Code == b.Code })
+	kinds := slices.CompactFunc(record.Fold((&record.Condition{Findings: findings}).Problems()), func(a, b record.ClusterFinding) bool { return a.Code == b.Code })
 	switch len(kinds) {
 	case 0:
 		return ""
@@ -146,11 +192,11 @@ func ConditionCell(c *record.Condition) string {
 	if c == nil {
 		return "-"
 	}
-	if problems := c.Problems(); len(problems) > 0 {
+	if problems := record.Fold(c.Problems()); len(problems) > 0 {
 		var nodes []string
 		count := 0
 		for _, f := range problems {
-			if f.Code == problems[0].Code && f.Code != record.FindingWritesDown && f.Code != record.FindingShardSplit {
+			if f.Code == problems[0].Code && !slices.Contains([]record.FindingCode{record.FindingWritesDown, record.FindingShardSplit, record.FindingNoFailover}, f.Code) {
 				nodes, count = append(nodes, f.Nodes...), count+f.MoreNodes
 			}
 		}
@@ -168,8 +214,18 @@ func ConditionCell(c *record.Condition) string {
 	if c.WritesExcused {
 		parts = append(parts, "writes paused for now")
 	}
-	if len(c.Excused) > 0 {
-		parts = append(parts, fmt.Sprint(len(c.Excused), " not healthy for now"))
+	held, inRun := 0, 0
+	for _, e := range c.Excuses {
+		if e.Held {
+			held += len(e.Nodes)
+		} else {
+			inRun += len(e.Nodes)
+		}
+	}
+	for i, count := range []int{held, inRun, len(c.Unjudged())} {
+		if count > 0 {
+			parts = append(parts, fmt.Sprint(count, []string{" held", " out for a run", " not yet judged"}[i]))
+		}
 	}
 	if c.Unchecked > 0 {
 		parts = append(parts, "settings not checked")

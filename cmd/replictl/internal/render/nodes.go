@@ -48,22 +48,29 @@ var mechanismRows = []string{"Observed:", "Driver:", "Booted:", "Copies:", "Conn
 // Node shows the state of a node with its cause and the next step, and below them the node's facts.
 func Node(n record.Node, wide bool) string {
 	rows := slices.DeleteFunc(nodeRows(n), func(row []string) bool { return !wide && slices.Contains(mechanismRows, row[0]) })
-	return layout.Lines(nodeState(&n)...) + "\n" + layout.Rows(rows)
+	return layout.Lines(nodeState(&n, wide)...) + "\n" + layout.Rows(rows)
 }
 
 // nodeState gives the status of a node, its findings and its hold.
-func nodeState(n *record.Node) []string {
+func nodeState(n *record.Node, wide bool) []string {
 	state := &record.Explanation{Headline: n.NodeID + " of " + n.ClusterID + ": " + string(n.Status) + cmp.Or(optional(", ", n.Role), optional(", was ", n.LastRole))}
-	var details []string
-	for i := range n.Findings {
-		details = append(details, finding(&n.Findings[i], time.Now())...)
+	details := findingLines(n.Findings, time.Now(), wide)
+	shown := n.Findings
+	if !wide {
+		shown = record.Fold(shown)
 	}
-	if why := text.NodeStatus(n); why != nil && !strings.Contains(strings.Join(details, "\n"), layout.OneLine(why.Headline)) {
+	tells := func(codes ...record.FindingCode) bool {
+		return slices.ContainsFunc(shown, func(f record.ClusterFinding) bool { return slices.Contains(codes, f.Code) && f.CauseOn(n.NodeID) != "" })
+	}
+	if why := text.NodeStatus(n); why != nil &&
+		!tells(record.FindingServerDown, record.FindingNodeUnhealthy, record.FindingNodeUnreachable, record.FindingNodeWarns, record.FindingNodeDisabled) {
 		state.Cause, state.Advice = append([]string{why.Headline}, why.Cause...), why.Advice
 	}
 	// A prediction is fresh, whereas a finding follows an edit only after some seconds.
 	for _, harm := range cmp.Or(n.Restart, &record.StartReport{}).Harms {
-		if !strings.Contains(strings.Join(details, "\n"), harm.Cause) {
+		if !slices.ContainsFunc(shown, func(f record.ClusterFinding) bool {
+			return f.Code == record.FindingBadStart && f.CauseID() == harm.CauseID()
+		}) {
 			details = append(details, Message("warning: ", text.Harm(harm))...)
 		}
 	}

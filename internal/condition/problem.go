@@ -1,0 +1,205 @@
+package condition
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// problem is a finding before the nodes with the same cause are put together.
+type problem struct {
+	code  record.FindingCode
+	rank  record.Rank
+	node  *record.Node // nil for a problem of the whole cluster
+	shard string       // set only for a problem of a shard
+	// others are the nodes of an outage. The field node is then the one that reports it, and may be nil.
+	others []string
+	since  time.Time
+	// data says what is wrong, and is equal for the nodes that share a finding. The cause may differ between them.
+	data    record.Document
+	cause   string
+	reasons []record.NodeReason
+	// hints is further data, which the nodes of a finding need not share.
+	hints record.Document
+
+	causes   []*problem // the problems that explain this one; see explain.go
+	explains []record.FindingCode
+	mate     *problem // another problem whose finding this one shares, because they explain one outage together
+}
+
+// because returns a problem of a node, with the reasons for it.
+func because(code record.FindingCode, n *record.Node, reasons ...record.NodeReason) *problem {
+	p := &problem{code: code, node: n, reasons: reasons, data: record.Document{}}
+	if len(reasons) == 0 {
+		return p
+	}
+	why := record.JoinReasons(reasons...)
+	p.data["key"], p.data["cause_id"] = string(why.Key), why.CauseID()
+	var members []any
+	for _, m := range why.Members {
+		if name := cmp.Or(m.Node, m.Name); !slices.Contains(members, any(name)) {
+			members = append(members, name)
+		}
+	}
+	if members != nil {
+		p.data["members"] = members
+	}
+	return p.saying(why.Parts().Cause, why.Parts().AdviceSentence())
+}
+
+// saying sets the cause and the advice. Both may be empty.
+func (p *problem) saying(cause, advice string) *problem {
+	const maxText = 600
+	p.cause = record.CleanCause(cause, maxText)
+	if advice != "" {
+		p.data["advice"] = advice
+	}
+	return p
+}
+
+// with returns a problem that has only data.
+func with(code record.FindingCode, n *record.Node, data record.Document) *problem {
+	return &problem{code: code, node: n, data: data}
+}
+
+func (p *problem) nodeID() string {
+	if p.node == nil {
+		return ""
+	}
+	return p.node.NodeID
+}
+
+func (p *problem) nodes() []string {
+	if p.others != nil || p.node == nil {
+		return p.others
+	}
+	return []string{p.node.NodeID}
+}
+
+func (p *problem) subject() subject { return subject{p.code, p.nodeID()} }
+
+func (p *problem) key() record.ReasonKey {
+	key, _ := p.data["key"].(string)
+	return record.ReasonKey(key)
+}
+
+// maxCauses limits the findings with one code, and the nodes of one finding whose own cause is kept. The nodes with further causes share a
+// last finding without a cause.
+const maxCauses = 10
+
+// identity is equal for the problems that share a finding.
+type identity struct {
+	code        record.FindingCode
+	shard, data string
+	explained   bool
+}
+
+// group is a finding while it is built.
+type group struct {
+	record.ClusterFinding
+	since   map[string]time.Time // by node
+	causes  []any                // of the first nodes
+	nearest *problem             // its problem with the shortest way to an unexplained one
+	effects []*group
+}
+
+// grouped puts the problems with the same cause together, and orders the findings.
+func grouped(problems []*problem) []record.ClusterFinding {
+	slices.SortStableFunc(problems, func(a, b *problem) int { return a.rank.Compare(b.rank) }) // the least harmful lose their causes first
+	var all []*group
+	byIdentity, of, count := map[identity]*group{}, map[*problem]*group{}, map[record.FindingCode]int{}
+	for _, p := range problems {
+		like := cmp.Or(p.mate, p)
+		id, data := identity{like.code, like.shard, fmt.Sprint(like.data), like.causes != nil}, like.data
+		if byIdentity[id] == nil && count[p.code] >= maxCauses {
+			id.shard, id.data, data = "", "", nil
+		}
+		g := byIdentity[id]
+		if g == nil {
+			count[p.code]++
+			g = &group{since: map[string]time.Time{}, nearest: p, ClusterFinding: record.ClusterFinding{
+				Code: p.code, Severity: Severity(p.code), Rank: p.rank, ID: string(p.code), Shard: id.shard, Since: p.since, Data: maps.Clone(data)}}
+			if count[p.code] > 1 {
+				g.ID += fmt.Sprint(".", count[p.code])
+			}
+			byIdentity[id], all = g, append(all, g)
+		}
+		g.add(p)
+		of[p] = g
+	}
+	var roots []*group
+	for _, g := range all {
+		if g.nearest.causes == nil {
+			roots = append(roots, g)
+			continue
+		}
+		cause := of[g.nearest.causes[0]] // it is nearer to a root than g, so the findings form no circle
+		g.ExplainedBy, cause.effects = cause.ID, append(cause.effects, g)
+	}
+	return inOrder(nil, roots)
+}
+
+func (g *group) add(p *problem) {
+	if p.since.Before(g.Since) {
+		g.Since = p.since
+	}
+	for _, node := range p.nodes() {
+		if since, named := g.since[node]; !named || p.since.Before(since) {
+			g.since[node] = p.since
+		}
+	}
+	if p.depth() < g.nearest.depth() {
+		g.nearest = p
+	}
+	g.Explains = union(g.Explains, p.explains...)
+	if g.Data == nil {
+		return
+	}
+	for key, value := range p.hints {
+		g.Data[key] = cmp.Or(g.Data[key], value)
+	}
+	if p.cause != "" && len(g.causes) < maxCauses {
+		g.causes = append(g.causes, map[string]any{"node": p.nodeID(), "cause": p.cause})
+	}
+	switch first, given := g.Data["cause"]; {
+	case p.cause == "" && !given:
+	case !given:
+		g.Data["cause"] = p.cause
+	case first != p.cause, g.Data["causes"] != nil:
+		g.Data["causes"] = g.causes
+	}
+}
+
+// union adds codes to a list that has the worst code first.
+func union(codes []record.FindingCode, more ...record.FindingCode) []record.FindingCode {
+	for _, code := range more {
+		if at, has := slices.BinarySearchFunc(codes, code, func(a, b record.FindingCode) int { return rows[a] - rows[b] }); !has {
+			codes = slices.Insert(codes, at, code)
+		}
+	}
+	return codes
+}
+
+// inOrder appends the findings of groups, each followed by those that it explains.
+func inOrder(findings []record.ClusterFinding, groups []*group) []record.ClusterFinding {
+	slices.SortStableFunc(groups, func(a, b *group) int { return Compare(&a.ClusterFinding, &b.ClusterFinding) })
+	for _, g := range groups {
+		f := g.ClusterFinding
+		f.Nodes = slices.SortedFunc(maps.Keys(g.since), record.CompareIDs)
+		for _, node := range f.Nodes {
+			f.LaterMS = append(f.LaterMS, g.since[node].UnixMilli()-f.Since.UnixMilli())
+		}
+		if !slices.ContainsFunc(f.LaterMS, func(ms int64) bool { return ms > 0 }) {
+			f.LaterMS = nil
+		}
+		if len(f.Data) == 0 {
+			f.Data = nil
+		}
+		findings = inOrder(append(findings, f), g.effects)
+	}
+	return findings
+}

@@ -1,0 +1,120 @@
+package condition
+
+import (
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// This file finds the servers that are down, and the shards that could not fail over.
+
+// peers is what the nodes that report say about the others.
+type peers struct {
+	reporting bool              // true if any node reports on its server
+	seenDown  map[string]bool   // the nodes whose servers do not answer another member
+	primaries map[string]string // by shard
+}
+
+func (j *judge) survey() {
+	j.peers = peers{seenDown: map[string]bool{}, primaries: map[string]string{}}
+	for _, n := range j.Nodes {
+		if n.Status.ServerSilent() {
+			continue
+		}
+		j.peers.reporting = true
+		if n.Role == record.RolePrimary {
+			j.peers.primaries[n.WriteShard()] = n.NodeID
+		}
+		for _, r := range n.Reasons {
+			for _, m := range r.Members {
+				if m.State == record.MemberDown {
+					j.peers.seenDown[m.Node] = true
+				}
+			}
+		}
+	}
+}
+
+// hintKeys are the keys of problem.hints.
+var hintKeys = []string{"primary", "role_unknown"}
+
+// judgeServerDown reports whether the node's server is found to be down. If its agent is silent too, the other members may know.
+func (j *judge) judgeServerDown(n *record.Node) bool {
+	about, count := subject{record.FindingServerDown, n.NodeID}, len(j.found)
+	switch {
+	case j.inWork(n):
+	case n.Status == record.StatusUnavailable:
+		p := because(about.code, n, n.StatusReasons()...)
+		why := record.NodeReason{Key: record.ReasonServerDown, Logged: record.JoinReasons(p.reasons...).Logged} // whatever the driver or the probe calls it
+		p.data["key"], p.data["cause_id"], p.hints = string(why.Key), why.CauseID(), hintsFor(n)
+		if run := j.leftBy(n); run != "" {
+			p.data["run"] = run
+		}
+		j.add(p)
+	case !n.AgentSilent():
+	case j.wasFound(about) && (j.before[about].findings[0].Data["seen_by"] == nil || !j.peers.reporting):
+		if !j.servesAgain(n) {
+			j.keep(n, about.code)
+		}
+	case j.peers.seenDown[n.NodeID] && n.Status == record.StatusUnreachable && (j.wasFound(about) || j.At.Sub(j.TakenOver) >= record.ReconnectTime):
+		p := because(about.code, n, record.NodeReason{Key: record.ReasonServerDown})
+		p.data["seen_by"], p.hints = "members", hintsFor(n)
+		j.add(p)
+	}
+	return len(j.found) > count
+}
+
+// servesAgain reports whether a primary whose agent is silent must be back, because its shard takes writes and has no other primary.
+func (j *judge) servesAgain(n *record.Node) bool {
+	return n.LastRole == record.RolePrimary && j.Shards[n.WriteShard()].State == record.WritesUp && j.peers.primaries[n.WriteShard()] == ""
+}
+
+// leftBy returns the run that had taken the node out of service when its server was first found down, or "".
+func (j *judge) leftBy(n *record.Node) (run string) {
+	if about := (subject{record.FindingServerDown, n.NodeID}); j.wasFound(about) {
+		run, _ = j.before[about].findings[0].Data["run"].(string)
+	}
+	for _, e := range j.excused {
+		if !e.Held && slices.Contains(e.Nodes, n.NodeID) {
+			run = e.RunID
+		}
+	}
+	return run
+}
+
+// hintsFor says whether a server that is down could return as a second primary.
+func hintsFor(n *record.Node) record.Document {
+	hints := record.Document{}
+	switch {
+	case n.Upkeep != nil && n.Upkeep.Elects:
+	case n.Role == record.RolePrimary || n.LastRole == record.RolePrimary:
+		hints["primary"] = n.NodeID
+	case n.Role+n.LastRole == "":
+		hints["role_unknown"] = true
+	}
+	return hints
+}
+
+// judgeFailover adds a finding if a node says that its shard could not fail over.
+func (j *judge) judgeFailover(n *record.Node) {
+	if n.Status.ServerSilent() {
+		if j.peers.primaries[n.WriteShard()] == "" { // a primary that reports knows better
+			j.keep(n, record.FindingNoFailover)
+		}
+		return
+	}
+	var seen []string
+	lasting := n.LastingReasons()
+	for i, r := range slices.Concat(lasting, n.StopReasons()) {
+		if !slices.Contains(preventsFailover, r.Key) || slices.Contains(seen, r.CauseID()) {
+			continue
+		}
+		seen = append(seen, r.CauseID())
+		p, lasts := because(record.FindingNoFailover, n, r), moment
+		if i < len(lasting) {
+			lasts = lastingAfter
+		}
+		p.shard = n.WriteShard()
+		j.addIfLasting(p, lasts, j.anyWork())
+	}
+}

@@ -1,0 +1,56 @@
+package text
+
+import (
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// reasonText has what is said of a reason's key. The headline replaces that of the finding node_unhealthy. The advice applies if the
+// agent gives none. Both may be empty: a key has its own advice, or none.
+type reasonText struct{ headline, advice string }
+
+const checkLogin = "Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."
+
+var reasonTexts = map[record.ReasonKey]reasonText{
+	record.ReasonQueryFailed:        {"", checkLogin},
+	record.ReasonMissingRight:       {"", "Run repliagent check on the node. It prints the rights that the driver needs."},
+	record.ReasonCertificateExpired: {"", renewDatastore},
+	record.ReasonUnknownValue:       {"", "Upgrade the agent. If it is the newest already, report the value."},
+	record.ReasonNoAnswer:           {"{Servers} {Does} not answer", "Check whether the server hangs, or its machine is overloaded."},
+	record.ReasonReplayPaused:       {"replay is paused on {Nodes}", ""},
+	record.ReasonReplicationStopped: {"replication is stopped on {Nodes}", ""},
+	record.ReasonReplicationError:   {"replication has failed on {Nodes}", ""},
+	record.ReasonSentinelDown:       {"the {Sentinel} of {Nodes} {Is} down", "Read the Sentinel's log, and start it."},
+	record.ReasonSentinelQuorum:     {"", "Start the Sentinels that are down, or repair their network."},
+	record.ReasonNoCandidate:        {"", "Repair a replica, or allow one to become the primary."},
+	record.ReasonNoLeader:           {"", "Check whether the node can reach the other members."},
+}
+
+// findingAdvice returns the advice that belongs to the cause of a finding, or "".
+func findingAdvice(code record.FindingCode, v values) string {
+	key := record.ReasonKey(v.text("key"))
+	_, known := reasonTexts[key]
+	switch {
+	case code == record.FindingServerDown || v["status"] == string(record.StatusUnavailable):
+		return serverDownAdvice(v)
+	case !known && v["status"] == string(record.StatusUnknown) && key != record.ReasonProbe && key != record.ReasonUnsupported && key != record.ReasonBadReport:
+		return checkLogin // the advice of the kind "not checked", for an older or a later agent
+	}
+	return reasonTexts[key].advice
+}
+
+func serverDownAdvice(v values) string {
+	caution := v.sentences("Node {primary} was the primary. Make sure that it does not return as a second one.",
+		when(v["role_unknown"] == true && v["primary"] == nil, "If it was the primary, make sure that it does not return as a second one."))
+	var step []string
+	switch {
+	case v["run"] != nil:
+		step = v.sentences("To see why, and how to go on: replictl run get {run}")
+	case v["seen_by"] != nil:
+		step = v.sentences("Check {Its} {Machines} and the network. When {They} {Is} back, make sure that the {Server} and repliagent run.")
+	default:
+		step = v.sentences("Read {Its} {Logs}, and start {Them}.")
+	}
+	return strings.Join(append(caution, step...), " ")
+}
