@@ -104,6 +104,8 @@ func (d *driftTrial) run() {
 	d.writer = StartWriter(d.cluster, 100*time.Millisecond)
 	defer d.writer.Stop()
 	d.awaitWrites()
+	f.noteSetUp()
+	f.setUp = slices.DeleteFunc(f.setUp, func(found record.ClusterFinding) bool { return found.Code == record.FindingBadStart }) // Start may stage the drift
 	if d.Apply != nil {
 		d.Apply(f, d.cluster)
 		d.awaitWrites()
@@ -250,9 +252,9 @@ func (d *driftTrial) checkRefusal() {
 		f.T.Error("want the harm shown by node get and repliagent check; got it for no node")
 	}
 	if d.Harm == record.HarmReplicaLimit { // only a plan compares the files of all nodes
-		f.JudgeViews()
+		f.awaitViews(func(c *record.Condition) bool { return len(f.unexplained(c)) <= 1 }, "all views agree, and show at most one finding")
 	} else {
-		f.JudgeViewsAcrossLeaders(record.FindingBadStart)
+		f.judgeCauseAcrossLeaders(Cause{Code: record.FindingBadStart, Names: d.harmedNodes()})
 	}
 	if d.AlsoOverride != nil {
 		return // those rules may refuse the plan itself, so runIntoHarm checks the kind of harm
@@ -289,6 +291,16 @@ func (d *driftTrial) runIntoHarm() (run record.Run) {
 	})
 	f.T.Logf("the overridden run did harm: %s", last)
 	return f.Run(run.ID)
+}
+
+// harmedNodes returns the nodes whose agents predict a harm.
+func (d *driftTrial) harmedNodes() (names []string) {
+	for _, n := range d.f.Nodes() {
+		if hasPredicted(n) && len(n.Upkeep.NextStart.Harms) > 0 {
+			names = append(names, n.NodeID)
+		}
+	}
+	return names
 }
 
 func (d *driftTrial) showsHarm(s *Server) bool {

@@ -55,6 +55,7 @@ type FaultTrial struct {
 	fault    Fault
 	runID    string
 	follower *Writer
+	frozen   []string // the names of the servers that Freezing has frozen
 }
 
 // Freezing returns an Inject that freezes the servers that pick() returns.
@@ -62,7 +63,7 @@ func Freezing(pick func(*FaultTrial) []*Server) func(*FaultTrial) func() error {
 	return func(tr *FaultTrial) func() error {
 		var thaws []func()
 		for _, s := range pick(tr) {
-			thaws = append(thaws, s.Freeze())
+			thaws, tr.frozen = append(thaws, s.Freeze()), append(tr.frozen, s.Name)
 		}
 		return func() error {
 			for _, thaw := range thaws {
@@ -106,6 +107,7 @@ func (tr *FaultTrial) run() {
 	defer follower.Stop()
 	defer stayer.Stop()
 	tr.Timeout.Until(tr.T, "both clients write", func() bool { return min(follower.Count(), stayer.Count()) >= 5 })
+	tr.noteSetUp()
 	lift, refusal := tr.begin()
 	if tr.fault.Control {
 		tr.runControl(refusal)
@@ -143,16 +145,30 @@ func (tr *FaultTrial) run() {
 func (tr *FaultTrial) judgeViewsOfFault() {
 	tr.hurried = true
 	defer func() { tr.hurried = false }()
-	likeTheRun := func(shown problems) bool {
+	likeTheRun := func(c *record.Condition) bool {
 		if tr.runID == "" {
-			return true
+			return tr.showsAsOne(c)
 		}
 		run := tr.Run(tr.runID)
-		return run.State.Final() || run.Writes.Alarmed() == shown[record.FindingWritesDown]
+		return tr.showsAsOne(c) && (run.State.Final() || run.Writes.Alarmed() == problemsIn(c.Findings)[record.FindingWritesDown])
 	}
-	tr.awaitViews(likeTheRun, "all views agree with the run")
+	tr.awaitViews(likeTheRun, "all views agree with the run, and show the fault as one finding")
 	tr.changeLeader()
-	tr.awaitViews(likeTheRun, "all views agree with the run under the next leader")
+	tr.awaitViews(likeTheRun, "all views agree with the run under the next leader, and show the fault as one finding")
+}
+
+// showsAsOne reports whether the fault is one finding that names its cause. What only a run that has started meets, such as a backup or
+// a denied command, need not be a finding. The judge of the views demands one for an outage, and for a faulty node that is not excused.
+func (tr *FaultTrial) showsAsOne(c *record.Condition) bool {
+	found := tr.unexplained(c)
+	if len(found) != 1 {
+		return len(found) == 0 && tr.runID != ""
+	}
+	faulty := tr.frozen
+	if faulty == nil {
+		faulty = []string{tr.Primary.Name}
+	}
+	return Cause{Names: faulty}.matches(found[0]) || tr.fault.Names != nil && Cause{Names: tr.fault.Names}.matches(found[0])
 }
 
 // AwaitWrites waits until the client that follows the roles has made several more writes.

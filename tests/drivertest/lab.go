@@ -54,6 +54,10 @@ type Topology struct {
 	NoPassword bool
 	// Measured is true if make figures measures what clients notice. The Cluster must then implement the interface Measured.
 	Measured bool
+	// LagCause is the finding that Cluster.Lag must show as; the suite adds the replica's name. It may be nil, which saves half a minute.
+	LagCause *Cause
+	// MoreFindings continues the trial "findings". It stages a fault, calls Fleet.JudgeCauses, and repairs the fault. It may be nil.
+	MoreFindings func(*Fleet, Cluster)
 	// Only lists the trials to run, for a variant of a topology that gets all trials. If it is empty, and in the
 	// full matrix, all trials run.
 	Only []string

@@ -75,7 +75,7 @@ func (l *Lab) JudgeCertificates(s *Server, load func(transport.TLSFiles)) {
 	f.AwaitCertificate(s, first, false)
 	load(l.Issue(ended))
 	f.AwaitCertificate(s, ended, false) // although the driver's connection is still open
-	f.JudgeViews(record.FindingDatastoreCertEnded)
+	f.JudgeCauses(Cause{Code: record.FindingDatastoreCertEnded, Names: []string{s.Name}})
 	l.Issue(second)
 	f.AwaitCertificate(s, ended, true)
 

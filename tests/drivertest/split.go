@@ -32,7 +32,7 @@ func (f *Fleet) judgeSplit(stray *Server, repair func(screen string), texts []st
 	f.awaitScreen([]string{"is split", stray.Name + " no longer reports"}, "node", "list")
 	f.Must(f.Agents[stray.Name].Start(f.T.Context()))
 	f.awaitScreen([]string{"is split", "Send all clients"}, "node", "list")
-	f.JudgeViewsAcrossLeaders(record.FindingShardSplit)
+	f.judgeCauseAcrossLeaders(Cause{Code: record.FindingShardSplit, Names: []string{stray.Name}})
 	f.Do("run", "start", Quick, "--yes")
 	var run record.Run
 	f.Read(&run, "run", "get", "last")

@@ -48,6 +48,7 @@ func Run(t *testing.T, topology Topology) {
 	if !topology.NoPassword {
 		trials = append(trials, named{"wrong password", (*trial).wrongPassword})
 	}
+	trials = append(trials, named{"findings", (*trial).findings})
 	if len(topology.Only) > 0 && !testenv.FullMatrix() {
 		trials = slices.DeleteFunc(trials, func(one named) bool { return !slices.Contains(topology.Only, one.name) })
 		if len(trials) != len(topology.Only) {
@@ -356,20 +357,22 @@ func (tr *trial) awaitWaiting(s *Server) {
 // hangAndLag gives the restarted replica one fault after the other, and then lets the run finish.
 func (tr *trial) hangAndLag() {
 	tr.afterFirst(func(first *Server) {
+		tr.noteSetUp()
 		thaw := first.Freeze()
-		tr.blockedBy(first, func() {
+		tr.blockedBy(first, &Cause{}, func() {
 			defer thaw()
 			tr.freeze()
 		})
 		tr.awaitFrozen()
 		tr.awaitWrites()
-		tr.blockedBy(first, tr.cluster.Lag(first))
+		tr.blockedBy(first, tr.topology.LagCause, tr.cluster.Lag(first))
 	})
 	tr.finish(never)
 }
 
-// blockedBy ends the freeze, and checks that the run restarts no further node while a replica has a fault. It then calls lift().
-func (tr *trial) blockedBy(replica *Server, lift func()) {
+// blockedBy ends the freeze, and checks that the run restarts no further node while a replica has a fault. If a cause is given,
+// the fault must show as that finding. It then calls lift().
+func (tr *trial) blockedBy(replica *Server, cause *Cause, lift func()) {
 	defer lift()
 	// A locked Galera node is unhealthy at once, but its lag really is 0 until the next write.
 	tr.AwaitNode(replica, "is not HEALTHY, and reports no lag of 0", func(n record.Node) bool {
@@ -381,6 +384,11 @@ func (tr *trial) blockedBy(replica *Server, lift func()) {
 	time.Sleep(3 * time.Second) // give the run time to restart a node by mistake
 	if restarts := tr.restarts(); len(restarts) != tr.begun {
 		tr.T.Errorf("want no further restart while %s is unhealthy; got %v", replica.Name, restarts)
+	}
+	if cause != nil {
+		named := *cause
+		named.Names, tr.hurried = append([]string{replica.Name}, cause.Names...), true
+		tr.awaitCauses([]Cause{named})
 	}
 }
 

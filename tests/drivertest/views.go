@@ -30,27 +30,19 @@ func problemsIn(findings []record.ClusterFinding) problems {
 	return found
 }
 
-// problemsPrinted collects the first group of each match.
-func problemsPrinted(pattern, printed string) problems {
-	found := problems{}
+// codesPrinted returns the first group of each match.
+func codesPrinted(pattern, printed string) (codes []record.FindingCode) {
 	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(printed, -1) {
-		found[record.FindingCode(match[1])] = true
+		codes = append(codes, record.FindingCode(match[1]))
 	}
-	return found
-}
-
-// JudgeViews waits until all views show the same problems, with the given ones among them.
-func (f *Fleet) JudgeViews(wanted ...record.FindingCode) {
-	f.T.Helper()
-	f.awaitViews(func(shown problems) bool {
-		return !slices.ContainsFunc(wanted, func(code record.FindingCode) bool { return !shown[code] })
-	}, fmt.Sprint("all views agree, and show ", wanted))
+	return codes
 }
 
 // JudgeRepair waits until no view shows a problem. A test may leave members without an agent on purpose.
 func (f *Fleet) JudgeRepair() {
 	f.T.Helper()
-	f.awaitViews(func(shown problems) bool {
+	f.awaitViews(func(c *record.Condition) bool {
+		shown := problemsIn(c.Findings)
 		return len(shown) == 0 || len(shown) == 1 && shown[record.FindingMemberWithoutAgent]
 	}, "all views are silent")
 }
@@ -66,27 +58,6 @@ func (f *Fleet) judgeControl() {
 	}
 }
 
-// JudgeViewsAcrossLeaders is JudgeViews before and after a restart of the control plane. The problem must keep its beginning.
-func (f *Fleet) JudgeViewsAcrossLeaders(wanted record.FindingCode) {
-	f.T.Helper()
-	since := func() (first time.Time) {
-		f.JudgeViews(wanted)
-		condition, err := f.Client.Condition(f.T.Context(), ClusterID)
-		f.Must(err)
-		for _, found := range condition.Findings {
-			if found.Code == wanted && (first.IsZero() || found.Since.Before(first)) {
-				first = found.Since
-			}
-		}
-		return first
-	}
-	before := since()
-	f.changeLeader()
-	if after := since(); !after.Equal(before) {
-		f.T.Errorf("want %s since %s under the next leader too; got %s", wanted, before, after)
-	}
-}
-
 func (f *Fleet) changeLeader() {
 	leader := f.AwaitLeader()
 	f.Must(leader.Terminate(time.Minute))
@@ -95,27 +66,48 @@ func (f *Fleet) changeLeader() {
 }
 
 // awaitViews asks again until the views agree, because the cluster can change between two questions.
-func (f *Fleet) awaitViews(accept func(problems) bool, what string) {
+func (f *Fleet) awaitViews(accept func(*record.Condition) bool, what string) {
 	f.T.Helper()
 	f.Timeout.For(f.T, what, func() error {
 		condition, err := f.Client.Condition(f.T.Context(), ClusterID)
-		shown := problemsIn(condition.Findings)
-		if err != nil || !accept(shown) {
-			return errors.Join(err, fmt.Errorf("the findings are %+v", condition.Findings))
+		if err != nil || !accept(&condition) {
+			return errors.Join(err, errors.New(describe(&condition)))
 		}
-		return errors.Join(f.compareScreens(&condition, shown), f.compareHistory(shown))
+		shown := problemsIn(condition.Findings)
+		if err := errors.Join(f.compareFindingLines(&condition), f.compareScreens(&condition, shown), f.compareHistory(shown)); err != nil {
+			return err
+		}
+		if len(shown) > 0 {
+			f.T.Logf("$ replictl doctor -c %s -o wide\n%s", ClusterID, f.Try("", nil, "doctor", "-c", ClusterID, "-o", "wide").Stdout)
+		}
+		return nil
 	})
 }
 
-func (f *Fleet) compareScreens(condition *record.Condition, want problems) (err error) {
+// compareFindingLines demands that a wide output has all errors and warnings, and a plain one exactly those that no other explains.
+// Folding changes no exit code.
+func (f *Fleet) compareFindingLines(condition *record.Condition) (err error) {
 	const findingLine = `(?:error|warning): .*\((\w+)(?:, for [^)]*)?\)\n`
-	doctor, ofCluster := f.Try("", nil, "doctor"), f.Try("", nil, "doctor", "-c", ClusterID)
-	views := map[string]problems{
-		"doctor":      problemsPrinted(findingLine, doctor.Stdout),
-		"doctor -c":   problemsPrinted(findingLine, ofCluster.Stdout),
-		"cluster get": problemsPrinted(findingLine, f.Try("", nil, "cluster", "get", ClusterID).Stdout),
-		"the metrics": problemsPrinted(`replicante_cluster_findings{.*code="(\w+)",severity="(?:error|warning)"`, string(f.ask(http.MethodGet, "/metrics"))),
-		"the nodes":   {},
+	all := condition.Problems()
+	for _, command := range []string{"doctor", "doctor -c " + ClusterID, "cluster get " + ClusterID} {
+		for view, want := range map[string][]record.ClusterFinding{command: record.Fold(all), command + " -o wide": all} {
+			printed := f.Try("", nil, strings.Fields(view)...)
+			if !slices.EqualFunc(want, codesPrinted(findingLine, printed.Stdout), func(w record.ClusterFinding, got record.FindingCode) bool { return w.Code == got }) {
+				err = errors.Join(err, fmt.Errorf("want other findings in %s; got\n%s%s", view, printed.Stdout, describe(condition)))
+			}
+			if exit := min(len(all), 1); strings.HasPrefix(view, "doctor") && printed.Exit != exit {
+				err = errors.Join(err, fmt.Errorf("want %s to exit with %d; got %d:\n%s", view, exit, printed.Exit, printed.Stdout))
+			}
+		}
+	}
+	return err
+}
+
+// compareScreens demands all codes in JSON and in the metrics, and the worst finding in the lists.
+func (f *Fleet) compareScreens(condition *record.Condition, want problems) (err error) {
+	views := map[string]problems{"the metrics": {}, "the nodes": {}}
+	for _, code := range codesPrinted(`replicante_cluster_findings{.*code="(\w+)",severity="(?:error|warning)"`, string(f.ask(http.MethodGet, "/metrics"))) {
+		views["the metrics"][code] = true
 	}
 	for _, n := range f.Nodes() {
 		maps.Copy(views["the nodes"], problemsIn(n.Findings))
@@ -135,9 +127,6 @@ func (f *Fleet) compareScreens(condition *record.Condition, want problems) (err 
 		if !maps.Equal(got, want) {
 			err = errors.Join(err, fmt.Errorf("want %v in %s; got %v", want, name, got))
 		}
-	}
-	if exit := min(len(want), 1); doctor.Exit != exit || ofCluster.Exit != exit {
-		err = errors.Join(err, fmt.Errorf("want doctor to exit with %d; got %d and %d:\n%s", exit, doctor.Exit, ofCluster.Exit, doctor.Stdout))
 	}
 	for list, quiet := range map[string]string{"cluster": `no findings|\d notes?`, "node": `FINDINGS\n(.* -\n)+$`} {
 		worst := quiet

@@ -36,7 +36,7 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 		only         []string
 	}{
 		{"priorities and a delayed member", 2, []bson.M{{"priority": 2}, nil, nil, delayed}, "highest priority",
-			drivertest.Basics("switchover", "agent killed 1", "agent killed 2")},
+			drivertest.Basics("switchover", "agent killed 1", "agent killed 2", "findings")},
 		{"arbiter", 1, []bson.M{nil, nil, arbiter}, "", nil},
 	} {
 		t.Run(set.name, func(t *testing.T) {

@@ -11,8 +11,9 @@ import (
 func TestPostgreSQLIsRestartedWithoutALoss(t *testing.T) {
 	t.Parallel()
 	programs := debian(t)
+	paused := &drivertest.Cause{Names: []string{"paused", "pg_wal_replay_resume()"}}
 	for _, topology := range []drivertest.Topology{
-		{Name: "cascade", Only: drivertest.Basics("idle", "replica hangs and lags"), Start: func(in *drivertest.Lab) drivertest.Cluster {
+		{Name: "cascade", Only: drivertest.Basics("idle", "replica hangs and lags", "findings"), LagCause: paused, Start: func(in *drivertest.Lab) drivertest.Cluster {
 			l := newLab(in, programs, "")
 			l.standby(l.standby(l.members[0].address, true, "").address, true, "")
 			return l.withAgents(", primary: in_place")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 )
@@ -18,7 +19,7 @@ func runSuite(t *testing.T, name, program string, only []string, topologies ...s
 		{Name: "replication", Start: func(l *drivertest.Lab) drivertest.Cluster {
 			return replicated(l, program, ", primary: in_place", durable, durable, durable)
 		}},
-		{Name: "Sentinel", Elections: 1, FailsOver: true, HandOverPoints: 2, NoChoice: "Sentinel chooses", Start: func(l *drivertest.Lab) drivertest.Cluster {
+		{Name: "Sentinel", Elections: 1, FailsOver: true, HandOverPoints: 2, NoChoice: "Sentinel chooses", MoreFindings: killSentinels, Start: func(l *drivertest.Lab) drivertest.Cluster {
 			return replicated(l, program, "", `save ""`, `save ""`, `save ""`).watch()
 		}},
 		{Name: "Cluster", Elections: 3, FailsOver: true, HandOverPoints: 2, Start: func(l *drivertest.Lab) drivertest.Cluster {
@@ -33,6 +34,17 @@ func runSuite(t *testing.T, name, program string, only []string, topologies ...s
 			topology.Name, topology.Only, topology.Measured = name+" "+topology.Name, only, name == "Redis"
 			drivertest.Run(t, topology)
 		})
+	}
+}
+
+func killSentinels(f *drivertest.Fleet, c drivertest.Cluster) {
+	sentinels := c.(*lab).sentinelServers
+	for _, s := range sentinels {
+		s.Kill()
+	}
+	f.JudgeCauses(drivertest.Cause{Names: []string{"Sentinel", "could not fail over"}, Folds: record.FindingNoFailover})
+	for _, s := range sentinels {
+		f.Must(s.Start())
 	}
 }
 
