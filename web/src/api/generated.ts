@@ -740,9 +740,11 @@ export interface Case {
 export interface Caveat {
   actions?: string[]
   code: string
+  key?: string
   message: string
   offline?: boolean
   reason?: Reason
+  subject?: string
 }
 
 export interface Reason {
@@ -801,6 +803,7 @@ export interface Checkup {
   etcd?: EtcdState
   findings: Finding[]
   fleet?: FleetState
+  incomplete?: Condition[]
   redundancy?: Redundancy
   replica?: string
   replicas?: ReplicaState[]
@@ -811,11 +814,20 @@ export interface Checkup {
 export interface Condition {
   cluster: string
   excused?: string[]
+  excuses?: Excuse[]
   failover?: Failover
   findings?: ClusterFinding[]
   unchecked?: number
+  unchecked_nodes?: string[]
   writes_excused?: boolean
   writes_unknown?: boolean
+}
+
+export interface Excuse {
+  held?: boolean
+  holder?: string
+  nodes: string[]
+  run_id?: string
 }
 
 export interface Failover {
@@ -829,9 +841,13 @@ export interface ClusterFinding {
   data?: {
     [k: string]: unknown
   }
+  explained_by?: string
+  explains?: string[]
   explanation?: Explanation
+  id?: string
   more_nodes?: number
   nodes?: string[]
+  rank?: string
   severity: string
   shard?: string
   since: string
@@ -957,6 +973,7 @@ export interface Cluster {
   present: number
   /** The revision of the cluster's document. Absent if there is no document. */
   revision?: number
+  servers?: Servers
   unhealthy?: number
 }
 
@@ -974,6 +991,12 @@ export interface HeldNodes {
   holds: Hold[]
   /** The number of overdue holds. */
   overdue?: number
+}
+
+export interface Servers {
+  datastores?: string[]
+  more_primaries?: number
+  primaries?: string[]
 }
 
 export interface ClusterDocument {
@@ -1188,6 +1211,7 @@ export interface Upkeep {
   certificates?: Certificate[]
   cluster_fault?: boolean
   driver?: string
+  elects?: boolean
   explained?: boolean
   goes_late?: boolean
   hand_over_blocked?: string
@@ -1730,6 +1754,7 @@ export interface Node {
   observed_ts?: string
   present: boolean
   probe_timeout?: string
+  reasons?: NodeReason[]
   refused?: RefusedAgent[]
   renamed_to?: string
   replica?: string
@@ -1752,6 +1777,28 @@ export interface Shard {
   lag?: Lag
   min_healthy_copies?: number
   role?: string
+}
+
+export interface NodeReason {
+  actions?: string[]
+  advice?: string
+  cause: string
+  key: string
+  kind: string
+  lacks?: number
+  lasting?: boolean
+  logged?: string
+  members?: NamedMember[]
+  obstacle?: string
+  since?: string
+  subject?: string
+  work?: string
+}
+
+export interface NamedMember {
+  name: string
+  node?: string
+  state?: string
 }
 
 export interface RefusedAgent {
@@ -2184,6 +2231,7 @@ export interface PictureNode {
   older?: boolean
   present: boolean
   probe_timeout?: string
+  reasons?: NodeReason[]
   refused?: RefusedAgent[]
   renamed_to?: string
   replica?: string

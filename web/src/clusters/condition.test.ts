@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import {test} from 'node:test'
-import {findingsOf, remarksOf, verdictOf, worstNodes} from './condition'
+import {besideStatus, findingsOf, harmOf, remarksOf, verdictOf, worstNodes} from './condition'
 
 const finding = (severity, code, more = {}) => ({severity, code, summary: code, ...more})
 
@@ -25,4 +25,16 @@ test('a node never gets the cause of another node', () => {
   assert.deepEqual(findingsOf({node_id: 'x', findings: [brief, brief]}, {findings}), findings)
   assert.deepEqual(findingsOf({node_id: 'z', findings: [brief]}, {findings}), [brief])
   assert.deepEqual(worstNodes({findings}), [['x', 'y'], 7])
+})
+
+test('a finding is folded only under a cause that is shown with it', () => {
+  const down = finding('error', 'server_down', {id: 'down', rank: 'writes'})
+  const outage = finding('error', 'writes_down', {id: 'outage', explained_by: 'down'})
+  assert.deepEqual(verdictOf({nodes: 3, condition: {findings: [down, outage]}}), ['ERROR', 'server_down'])
+  assert.deepEqual(besideStatus({status: 'UNAVAILABLE', findings: [down, outage]}), [outage])
+  assert.deepEqual(besideStatus({status: 'UNREACHABLE', findings: [down, outage]}), [down])
+})
+
+test('a warning about a lost copy is worse than an error about an agent', () => {
+  assert.ok(harmOf(finding('warning', 'a', {rank: 'redundancy'})) < harmOf(finding('error', 'b', {rank: 'visibility'})))
 })

@@ -3,8 +3,19 @@ import {count} from '../data/runs'
 
 // Puts the condition of a cluster into words. Only the server judges a cluster, and it sends the worst finding first.
 
-/** problemsOf returns the errors and warnings of a condition or a node. */
-export const problemsOf = (of: Pick<Condition, 'findings'> | undefined): ClusterFinding[] => of?.findings?.filter(({severity}) => severity !== 'note') ?? []
+/** fold returns the findings that no other finding of the list explains. */
+export const fold = (all: ClusterFinding[]): ClusterFinding[] => all.filter(({explained_by}) => !explained_by || !all.some(({id}) => id === explained_by))
+
+/** problemsOf returns the errors and warnings of a condition or a node, without those that others explain. */
+export const problemsOf = (of: Pick<Condition, 'findings'> | undefined): ClusterFinding[] => fold(of?.findings?.filter(({severity}) => severity !== 'note') ?? [])
+
+const ranks = ['writes', 'redundancy', 'restart', 'visibility']
+
+/** harmOf returns 0 for the most harmful findings. An older leader gives no rank, so its errors come before its warnings. */
+export const harmOf = ({rank, severity}: ClusterFinding): number => (rank ? ranks.indexOf(rank) : severity === 'error' ? 1 : 2)
+
+/** harmless sorts after the harm of every finding. */
+export const harmless = ranks.length
 
 /** lookOf returns the state whose icon and colour a finding has. */
 export const lookOf = ({severity}: ClusterFinding): string => severity.toUpperCase()
@@ -14,7 +25,8 @@ export const isOutage = ({code}: ClusterFinding): boolean => code === 'writes_do
 const statusCodes = ['node_unhealthy', 'node_unreachable', 'node_disabled', 'hold_overdue']
 
 /** besideStatus returns the problems of a node, without those that would repeat the status next to them. */
-export const besideStatus = (node: Node): ClusterFinding[] => problemsOf(node).filter(({code}) => !statusCodes.includes(code))
+export const besideStatus = (node: Node): ClusterFinding[] =>
+  problemsOf({findings: node.findings?.filter(({code}) => !statusCodes.includes(code) && (code !== 'server_down' || node.status !== 'UNAVAILABLE'))})
 
 /** summaryOf returns the summary of the worst problem, and counts the other kinds. The list must not be empty. */
 export function summaryOf(problems: ClusterFinding[]): string {
@@ -51,7 +63,7 @@ export function remarksOf(condition: Condition | undefined): string {
 export function findingsOf(node: Node, condition: Condition | undefined): ClusterFinding[] {
   const named = condition?.findings?.filter(({nodes}) => !nodes || nodes.includes(node.node_id)) ?? []
   const explained = node.findings?.flatMap((brief) => {
-    const same = named.filter(({code}) => code === brief.code)
+    const same = named.filter(({code, id}) => code === brief.code && id === brief.id)
     return same.length ? same : brief
   })
   return [...new Set(explained)]

@@ -15,7 +15,7 @@ export function Worst({of}: {of: ClusterFinding[]}): JSX.Element | null {
 
 const shownProblems = 4
 
-/** Findings explains the worst problems. Further problems and the notes are folded. */
+/** Findings explains the worst problems. Further problems, the findings that they explain, and the notes are folded. */
 export function Findings({of}: {of: ClusterFinding[]}): JSX.Element | null {
   if (of.length === 0) return null
   const problems = problemsOf({findings: of})
@@ -32,7 +32,8 @@ export function Findings({of}: {of: ClusterFinding[]}): JSX.Element | null {
     <div class="cluster-findings">
       {problems.slice(0, shownProblems).map(explained)}
       {folded(problems.slice(shownProblems), 'more problem')}
-      {folded(of.slice(problems.length), 'note')}
+      {folded(of.filter((one) => one.severity !== 'note' && !problems.includes(one)), 'consequence')}
+      {folded(of.filter(({severity}) => severity === 'note'), 'note')}
     </div>
   )
 }

@@ -1,6 +1,6 @@
 import type {Node} from '../api/types'
 import {nodeStates} from '../data/runs'
-import {problemsOf} from './condition'
+import {harmless, harmOf, problemsOf} from './condition'
 import {statusOf} from './statuses'
 
 const natural = new Intl.Collator('en', {numeric: true})
@@ -16,12 +16,12 @@ export function byName(nodes: Node[]): Node[] {
   return last.places.map((place) => nodes[place]!)
 }
 
-/** worstFirst puts the nodes with an error first, and those with a warning next. Otherwise it keeps their order. */
+/** worstFirst orders nodes by the harm of their worst problem. Otherwise it keeps their order. */
 export function worstFirst(nodes: Node[]): Node[] {
-  const ranks: Node[][] = [[], [], []]
+  const ranks: Node[][] = Array.from({length: harmless + 1}, () => [])
   for (const node of nodes) {
     const [worst] = problemsOf(node)
-    ranks[!worst ? 2 : worst.severity === 'error' ? 0 : 1]!.push(node)
+    ranks[worst ? harmOf(worst) : harmless]!.push(node)
   }
   return ranks.flat()
 }

@@ -1,4 +1,4 @@
-import type {Hold, Node, Shard} from '../api/types'
+import type {Hold, Node, NodeReason, Shard} from '../api/types'
 
 /** holdState returns the state to display for a hold that has its node. */
 export const holdState = (hold: Hold): string => (hold.overdue ? 'OVERDUE' : hold.state === 'RELEASED' ? 'RELEASED' : 'HELD')
@@ -22,8 +22,10 @@ export function greatestLag(node: Node): string {
   return most ? lagOf(most) : ''
 }
 
-/** objectionOf returns why a node is unsafe to stop, unless that reason only repeats the node's other work. */
-export const objectionOf = (node: Node): string | undefined => (node.unsafe_to_stop === node.upkeep?.other_work?.[0]?.what ? undefined : node.unsafe_to_stop)
+const isObjection = ({obstacle, actions, lasting}: NodeReason): boolean => obstacle === 'unsafe' && !actions && !lasting
+
+/** objectionOf returns why a node is unsafe to stop, apart from its other work. A node that an older leader has stored has no reasons. */
+export const objectionOf = (node: Node): string | undefined => (!node.reasons || node.reasons.some(isObjection) ? node.unsafe_to_stop : undefined)
 
 /** whyOf completes statusOf: it says who holds a node and why, or why the node is not healthy. */
 export function whyOf({hold, status_reason}: Node): string | undefined {

@@ -1,5 +1,5 @@
 import type {Cluster, ClusterFinding, ClusterFreeze, Run} from '../api/types'
-import {problemsOf, verdictOf} from '../clusters/condition'
+import {harmless, harmOf, problemsOf, verdictOf} from '../clusters/condition'
 import {hasAlarm} from '../run/figures'
 
 // Selects and sorts the runs and clusters of the Now screen.
@@ -60,7 +60,7 @@ export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
     if (!run.campaign) runs.get(run.cluster)?.push(run) ?? runs.set(run.cluster, [run])
   }
   const rank = (tile: Tile): number =>
-    [tile.worst?.severity === 'error', tile.worst, tile.runs.some(needsPerson), failoverOf(tile), kinds.busy(tile), tile.cluster.condition?.excused, kinds.frozen(tile), true].findIndex(Boolean)
+    tile.worst ? harmOf(tile.worst) : harmless + [tile.runs.some(needsPerson), failoverOf(tile), kinds.busy(tile), tile.cluster.condition?.excused, kinds.frozen(tile), true].findIndex(Boolean)
   return clusters
     .map((cluster) => ({cluster, worst: problemsOf(cluster.condition)[0], freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
     .sort((a, b) => rank(a) - rank(b))
