@@ -87,7 +87,7 @@ func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
 	}
 	d := v.headline(when(f.Code == record.FindingNodeUnhealthy, reasonTexts[record.ReasonKey(v.text("key"))].headline), about.headline, "{Code}").
 		causeLines(causeOfFinding(f, v)...).
-		cause("Run {run} has left {Them} down.", when(v["seen_by"] != nil, "{Its} {Agents} {Does} not report, and the other members get no answer from {Them}."),
+		cause("Run {run} has left {Them} down.", "The other members get no answer from {Unseen}, and no agent reports from there.",
 			when(v["last_report"] == true, "That is the last report. The node is checked again when its agent and its server answer."))
 	node, advice := "NODE", about.advice
 	if len(f.Nodes) == 1 {
@@ -137,12 +137,14 @@ func findingValues(f *record.ClusterFinding, now time.Time) values {
 	v["Code"], v["Now"], v["Shard"], v["Writes"] = string(f.Code), Time(now), shardText(v), "writes"+inShard(f.Shard)
 	count := len(f.Nodes) + f.MoreNodes
 	for key, forms := range map[string][2]string{"Is": {"is", "are"}, "Has": {"has", "have"}, "Does": {"does", "do"}, "Its": {"its", "their"},
-		"They": {"it", "they"}, "Them": {"it", "them"}, "Nodes": {"node ", "nodes "}, "Server": {"server", "servers"}, "Sentinel": {"Sentinel", "Sentinels"},
-		"Agents": {"agent", "agents"}, "Machines": {"machine", "machines"}, "Logs": {"log", "logs"}} {
+		"Them": {"it", "them"}, "Nodes": {"node ", "nodes "}, "Server": {"server", "servers"}, "Sentinel": {"Sentinel", "Sentinels"},
+		"Logs": {"log", "logs"}} {
 		v[key] = forms[min(max(count-1, 0), 1)]
 	}
 	v["Nodes"] = v.text("Nodes") + listOf(f.Nodes, count)
 	v["Servers"] = "the " + v.text("Server") + " of " + v.text("Nodes")
+	v["Unseen"], v["AllUnseen"] = List(v.strings("seen_by_members")), len(v.strings("seen_by_members")) == count
+	v["Down"] = "down" + when(count > 0 && v["AllUnseen"] == true, " or cut off")
 	v["Start"] = cmp.Or(when(v["harm"] == string(record.HarmFileError), "start again"), "come back well from a restart")
 	v["Settings"] = cmp.Or(when(v.number("changes") > 0, Plural(v.number("changes"), "setting")), "settings")
 	v["Status"], v["Machine"] = v.text("status")+optional(": ", v.text("cause")), v.or("machine", "another machine")

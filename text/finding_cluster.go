@@ -22,7 +22,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"Send all clients to one side. To see the repair: replictl doctor -c CLUSTER"},
 	record.FindingWritesDown: {"writes are down", "{Writes} are down", "{cause}",
 		"a shard takes no writes", "%d shards take no writes", seeDoctor},
-	record.FindingServerDown: {"server is down", "{Servers} {Is} down", "{cause}",
+	record.FindingServerDown: {"server is down", "{Servers} {Is} {Down}", "{cause}",
 		"a server is down", "%d servers are down", seeDoctor},
 	record.FindingNoFailover: {"no failover", "{Shard} could not fail over", "{cause}",
 		"a shard could not fail over", "%d shards could not fail over", seeDoctor},

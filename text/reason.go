@@ -6,11 +6,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// reasonText has what is said of a reason's key. The headline replaces that of the finding node_unhealthy. The advice applies if the
+// reasonText has the templates for what is said of a reason's key. The headline replaces that of the finding node_unhealthy. The advice applies if the
 // agent gives none. Both may be empty: a key has its own advice, or none.
 type reasonText struct{ headline, advice string }
 
-const checkLogin = "Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."
+const (
+	checkLogin   = "Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."
+	readAndStart = "Read {Its} {Logs}, and start {Them}."
+)
 
 var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonQueryFailed:        {"", checkLogin},
@@ -21,7 +24,7 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonReplayPaused:       {"replay is paused on {Nodes}", ""},
 	record.ReasonReplicationStopped: {"replication is stopped on {Nodes}", ""},
 	record.ReasonReplicationError:   {"replication has failed on {Nodes}", ""},
-	record.ReasonSentinelDown:       {"the {Sentinel} of {Nodes} {Is} down", "Read the Sentinel's log, and start it."},
+	record.ReasonSentinelDown:       {"the {Sentinel} of {Nodes} {Is} down", readAndStart},
 	record.ReasonSentinelQuorum:     {"", "Start the Sentinels that are down, or repair their network."},
 	record.ReasonNoCandidate:        {"", "Repair a replica, or allow one to become the primary."},
 	record.ReasonNoLeader:           {"", "Check whether the node can reach the other members."},
@@ -37,20 +40,20 @@ func findingAdvice(code record.FindingCode, v values) string {
 	case !known && v["status"] == string(record.StatusUnknown) && key != record.ReasonProbe && key != record.ReasonUnsupported && key != record.ReasonBadReport:
 		return checkLogin // the advice of the kind "not checked", for an older or a later agent
 	}
-	return reasonTexts[key].advice
+	advice, _ := v.fill(reasonTexts[key].advice)
+	return advice
 }
 
 func serverDownAdvice(v values) string {
-	caution := v.sentences("Node {primary} was the primary. Make sure that it does not return as a second one.",
-		when(v["role_unknown"] == true && v["primary"] == nil, "If it was the primary, make sure that it does not return as a second one."))
-	var step []string
+	v = v.with("Primaries", List(v.strings("primaries"))).with("Roleless", List(v.strings("unknown_roles")))
+	steps := v.sentences("Make sure that the former primary {Primaries} does not return as a second one.",
+		"If {Roleless} was the primary, make sure that it does not return as a second one.",
+		"Check that {Unseen} can be reached, and that both the server and repliagent run there.")
 	switch {
 	case v["run"] != nil:
-		step = v.sentences("To see why, and how to go on: replictl run get {run}")
-	case v["seen_by"] != nil:
-		step = v.sentences("Check {Its} {Machines} and the network. When {They} {Is} back, make sure that the {Server} and repliagent run.")
-	default:
-		step = v.sentences("Read {Its} {Logs}, and start {Them}.")
+		steps = append(steps, v.sentences("To see why, and how to go on: replictl run get {run}")...)
+	case v["AllUnseen"] != true:
+		steps = append(steps, v.sentences(readAndStart)...)
 	}
-	return strings.Join(append(caution, step...), " ")
+	return strings.Join(steps, " ")
 }

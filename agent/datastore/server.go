@@ -3,6 +3,7 @@ package datastore
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -299,6 +300,9 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 		return s.unavailable(), nil
 	}
 	why := reason.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
+	if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
+		return f, reason.New(record.ReasonCertificateExpired, "%w", why)
+	}
 	if why.Value().Key == "" { // client libraries repeat the address, which would make one wrong password a different cause on each node
 		host, port, _ := net.SplitHostPort(s.config.Address)
 		why = why.On(strings.NewReplacer(s.config.Address, "", host, "", port, "").Replace(err.Error()))

@@ -196,15 +196,15 @@ func (j *judge) keep(n *record.Node, codes ...record.FindingCode) {
 
 // lastReport returns a node's part of an earlier finding.
 func lastReport(f *record.ClusterFinding, n *record.Node) *problem {
-	p := &problem{code: f.Code, node: n, shard: f.Shard, cause: f.CauseOn(n.NodeID), data: maps.Clone(f.Data), hints: record.Document{}}
+	p := &problem{code: f.Code, node: n, shard: f.Shard, cause: f.CauseOn(n.NodeID), data: maps.Clone(f.Data)}
 	if p.data == nil {
 		return p
 	}
-	for _, key := range hintKeys {
-		if value := p.data[key]; value != nil {
-			p.hints[key] = value
+	for _, mark := range []string{wasPrimary, roleUnknown, seenByMembers} {
+		if isMarked(f, mark, n.NodeID) {
+			p.marks = append(p.marks, mark)
 		}
-		delete(p.data, key)
+		delete(p.data, mark)
 	}
 	delete(p.data, "cause")
 	delete(p.data, "causes")

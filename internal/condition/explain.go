@@ -174,7 +174,7 @@ func (p *problem) accompanies(effect *problem) bool {
 	case p.code == record.FindingDatastoreCertEnded:
 		return effect.key() == record.ReasonCertificateExpired
 	case effect.code == record.FindingNodeUnreachable: // the agent and the server have gone together, as their machine does
-		return p.data["seen_by"] != nil && p.since.Sub(effect.since).Abs() < time.Minute
+		return slices.Contains(p.marks, seenByMembers) && p.since.Sub(effect.since).Abs() < time.Minute
 	case effect.code == record.FindingWritesDown: // the agent of the primary says that its server is away
 		return p.silencesMember() && (p.code == record.FindingServerDown || effect.key() == p.key())
 	}

@@ -23,8 +23,8 @@ type problem struct {
 	data    record.Document
 	cause   string
 	reasons []record.NodeReason
-	// hints is further data, which the nodes of a finding need not share.
-	hints record.Document
+	// marks are the keys of the lists in the finding's data that name this node. The nodes of a finding need not share them.
+	marks []string
 
 	causes   []*problem // the problems that explain this one; see explain.go
 	explains []record.FindingCode
@@ -85,6 +85,12 @@ func (p *problem) subject() subject { return subject{p.code, p.nodeID()} }
 func (p *problem) key() record.ReasonKey {
 	key, _ := p.data["key"].(string)
 	return record.ReasonKey(key)
+}
+
+// isMarked reports whether a list in a finding's data names a node.
+func isMarked(f *record.ClusterFinding, mark, node string) bool {
+	nodes, _ := f.Data[mark].([]any)
+	return slices.Contains(nodes, any(node))
 }
 
 // maxCauses limits the findings with one code, and the nodes of one finding whose own cause is kept. The nodes with further causes share a
@@ -159,8 +165,9 @@ func (g *group) add(p *problem) {
 	if g.Data == nil {
 		return
 	}
-	for key, value := range p.hints {
-		g.Data[key] = cmp.Or(g.Data[key], value)
+	for _, mark := range p.marks {
+		nodes, _ := g.Data[mark].([]any)
+		g.Data[mark] = append(nodes, p.nodeID())
 	}
 	if p.cause != "" && len(g.causes) < maxCauses {
 		g.causes = append(g.causes, map[string]any{"node": p.nodeID(), "cause": p.cause})

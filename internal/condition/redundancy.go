@@ -35,8 +35,11 @@ func (j *judge) survey() {
 	}
 }
 
-// hintKeys are the keys of problem.hints.
-var hintKeys = []string{"primary", "role_unknown"}
+// The marks of a server that is down.
+const (
+	wasPrimary, roleUnknown = "primaries", "unknown_roles" // it could return as a second primary
+	seenByMembers           = "seen_by_members"            // its own agent has not said that it is down
+)
 
 // judgeServerDown reports whether the node's server is found to be down. If its agent is silent too, the other members may know.
 func (j *judge) judgeServerDown(n *record.Node) bool {
@@ -46,19 +49,19 @@ func (j *judge) judgeServerDown(n *record.Node) bool {
 	case n.Status == record.StatusUnavailable:
 		p := because(about.code, n, n.StatusReasons()...)
 		why := record.NodeReason{Key: record.ReasonServerDown, Logged: record.JoinReasons(p.reasons...).Logged} // whatever the driver or the probe calls it
-		p.data["key"], p.data["cause_id"], p.hints = string(why.Key), why.CauseID(), hintsFor(n)
+		p.data["key"], p.data["cause_id"], p.marks = string(why.Key), why.CauseID(), roleMarks(n)
 		if run := j.leftBy(n); run != "" {
 			p.data["run"] = run
 		}
 		j.add(p)
 	case !n.AgentSilent():
-	case j.wasFound(about) && (j.before[about].findings[0].Data["seen_by"] == nil || !j.peers.reporting):
+	case j.wasFound(about) && (!isMarked(j.before[about].findings[0], seenByMembers, n.NodeID) || !j.peers.reporting):
 		if !j.servesAgain(n) {
 			j.keep(n, about.code)
 		}
 	case j.peers.seenDown[n.NodeID] && n.Status == record.StatusUnreachable && (j.wasFound(about) || j.At.Sub(j.TakenOver) >= record.ReconnectTime):
 		p := because(about.code, n, record.NodeReason{Key: record.ReasonServerDown})
-		p.data["seen_by"], p.hints = "members", hintsFor(n)
+		p.marks = append(roleMarks(n), seenByMembers)
 		j.add(p)
 	}
 	return len(j.found) > count
@@ -82,17 +85,15 @@ func (j *judge) leftBy(n *record.Node) (run string) {
 	return run
 }
 
-// hintsFor says whether a server that is down could return as a second primary.
-func hintsFor(n *record.Node) record.Document {
-	hints := record.Document{}
+func roleMarks(n *record.Node) []string {
 	switch {
 	case n.Upkeep != nil && n.Upkeep.Elects:
 	case n.Role == record.RolePrimary || n.LastRole == record.RolePrimary:
-		hints["primary"] = n.NodeID
+		return []string{wasPrimary}
 	case n.Role+n.LastRole == "":
-		hints["role_unknown"] = true
+		return []string{roleUnknown}
 	}
-	return hints
+	return nil
 }
 
 // judgeFailover adds a finding if a node says that its shard could not fail over.
