@@ -96,3 +96,20 @@ func TestFigureOfIdleReplicas(t *testing.T) {
 	}
 	figures.Add(t, figures.Row{What: "an idle replica of three, 10,000 agents: share of a core", Ours: figures.Spread("%", shares...)})
 }
+
+func TestFiguresOfABadDay(t *testing.T) {
+	figures.Wanted(t)
+	for _, c := range []struct{ where, clusters string }{{"one cluster", "1"}, {"1,000 clusters", "1000"}} {
+		t.Run(c.where, func(t *testing.T) {
+			result := measure[bench.BadDayResult](t, "bad-day --nodes 10000 --failing 1000 --clusters "+c.clusters)
+			compared := func(what string, days bench.Days) figures.Row {
+				good, bad := days.Medians()
+				return figures.Row{What: what, Ours: figures.Spread("s", days.BadS...), Other: figures.Spread("s", days.GoodS...), Ratio: figures.Spread("", bad/good)}
+			}
+			figures.Add(t,
+				figures.Row{What: "1,000 of 10,000 nodes in " + c.where + " fail: delay of the last finding", Ours: figures.Spread("s", result.LateS)},
+				compared("`doctor` during that failure, compared with before", result.Doctor),
+				compared("a run in a healthy cluster during that failure, compared with before", result.Run))
+		})
+	}
+}

@@ -20,7 +20,10 @@ func fleetCommand(log *config.Log) *cobra.Command {
 		Use: "fleet", Short: "Serve a simulated fleet for an installation that runs elsewhere", Args: cobra.NoArgs,
 		Long: `Serve the agents of simulated nodes on one port. Every node has its key in etcd. The actions are
 agent.replicante.io/test.success, test.fail and test.loop, which change nothing. When all agents are registered, the fleet's
-address is printed as JSON; <url>/starts counts the actions that the agents have started.`,
+address is printed as JSON; <url>/starts counts the actions that the agents have started.
+
+With --driver, the agents report shards of a primary and a replica, as drivers do. A POST of {"nodes": 10} to <url>/fail
+then makes five primaries die, and their replicas report that.`,
 	}
 	c := bench.FleetConfig{Version: version.Text()}
 	flags := cmd.Flags()
@@ -32,6 +35,7 @@ address is printed as JSON; <url>/starts counts the actions that the agents have
 	flags.StringVar(&c.Prefix, "prefix", "/replicante", "prefix of the installation's keys in etcd")
 	flags.BoolVar(&c.TLS, "tls", false, "use mutual TLS; the printed address names the TLS files for the control plane")
 	flags.StringVar(&c.Command, "command", "", "`program` that the agents run as external.agent.replicante.io/command")
+	flags.BoolVar(&c.Driver, "driver", false, "the agents report shards, members and writes, as drivers do")
 	untilStdinEnds := flags.Bool("until-stdin-ends", false, "stop when the standard input ends")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if c.Nodes < 1 {

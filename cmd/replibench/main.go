@@ -39,7 +39,7 @@ Exit: 0 done, 1 error.`,
 	var log config.Log
 	root.PersistentFlags().StringVar(&log.Level, "log-level", "warn", "trace, debug, info, warn or error")
 	root.PersistentFlags().StringVar(&log.Format, "log-format", "text", "text or json")
-	root.AddCommand(runCommand(&log), failoverCommand(), idleCommand(&log), fleetCommand(&log), partCommand(&log))
+	root.AddCommand(runCommand(&log), failoverCommand(), idleCommand(&log), badDayCommand(&log), fleetCommand(&log), partCommand(&log))
 	flags.AcceptDays(root)
 	flags.AcceptSpaces(root)
 	return root

@@ -134,6 +134,9 @@ func TestInvalidFlagsAreRejected(t *testing.T) {
 		{"idle --replicas 3", "--store is missing"},
 		{"run --fan-outs 0", "--fan-outs must be at least 1"},
 		{"run --pairs -1", "--pairs must not be negative"},
+		{"bad-day --nodes 10 --clusters 6", "--clusters must be"},
+		{"bad-day --nodes 10 --failing 3", "--failing must be"},
+		{"bad-day --nodes 9 --clusters 3 --failing 8", "--failing must be"},
 		{"fleet --nodes -1", "--nodes must be at least 1"},
 	} {
 		if _, err := execute(t, strings.Fields(c.args)...); err == nil || !strings.Contains(err.Error(), c.want) {

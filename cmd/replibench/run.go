@@ -130,6 +130,15 @@ func startFleet(ctx context.Context, config bench.FleetConfig) (fleet bench.Flee
 	}
 	child := exec.CommandContext(ctx, self, "fleet", "--until-stdin-ends", "--nodes", strconv.Itoa(config.Nodes),
 		"--clusters", strconv.Itoa(config.Clusters), "--command", config.Command, fmt.Sprintf("--tls=%t", config.TLS))
+	if config.Driver {
+		child.Args = append(child.Args, "--driver")
+	}
+	if config.Cluster != "" {
+		child.Args = append(child.Args, "--cluster", config.Cluster)
+	}
+	for _, endpoint := range config.Endpoints {
+		child.Args = append(child.Args, "--etcd", endpoint)
+	}
 	child.Stderr = os.Stderr
 	input, err := child.StdinPipe()
 	if err != nil {

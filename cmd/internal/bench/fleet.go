@@ -49,6 +49,8 @@ type FleetConfig struct {
 	Replicas []string
 	// NoPort makes the agents dial the replicas and receive requests over those connections, instead of listening on a port.
 	NoPort bool
+	// Driver makes the agents report as drivers do, and lets POST /fail make nodes fail. It requires that Replicas is empty.
+	Driver bool
 	Log    hclog.Logger
 	// Ready is called once all agents are serving. If Replicas is empty, all nodes are also registered by then.
 	Ready func(Fleet)
@@ -114,12 +116,8 @@ func (f Fleet) agent(i int) wire.Agent {
 // attributes returns the attributes of a node.
 func attributes(i int) map[string]any { return map[string]any{"zone": string("abc"[i%3])} }
 
-// role is the role of every node.
+// role is the role of every node that is no primary. Only a fleet with a driver has primaries.
 const role = "SECONDARY"
-
-func probe(context.Context) (agent.Info, error) {
-	return agent.Info{Status: wire.StatusHealthy, Role: role}, nil
-}
 
 // agentURL returns the URL of a node's agent in the fleet at url.
 func agentURL(url string, i int) string { return url + "/agents/" + nodeID(i) }
@@ -166,8 +164,12 @@ func RunFleet(ctx context.Context, c FleetConfig) error {
 		at.URL, at.Certificates = "https://"+listener.Addr().String(), &files
 		listener = tls.NewListener(listener, config)
 	}
+	handler := f.handler()
+	if c.Driver {
+		handler.Handle("POST /fail", f.serveFailure(client, at.URL))
+	}
 	work, ctx := errgroup.WithContext(ctx)
-	work.Go(func() error { return node.Serve(ctx, listener, f.handler(), len(f.agents), nil, nil, c.Log) })
+	work.Go(func() error { return node.Serve(ctx, listener, handler, len(f.agents), nil, nil, c.Log) })
 	if len(c.Replicas) > 0 {
 		work.Go(func() error { return f.registerThrough(ctx, at) })
 	} else {
@@ -182,6 +184,7 @@ type fleet struct {
 	agents map[string]*agent.Agent
 	begin  time.Time
 	asked  atomic.Int64
+	failed []atomic.Bool // by the number of the node; nil without a driver
 
 	mu      sync.Mutex
 	starts  int
@@ -191,6 +194,9 @@ type fleet struct {
 
 func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 	f := &fleet{config: c, agents: make(map[string]*agent.Agent, c.Nodes), started: map[string]struct{}{}, firstTS: map[int64]time.Time{}, begin: time.Now().UTC()}
+	if c.Driver {
+		f.failed = make([]atomic.Bool, c.Nodes)
+	}
 	var actions map[string]agent.Command
 	if c.Command != "" {
 		actions = map[string]agent.Command{"command": {Command: []string{c.Command}}}
@@ -204,6 +210,7 @@ func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 				c.Starting(cluster, nodeID(i), action)
 			}
 		}
+		probe := func(context.Context) (agent.Info, error) { return f.report(i), nil }
 		a := agent.New(agent.Config{Actions: actions,
 			NodeID: nodeID(i), ClusterID: cluster, Attributes: attributes(i), Probe: probe, OnStart: start, Version: wire.AgentVersion{Number: c.Version},
 		})
@@ -213,6 +220,18 @@ func newFleet(ctx context.Context, c FleetConfig) (*fleet, error) {
 		f.agents[nodeID(i)] = a
 	}
 	return f, nil
+}
+
+func (f *fleet) datastore() datastore {
+	return datastore{f.config.Cluster, f.config.Nodes, max(1, f.config.Clusters)}
+}
+
+// report returns the current facts of a node.
+func (f *fleet) report(i int) agent.Info {
+	if !f.config.Driver {
+		return agent.Info{Status: wire.StatusHealthy, Role: role}
+	}
+	return f.datastore().report(i, f.failed[i].Load())
 }
 
 func (f *fleet) start(action wire.Action) {
@@ -235,7 +254,7 @@ func (f *fleet) agent(r *http.Request, node string) *agent.Agent {
 	return f.agents[node]
 }
 
-func (f *fleet) handler() http.Handler {
+func (f *fleet) handler() *http.ServeMux {
 	mux := http.NewServeMux()
 	agent.Mount(mux, "/agents/{agent}", func(r *http.Request) *agent.Agent { return f.agent(r, r.PathValue("agent")) })
 	mux.HandleFunc("GET /starts", func(w http.ResponseWriter, _ *http.Request) {
@@ -275,11 +294,32 @@ func (f *fleet) register(ctx context.Context, client *clientv3.Client, at Fleet)
 // node returns the content of a node's key.
 func (f *fleet) node(i int, url string) membership.Node {
 	id := nodeID(i)
-	return membership.Node{
+	n := membership.Node{
 		NodeID: id, ClusterID: clusterOf(i, f.config.Cluster, f.config.Clusters), AgentURL: agentURL(url, i), JournalID: f.agents[id].JournalID(),
 		Attributes: attributes(i), StoreID: id, StoreVersion: "1.0.0", Status: wire.StatusHealthy,
 		Role: role, Kinds: f.agents[id].Kinds(), AgentVersion: f.config.Version, StartTS: f.begin,
 	}
+	if f.config.Driver {
+		info := f.report(i)
+		r := info.Report()
+		n.Status, n.Role, n.StoreID, n.StartID, n.WasHealthy = info.Status, info.Role, info.StoreID, info.StartID, true
+		n.StatusReason, n.Reasons, n.Upkeep = r.StatusReason, r.Reasons, r.Upkeep
+		for _, s := range info.Shards {
+			n.Shards = append(n.Shards, membership.Shard{ID: s.ID, Role: s.Role})
+		}
+	}
+	return n
+}
+
+// putNode returns the operation that writes a node's key.
+func (f *fleet) putNode(i int, url string, lease clientv3.OpOption) (clientv3.Op, error) {
+	node := f.node(i, url)
+	value, err := json.Marshal(node)
+	if err != nil {
+		return clientv3.Op{}, fmt.Errorf("encode the key of node %s: %w", node.NodeID, err)
+	}
+	key := strings.TrimSuffix(f.config.Prefix, "/") + "/clusters/" + node.ClusterID + "/nodes/" + node.NodeID
+	return clientv3.OpPut(key, string(value), lease), nil
 }
 
 // registerThrough registers each node through the replicas, with a separate connection per node.
@@ -303,14 +343,11 @@ func (f *fleet) registerThrough(ctx context.Context, at Fleet) error {
 func (f *fleet) put(ctx context.Context, client *clientv3.Client, lease clientv3.LeaseID, url string) error {
 	var puts []clientv3.Op
 	for i := range f.config.Nodes {
-		id := nodeID(i)
-		node := f.node(i, url)
-		value, err := json.Marshal(node)
+		put, err := f.putNode(i, url, clientv3.WithLease(lease))
 		if err != nil {
-			return fmt.Errorf("encode the key of node %s: %w", id, err)
+			return err
 		}
-		key := strings.TrimSuffix(f.config.Prefix, "/") + "/clusters/" + node.ClusterID + "/nodes/" + id
-		puts = append(puts, clientv3.OpPut(key, string(value), clientv3.WithLease(lease)))
+		puts = append(puts, put)
 		if len(puts) < maxPuts && i < f.config.Nodes-1 {
 			continue
 		}

@@ -119,14 +119,23 @@ const plainBatch = `      batch: "100%"
 
 // Run starts a control plane in this process on the fleet's etcd, and measures one run over all nodes.
 func Run(ctx context.Context, c Config) (result Result, err error) {
-	c.plane = processes{os.Getpid()}
-	initial, err := c.plane.memory("VmHWM")
+	initial, err := memoryOf(os.Getpid(), "VmHWM")
 	if err != nil {
 		return Result{}, err
 	}
+	err = c.withControlPlane(ctx, func(api *client.Client) (err error) {
+		result, err = c.measure(ctx, api, initial)
+		return err
+	})
+	return result, err
+}
+
+// withControlPlane runs a control plane in this process, on the fleet's etcd, until measure() returns.
+func (c *Config) withControlPlane(ctx context.Context, measure func(*client.Client) error) (err error) {
+	c.plane = processes{os.Getpid()}
 	dir, err := os.MkdirTemp("", "replibench-")
 	if err != nil {
-		return Result{}, fmt.Errorf("make a directory for the store: %w", err)
+		return fmt.Errorf("make a directory for the store: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	if c.Store == "" {
@@ -146,7 +155,7 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 	}
 	credentials, err := replica.NewCredentials(core, c.Log)
 	if err != nil {
-		return Result{}, err
+		return err
 	}
 	// The dial timeout is long, because the agents and the control plane compete for the same processors.
 	c.agents = agentclient.New(agentclient.Config{TLS: credentials.Peers, DialTimeout: actionTimeout})
@@ -167,12 +176,12 @@ func Run(ctx context.Context, c Config) (result Result, err error) {
 	case url := <-serving:
 		api, err := client.New(client.Config{Servers: []string{url}, Version: c.Version})
 		if err != nil {
-			return Result{}, err
+			return err
 		}
-		return c.measure(ctx, api, initial)
+		return measure(api)
 	case err := <-ended:
 		ended = nil
-		return Result{}, err
+		return err
 	}
 }
 
