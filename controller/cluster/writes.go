@@ -88,13 +88,10 @@ func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]o
 func (v *Inventory) takeReporters() (nodes []record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	now := v.Clock.Now()
-	for cluster, t := range v.writes {
-		for _, id := range t.TakeDue(now) {
-			if n := v.nodes[cluster][id]; n != nil && n.Present && !v.reporters[n.Key()] {
-				v.reporters[n.Key()] = true
-				nodes = append(nodes, *n)
-			}
+	for _, key := range outage.TakeDue(v.writes, v.Clock.Now()) {
+		if n := v.nodes[key.Cluster][key.Node]; n != nil && n.Present && !v.reporters[key] {
+			v.reporters[key] = true
+			nodes = append(nodes, *n)
 		}
 	}
 	return nodes

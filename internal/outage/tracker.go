@@ -2,7 +2,6 @@ package outage
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -321,27 +320,6 @@ func (t *Tracker) Shards() map[string]Shard {
 		shards[id] = s.Shard
 	}
 	return shards
-}
-
-// TakeDue returns the nodes to ask now, because their shard is down or one of them says so. Keys alone cannot settle that, because an
-// agent does not repeat an unchanged report.
-func (t *Tracker) TakeDue(now time.Time) (nodes []string) {
-	const (
-		often, oftenFor = 900 * time.Millisecond, time.Minute // measures the length of a failover
-		rarely          = upLasts / 3
-		maxAsked        = 64
-	)
-	for _, s := range t.shards {
-		if idle := now.Sub(s.askedAt); s.doubtedSince.IsZero() || idle < often || idle < rarely && now.Sub(s.doubtedSince) > oftenFor {
-			continue
-		}
-		s.askedAt = now
-		inTurn := slices.SortedFunc(maps.Values(s.members), func(a, b *member) int { return a.askedAt.Compare(b.askedAt) })
-		for _, m := range inTurn[:min(len(inTurn), maxAsked)] {
-			nodes, m.askedAt = append(nodes, m.Node), now
-		}
-	}
-	return nodes
 }
 
 // FromStore returns the state of the shards from stored nodes and outages alone, for a replica whose leader does not follow them.

@@ -74,7 +74,8 @@ func (l *leader) startsAgent() {
 func (l *leader) pass(seconds int) {
 	for range seconds {
 		l.second++
-		for _, id := range l.TakeDue(timeAt(l.second)) {
+		for _, due := range TakeDue(map[string]*Tracker{"": l.Tracker}, timeAt(l.second)) {
+			id := due.Node
 			switch n := l.nodes[id]; {
 			case n.Status == record.StatusUnreachable:
 			case l.mute && id == "primary":
