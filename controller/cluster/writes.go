@@ -48,7 +48,7 @@ func (v *Inventory) judgeWrites(cluster string, changed bool) {
 		var news bool
 		news, ended = t.Judge(v.Clock.Now())
 		if news && v.WritesChanged != nil {
-			v.WritesChanged(cluster, t.Shards())
+			v.WritesChanged(cluster, t.Shards)
 		}
 		changed = changed || news
 	}

@@ -277,7 +277,7 @@ func (t *Tracker) Judge(now time.Time) (changed bool, ended []Ended) {
 			delete(t.shards, s.ShardWrites.Shard)
 		}
 	}
-	clear(t.touched)
+	t.touched = map[*shard]bool{} // a cleared map keeps its size, so each later call would take as long as the largest one
 	return changed, ended
 }
 

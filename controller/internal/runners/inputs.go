@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
@@ -102,11 +103,12 @@ func (p *Pool) Members(cluster string, complete bool, present []record.Node, gon
 	}
 }
 
-// WritesChanged tells the runs of a cluster whether its shards accept writes.
-func (p *Pool) WritesChanged(cluster string, shards map[string]outage.Shard) {
+// WritesChanged tells the runs of a cluster whether its shards accept writes. It calls shards() only if the cluster has a run.
+func (p *Pool) WritesChanged(cluster string, shards func() map[string]outage.Shard) {
+	shards = sync.OnceValue(shards)
 	for _, r := range p.All() {
 		if r.Cluster() == cluster && !r.IsCampaign() {
-			r.WritesChanged(shards)
+			r.WritesChanged(shards())
 		}
 	}
 }
