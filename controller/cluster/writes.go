@@ -71,14 +71,15 @@ func (v *Inventory) ContinueWrites(cluster string, outages []record.ShardWrites,
 	}
 }
 
-// Inspect calls do() with the nodes of a cluster as people see them, in any order, and with its shards. It runs under the
-// inventory's lock, so do() must be quick, and must neither change nor keep a node.
+// Inspect calls do() with copies of a cluster's nodes as people see them, in any order, and with its shards. It runs under the
+// inventory's lock, so do() must be quick. It may keep the copies, but must not change what they point to.
 func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]outage.Shard)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	nodes := make([]*record.Node, 0, len(v.nodes[cluster]))
+	copies, nodes := make([]record.Node, 0, len(v.nodes[cluster])), make([]*record.Node, 0, len(v.nodes[cluster]))
 	for _, n := range v.nodes[cluster] {
-		nodes = append(nodes, v.shown(n))
+		copies = append(copies, *v.shown(n))
+		nodes = append(nodes, &copies[len(copies)-1])
 	}
 	do(nodes, v.writes[cluster].Shards())
 }

@@ -28,8 +28,8 @@ const (
 	// while a problem is pending or work is under way, and otherwise after one of the longer intervals.
 	tick, withProblems, withoutProblems = time.Second, 5 * time.Second, time.Minute
 	// A cluster with more than largeCluster nodes is not evaluated again for a while, so that evaluations take a small share of the leader's
-	// time.
-	largeCluster, restPerNode = 500, 200 * time.Microsecond
+	// time. The rest can delay a finding twice: before its problem is first seen, and once that has lasted long enough.
+	largeCluster, restPerNode = 500, 100 * time.Microsecond
 	// saveMax limits the conditions in one write.
 	saveMax = 100
 )
@@ -231,16 +231,16 @@ func (k *Keeper) judgeDue() map[string]*record.ConditionRecord {
 func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 	previous := cmp.Or(c.latest, &record.ConditionRecord{})
 	facts := condition.Facts{Cluster: id, Work: *cmp.Or(work, &condition.Work{}), Version: k.Version, TakenOver: c.takenOver}
-	var next record.ConditionRecord
 	var ended []outage.Ended
 	k.Inventory.Inspect(id, func(nodes []*record.Node, shards map[string]outage.Shard) {
 		k.touching.Lock()
 		ended = k.touched[id]
 		delete(k.touched, id)
 		k.touching.Unlock()
-		facts.Nodes, facts.Shards, facts.At = k.withShownCertificates(nodes), shards, k.Clock.Now()
-		next = condition.Judge(&facts, previous)
+		facts.Nodes, facts.Shards, facts.At = nodes, shards, k.Clock.Now()
 	})
+	k.addShownCertificates(facts.Nodes)
+	next := condition.Judge(&facts, previous)
 	if work != nil && work.Busy {
 		c.workedAt = facts.At
 	}
@@ -266,17 +266,15 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 	}
 }
 
-func (k *Keeper) withShownCertificates(nodes []*record.Node) []*record.Node {
-	for i, n := range nodes {
+func (k *Keeper) addShownCertificates(nodes []*record.Node) {
+	for _, n := range nodes {
 		if k.ShownCertificate == nil || n.Present {
 			continue
 		}
 		if shown := k.ShownCertificate(n); shown != nil {
-			nodes[i] = new(*n)
-			nodes[i].Certificate = shown
+			n.Certificate = shown
 		}
 	}
-	return nodes
 }
 
 // All returns the current condition of each cluster, even if it is not stored yet.
