@@ -59,7 +59,7 @@ func (d *Datastore) Inspect(ctx context.Context) (Inspection, error) {
 		obstacles = append(obstacles, driver.Obstacle(record.ObstacleDataLoss, status.Why(driver.Loss)))
 	}
 	info, upkeep := status.Info, status.Reported
-	upkeep.Driver = d.kind.Name
+	upkeep.Driver, upkeep.Elects = d.kind.Name, d.kind.Elects
 	upkeep.NextStart, upkeep.Certificates = d.predictions.report(&status)
 	if upkeep.NextStart != nil {
 		upkeep.NextStart.Pending = false // no later prediction follows, and NotChecked names what is in doubt

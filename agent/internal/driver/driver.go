@@ -252,6 +252,8 @@ type Kind struct {
 	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is
 	// down, so Status itself has to find out whether the server is down.
 	Manager bool
+	// Elects is true if the members or their manager assign the primary's role. See record.Upkeep.Elects.
+	Elects bool
 	// PeersVerify is true if the driver may set Presented.PeersVerify. Each start check then reads the certificates.
 	PeersVerify bool
 	// Rights returns the commands that grant a user the minimum rights for the driver. PASSWORD is a placeholder in these commands.

@@ -17,7 +17,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []string{"etcd"},
-	Options: []string{"voters"}, Rights: rights, Open: open, PeersVerify: true,
+	Options: []string{"voters"}, Elects: true, Rights: rights, Open: open, PeersVerify: true,
 	Individual: []string{"db_bytes", "member"}}
 
 func rights(c driver.Config) string {

@@ -24,7 +24,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "kafka", Address: "127.0.0.1:9092", Programs: []string{"kafka.Kafka"},
-	Options: []string{"sasl"}, Rights: rights, Open: open,
+	Options: []string{"sasl"}, Elects: true, Rights: rights, Open: open,
 	Individual: []string{"partitions", "out_of_sync", "node.id", "broker.id", "listeners", "advertised.listeners"}}
 
 func rights(c driver.Config) string {

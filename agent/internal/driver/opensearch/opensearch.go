@@ -22,7 +22,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "opensearch", Address: "127.0.0.1:9200", LocalLogin: true, Programs: []string{"org.opensearch.bootstrap.OpenSearch"},
-	Options: []string{"allocation_timeout"}, Rights: rights, Open: open,
+	Options: []string{"allocation_timeout"}, Elects: true, Rights: rights, Open: open,
 	Individual: []string{"shards", "network.host", "network.bind_host", "network.publish_host", "http.port", "transport.port", "discovery.seed_hosts"}}
 
 // permissions are the rights that the driver needs from the security plugin.
