@@ -243,7 +243,7 @@ func (a *attempt) restartServer(ctx context.Context) error {
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	if a.watch.observe(ctx, &status).nothingRuns() {
-		return a.serverDown(ctx, reason.Then(err.Error(), status.WhyStatus()))
+		return a.serverDown(ctx, reason.Join([]error{err, status.WhyStatus()}, "; "))
 	}
 	return err
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -356,7 +355,7 @@ func (s *server) refusesConnections(ctx context.Context) bool {
 	if err == nil {
 		_ = conn.Close()
 	}
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
+	return driver.NothingListens(err)
 }
 
 // findProcess adds the server's PID to the status. It caches the PID until the server restarts.

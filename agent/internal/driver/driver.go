@@ -87,6 +87,7 @@ func (e *RequiredPeerError) Error() string { return e.Err.Error() }
 func (e *RequiredPeerError) Unwrap() error { return e.Err }
 
 // LoginError is the error that Peers reports if a member rejects the driver's login, or denies it a right. Such a member may be healthy.
+// Status wraps its error in a LoginError if the advice is only to check the login in the config file.
 type LoginError struct{ Err error }
 
 func (e *LoginError) Error() string { return e.Err.Error() }

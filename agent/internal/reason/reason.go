@@ -170,6 +170,13 @@ func (r Reason) On(subject string) *Reason {
 	return &r
 }
 
+// Consequence returns another sentence for the same cause. It keeps the key, the subject and the members, but not the advice.
+func (r *Reason) Consequence(sentence string) *Reason {
+	_, f := Split(r)
+	f.Advice = ""
+	return f.Reason(sentence)
+}
+
 // Value returns the reason without a kind. Advice that would exceed record.MaxAdvice follows the cause.
 func (r *Reason) Value() record.NodeReason {
 	v := r.value
@@ -186,6 +193,32 @@ func (r *Reason) Value() record.NodeReason {
 func (r *Reason) Error() string { return r.Value().String() }
 
 func (r *Reason) Unwrap() error { return r.wrapped }
+
+// Fault is a reason without its cause. A driver's answers, which tests record as JSON, keep it beside that sentence.
+type Fault struct {
+	Key     record.ReasonKey     `json:",omitempty"`
+	Subject string               `json:",omitempty"`
+	Members []record.NamedMember `json:",omitempty"`
+	Lacks   int                  `json:",omitempty"`
+	Advice  string               `json:",omitempty"`
+}
+
+// Split returns the cause of an error, and its other parts.
+func Split(err error) (cause string, f Fault) {
+	v := Of(err).Value()
+	return v.Cause, Fault{v.Key, v.Subject, v.Members, v.Lacks, v.Advice}
+}
+
+// Or gives the fault a key, unless it has one.
+func (f Fault) Or(key record.ReasonKey) Fault {
+	f.Key = cmp.Or(f.Key, key)
+	return f
+}
+
+// Reason is the inverse of Split.
+func (f Fault) Reason(cause string) *Reason {
+	return Wrap(record.NodeReason{Key: f.Key, Subject: f.Subject, Members: f.Members, Lacks: f.Lacks, Cause: cause, Advice: f.Advice})
+}
 
 // Member is an argument of New that names another member of the datastore by its address or ID. It prints as that name. The control
 // plane shows the member's node instead.

@@ -20,6 +20,7 @@ import (
 type answers struct {
 	StartID       string
 	LoginError    string `json:",omitempty"` // if set, the fields after NoLeader are empty
+	LoginAdvice   string `json:",omitempty"`
 	NoLeader      bool   `json:",omitempty"` // true if the login has failed because the member has no leader
 	Own           *pb.StatusResponse
 	OwnLag        measuredLag      `json:",omitzero"`
@@ -48,12 +49,18 @@ type measuredLag struct {
 	Problem string     `json:",omitempty"` // empty if the lag is within max_lag
 }
 
+// withoutLogin returns the answers of a member that cannot process a login.
+func withoutLogin(startID string, err error) answers {
+	why := reason.Of(err).Value()
+	return answers{StartID: startID, LoginError: why.Cause, LoginAdvice: why.Advice, NoLeader: errors.Is(err, rpctypes.ErrNoLeader)}
+}
+
 // ask sends the requests of one status check. It returns an error only if this member cannot be asked.
 func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	asked := time.Now()
 	a.Own, a.StartID, err = e.identify(ctx)
 	if errors.As(err, new(loginError)) {
-		return answers{StartID: a.StartID, LoginError: err.Error(), NoLeader: errors.Is(err, rpctypes.ErrNoLeader)}, nil
+		return withoutLogin(a.StartID, err), nil
 	}
 	if err != nil || tooOld.MatchString(a.Own.Version) {
 		return a, err

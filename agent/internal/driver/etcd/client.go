@@ -61,6 +61,7 @@ type callError struct {
 
 func (e callError) Error() string { return e.text }
 
+// newCallError applies the rule of driver.Silence to a text, because gRPC keeps nothing else of the network's error.
 func newCallError(code codes.Code, message string) callError {
 	if quoted, found := strings.CutPrefix(message, "connection error: desc = "); found {
 		if text, err := strconv.Unquote(quoted); err == nil {
@@ -70,10 +71,12 @@ func newCallError(code codes.Code, message string) callError {
 	has := func(part string) bool { return strings.Contains(message, part) }
 	switch dialError, dialing := strings.CutPrefix(message, "Error while dialing: "); {
 	case has("tls: "):
+	case dialing && has("lookup "): // the resolver's failure may be a refusal or a timeout too
+		return callError{dialError, record.MemberUnfit}
 	case dialing && has("connection refused"):
-		return callError{"connection refused", record.MemberDown}
-	case code == codes.DeadlineExceeded, dialing && !has("lookup ") && (has("timeout") || has("timed out") || has("no route to host")):
-		return callError{"no answer", record.MemberDown}
+		return callError{driver.ErrRefused.Error(), record.MemberDown}
+	case code == codes.DeadlineExceeded, dialing && (has("timeout") || has("timed out") || has("no route to host")):
+		return callError{driver.ErrNoAnswer.Error(), record.MemberDown}
 	case dialing:
 		return callError{dialError, record.MemberUnfit}
 	}

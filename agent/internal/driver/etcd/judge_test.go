@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/recorded"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -206,6 +207,7 @@ func TestOnlyAMemberThatDoesNotAnswerIsDown(t *testing.T) {
 		"Error while dialing: dial tcp a:1: connect: connection refused": {"connection refused", record.MemberDown},
 		"Error while dialing: dial tcp a:1: connect: no route to host":   {"no answer", record.MemberDown},
 		"Error while dialing: dial tcp: lookup a: i/o timeout":           {"dial tcp: lookup a: i/o timeout", record.MemberUnfit},
+		"Error while dialing: lookup a: read: connection refused":        {"lookup a: read: connection refused", record.MemberUnfit},
 		"authentication handshake failed: tls: bad certificate":          {"authentication handshake failed: tls: bad certificate", ""},
 	} {
 		if got := newCallError(codes.Unavailable, fmt.Sprintf("connection error: desc = %q", "transport: "+transport)); got != want {
@@ -215,5 +217,13 @@ func TestOnlyAMemberThatDoesNotAnswerIsDown(t *testing.T) {
 	late := newCallError(codes.DeadlineExceeded, "context deadline exceeded")
 	if hung, slow := stateAfter(late), stateAfter(loginError{late}); hung != record.MemberDown || slow != record.MemberUnfit {
 		t.Errorf("want a member down only if it has not answered at all; got %q and %q", hung, slow)
+	}
+}
+
+func TestTheAdviceOfAFailedLoginStaysApartFromItsCause(t *testing.T) {
+	err := anyVoter(t.Context(), nil, nil)
+	f := judge(withoutLogin("", loginError{err}))
+	if got, want := f.Reasons[0], reason.Of(err).Value().Advice; got.Advice != want || strings.Contains(got.Cause, want) {
+		t.Errorf("want the advice %q apart; got %#v", want, got)
 	}
 }

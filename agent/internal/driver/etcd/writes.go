@@ -93,7 +93,7 @@ func judgeWithoutLogin(a answers, f *driver.Facts) {
 		}
 		return reason.New(record.ReasonQueryFailed, "%s", cause).On("login")
 	}
-	f.Degrade(wire.StatusUnhealthy, because(a.LoginError))
+	f.Degrade(wire.StatusUnhealthy, because(a.LoginError).Advise("%s", a.LoginAdvice))
 	f.Mark(driver.Unsafe, because("the driver cannot query the other members without a login"))
 	if a.NoLeader {
 		f.WritesDown(because("This member has no leader.").Advise("%s", restoreQuorum))

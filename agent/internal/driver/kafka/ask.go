@@ -2,11 +2,9 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -80,7 +78,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 		err = k.readReassignments(peerCtx, a.Partitions, a.Degraded)
 	}
 	if err != nil {
-		a.loseController(err, peerCtx.Err() != nil)
+		a.loseController(err)
 		return a, nil
 	}
 
@@ -92,19 +90,11 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 }
 
 // loseController records why the active controller cannot be asked. A broker only forwards the request, so its error says nothing about
-// a particular controller. Neither does a rejected login or a TLS error prove that a controller is down.
-func (a *answers) loseController(err error, timedOut bool) {
-	a.Quorum, a.ControllerError = nil, err.Error()
-	refused := errors.Is(err, syscall.ECONNREFUSED)
-	if refused {
-		a.ControllerError = "connection refused"
-	}
-	switch address := addressOf(a.Cluster, a.Cluster.ControllerID); {
-	case a.Node.Broker || a.Cluster.ControllerID == a.Node.ID || address == "":
-	case refused || timedOut || errors.Is(err, syscall.EHOSTUNREACH):
-		a.Controller = reason.Down(address)
-	default:
-		a.Controller = reason.Named(address)
+// a particular controller.
+func (a *answers) loseController(err error) {
+	a.Quorum, a.ControllerError = nil, driver.Brief(err).Error()
+	if address := addressOf(a.Cluster, a.Cluster.ControllerID); !a.Node.Broker && a.Cluster.ControllerID != a.Node.ID && address != "" {
+		a.Controller = driver.Failed(address, err)
 	}
 }
 

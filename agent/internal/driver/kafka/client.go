@@ -81,7 +81,7 @@ func (c *client) Request(ctx context.Context, request kmsg.Request) (kmsg.Respon
 		}
 		c.drop(connected)
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("no answer to %s in time", kmsg.NameForKey(request.Key()))
+			return nil, fmt.Errorf("%w to %s in time", driver.ErrNoAnswer, kmsg.NameForKey(request.Key()))
 		}
 		if fresh || !again {
 			return nil, err

@@ -21,7 +21,7 @@ func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 	failing := func(err error) func(*answers) {
 		return func(a *answers) {
 			a.Cluster.ControllerID, a.Cluster.Brokers = 9, []kmsg.DescribeClusterResponseBroker{{NodeID: 9, Host: "c", Port: 1}}
-			a.loseController(err, false)
+			a.loseController(err)
 		}
 	}
 	for _, row := range []struct {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -44,12 +43,13 @@ type reply struct {
 	Hello      *hello `json:",omitempty"` // nil if Error is set
 	Error      string `json:",omitempty"`
 	Refused    bool   `json:",omitempty"` // true if nothing listens at the member's address
-	Silent     bool   `json:",omitempty"` // see isSilence
+	Silent     bool   `json:",omitempty"` // see driver.ErrNoAnswer
 	LagProblem string `json:",omitempty"` // empty if the lag is within max_lag, or if the lag does not matter
 }
 
 func failedReply(err error) reply {
-	return reply{Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED), Silent: isSilence(err)}
+	silent := !isRefusal(err) && errors.Is(driver.Silence(err), driver.ErrNoAnswer) // a server can answer that a command has timed out
+	return reply{Error: err.Error(), Refused: driver.NothingListens(err), Silent: silent}
 }
 
 func (r reply) down() bool { return r.Refused || r.Silent }
@@ -60,7 +60,7 @@ type askError struct{ reply reply }
 func (e askError) Error() string {
 	switch {
 	case e.reply.Refused:
-		return "connection refused"
+		return driver.ErrRefused.Error()
 	case e.reply.Silent:
 		return errNoAnswer.Error()
 	}

@@ -4,10 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
+	"fmt"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -44,15 +43,7 @@ func isRefusal(err error) bool {
 // timedOut reports whether a command has failed for lack of time or of an answer.
 func timedOut(err error) bool { return err != nil && (!isRefusal(err) || mongo.IsTimeout(err)) }
 
-var errNoAnswer = errors.New("no answer in time")
-
-// isSilence reports whether a server has not answered in time, or its machine cannot be reached.
-func isSilence(err error) bool {
-	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved || isRefusal(err) {
-		return false
-	}
-	return errors.Is(err, errNoAnswer) || mongo.IsTimeout(err) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
-}
+var errNoAnswer = fmt.Errorf("%w in time", driver.ErrNoAnswer)
 
 // client runs commands on one server. Unlike a plain mongo.Client, it fails at once if the server is down, and does not cache failures.
 type client struct {

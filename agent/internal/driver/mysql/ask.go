@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
@@ -81,8 +80,8 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 func (m *mysql) askServer(ctx context.Context, address string) reply {
 	s, err := m.read(ctx, address)
 	if err != nil {
-		return reply{member: member{Address: address}, Error: err.Error(), Refused: errors.Is(err, syscall.ECONNREFUSED),
-			Silent: isSilence(err), Denied: deniesAccess(err)}
+		return reply{member: member{Address: address}, Error: err.Error(), Refused: driver.NothingListens(err),
+			Silent: errors.Is(driver.Silence(err), driver.ErrNoAnswer), Denied: deniesAccess(err)}
 	}
 	return reply{member: member{Address: address}, Server: s}
 }

@@ -2,9 +2,7 @@ package mysql
 
 import (
 	"errors"
-	"net"
 	"slices"
-	"syscall"
 
 	gomysql "github.com/go-sql-driver/mysql"
 )
@@ -19,15 +17,6 @@ func isMissingRight(err error) bool {
 func deniesAccess(err error) bool {
 	const denied, hostNotAllowed, deniedByPlugin, mustChangePassword, passwordExpired, locked, needsTLS, lockedInMariaDB = 1045, 1130, 1698, 1820, 1862, 3118, 3159, 4151
 	return isMissingRight(err) || hasNumber(err, denied, hostNotAllowed, deniedByPlugin, mustChangePassword, passwordExpired, locked, needsTLS, lockedInMariaDB)
-}
-
-// isSilence reports whether a server has not answered in time, or its machine cannot be reached.
-func isSilence(err error) bool {
-	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved {
-		return false
-	}
-	failure, ofNetwork := errors.AsType[net.Error](err)
-	return ofNetwork && failure.Timeout() || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
 // hasNumber reports whether err is a server's error with one of these numbers.

@@ -179,7 +179,7 @@ type reply struct {
 	Server  *server `json:",omitempty"` // nil if Error is set
 	Error   string  `json:",omitempty"`
 	Refused bool    `json:",omitempty"` // true if the connection was refused, which means that nothing listens at the address
-	Silent  bool    `json:",omitempty"` // see isSilence
+	Silent  bool    `json:",omitempty"` // see driver.ErrNoAnswer
 	Denied  bool    `json:",omitempty"` // see deniesAccess
 }
 
@@ -203,9 +203,9 @@ func (r reply) err() error {
 	case r.Denied:
 		return &driver.LoginError{Err: errors.New(r.Error)}
 	case r.Refused:
-		return errors.New("connection refused")
+		return driver.ErrRefused
 	case r.Silent:
-		return errors.New("no answer")
+		return driver.ErrNoAnswer
 	case r.Server == nil:
 		return errors.New(r.Error)
 	case r.ID != "" && r.Server.id() != r.ID:

@@ -16,7 +16,6 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -72,7 +71,7 @@ func (p *patroni) findPostmaster(address string) int {
 func (p *patroni) askCluster(ctx context.Context, a *answers) {
 	c, err := p.api.survey(ctx, a.Own, p.edits.last)
 	if err != nil {
-		a.ClusterError, a.ClusterFault = pg.Split(err)
+		a.ClusterError, a.ClusterFault = reason.Split(err)
 		return
 	}
 	a.Edited = p.noteEdits(c.settings, a.Own, c.asked)
@@ -107,7 +106,7 @@ func (p *patroni) measureReplicas(ctx context.Context, a *answers) {
 	err := c.checkFollows(c.self)
 	if err == nil {
 		if a.Lag, err = p.measure(ctx, c, c.self); err != nil {
-			a.Behind, a.BehindFault = pg.Split(err)
+			a.Behind, a.BehindFault = reason.Split(err)
 		}
 	}
 	syncCandidates, _ := c.syncCandidates()
@@ -218,7 +217,7 @@ func (p *patroni) confirmDown(ctx context.Context, why string) (*answers, error)
 	case err == nil:
 		_ = conn.Close()
 		return nil, fmt.Errorf("%s, but PostgreSQL still listens at %s", why, p.listens)
-	case !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.ENOENT):
+	case !driver.NothingListens(err):
 		return nil, fmt.Errorf("%s, and PostgreSQL may still be serving clients: %w", why, err)
 	}
 	return &answers{Down: why, Listens: p.listens}, nil
@@ -267,7 +266,7 @@ func (a *api) survey(ctx context.Context, own *status, last settings) (*cluster,
 		err = a.get(ctx, a.own+"/config", &c.settings)
 	}
 	if err != nil {
-		return nil, reason.New(record.ReasonManagerLost, "its Patroni cannot read the cluster state from its DCS: %w", pg.Brief(err))
+		return nil, reason.New(record.ReasonManagerLost, "its Patroni cannot read the cluster state from its DCS: %w", driver.Brief(err))
 	}
 	c.asked = time.Now()
 	driver.Each(c.Members, func(m *member) error {

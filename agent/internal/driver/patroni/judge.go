@@ -26,13 +26,13 @@ type answers struct {
 	Signs writeEvidence `json:",omitzero"`
 
 	// These fields are set only while PostgreSQL is running. A leader that has stopped also sets Cluster.
-	Cluster      *cluster   `json:",omitempty"`
-	ClusterError string     `json:",omitempty"` // why Cluster is nil
-	ClusterFault pg.Fault   `json:",omitzero"`  // the other parts of ClusterError
-	Citus        bool       `json:",omitempty"`
-	Lag          *agent.Lag `json:",omitempty"` // the lag of this replica; nil if unknown
-	Behind       string     `json:",omitempty"` // describes this replica's lag; empty if the lag is within max_lag
-	BehindFault  pg.Fault   `json:",omitzero"`  // the other parts of Behind
+	Cluster      *cluster     `json:",omitempty"`
+	ClusterError string       `json:",omitempty"` // why Cluster is nil
+	ClusterFault reason.Fault `json:",omitzero"`  // the other parts of ClusterError
+	Citus        bool         `json:",omitempty"`
+	Lag          *agent.Lag   `json:",omitempty"` // the lag of this replica; nil if unknown
+	Behind       string       `json:",omitempty"` // describes this replica's lag; empty if the lag is within max_lag
+	BehindFault  reason.Fault `json:",omitzero"`  // the other parts of Behind
 	// Edited names the parameters that need a restart, and whose change Patroni may not have processed yet.
 	Edited []string `json:",omitempty"`
 	// OthersBehind names the other members that exceed max_lag. A primary checks only its possible successors, and a replica checks
@@ -91,7 +91,7 @@ func judgeMember(a *answers) (f driver.Facts) {
 	if c == nil {
 		why := a.ClusterFault.Or(record.ReasonManagerLost).Reason(a.ClusterError)
 		f.Degrade(wire.StatusUnhealthy, why)
-		f.Mark(driver.Unsafe, pg.Consequence(why, "the status of the other members is unknown"))
+		f.Mark(driver.Unsafe, why.Consequence("the status of the other members is unknown"))
 		return f
 	}
 	f.StoreID, f.Attributes["failover_priority"] = c.self.Name, c.self.priority()
@@ -300,7 +300,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	}
 	if err := c.checkLeaderWith(a.Signs.Outages); err != nil {
 		f.Degrade(wire.StatusUnhealthy, reason.Of(err))
-		f.Mark(driver.Unsafe, pg.Consequence(err, "the cluster has no working leader, so this member may have writes that no other member has"))
+		f.Mark(driver.Unsafe, reason.Of(err).Consequence("the cluster has no working leader, so this member may have writes that no other member has"))
 		return
 	}
 	toSelf := c.leader.status.streamTo(c.self.Name)

@@ -84,7 +84,7 @@ func (c *cluster) checkValues(f *driver.Facts) {
 // outlive its Patroni, so a member that may still serve does not count as down.
 func (m *member) unreadable(mayServe bool) error {
 	if m.err != nil {
-		return reason.Errorf("%s cannot be queried: %w", m.faulty(mayServe), pg.Brief(m.err))
+		return reason.Errorf("%s cannot be queried: %w", m.faulty(mayServe), driver.Brief(m.err))
 	}
 	if err := driver.UnknownIn(m.checkValues); err != nil {
 		return reason.Errorf("%s cannot be judged: %w", reason.Unfit(m.Name), err)

@@ -162,7 +162,7 @@ func (w work) refuseNew(c *cluster, accepted []record.NodeReason) error {
 	w.report(c, &f)
 	for _, found := range f.OtherWork() {
 		if !slices.ContainsFunc(accepted, func(old record.NodeReason) bool { return old.Work == found.Work }) {
-			return pg.Consequence(reason.Wrap(found), found.Cause)
+			return reason.Wrap(found).Consequence(found.Cause)
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package pg
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
 	"strings"
 	"syscall"
@@ -69,4 +70,13 @@ func WaitsForStandbys(value string) bool {
 func CommitsWait(setting string, standbys *reason.Reason) *reason.Reason {
 	return reason.New(record.ReasonTooFewReplicas, "%w.", reason.Join([]error{reason.Text("Commits wait for a synchronous standby"), standbys}, ": ")).
 		Advise("Start or repair a standby. You can also relax %s, but a failover can then lose acknowledged writes.", setting)
+}
+
+// Failed is like driver.Failed, but a member that is starting, is full or drops the connection is unfit.
+func Failed(name string, err error) reason.Member {
+	if WithCode(err, CannotConnectNow) != nil || WithCode(err, tooManyClients) != nil ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
+		return reason.Unfit(name)
+	}
+	return driver.Failed(name, err)
 }

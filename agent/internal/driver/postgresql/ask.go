@@ -57,7 +57,7 @@ func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	}
 	var err error
 	if a.Chain, err = p.chainAbove(peerCtx, a.Own); err != nil {
-		a.ChainError, a.ChainFault = pg.Split(err)
+		a.ChainError, a.ChainFault = reason.Split(err)
 		a.Outage = p.primaryOutage(err)
 		return
 	}

@@ -26,13 +26,13 @@ type answers struct {
 	Rival     string       `json:",omitempty"` // see findSecondPrimary
 
 	// These fields are set only for a standby.
-	Chain      []*server  `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
-	ChainError string     `json:",omitempty"` // why Chain is empty
-	ChainFault pg.Fault   `json:",omitzero"`  // the other parts of ChainError
-	Outage     string     `json:",omitempty"` // a sentence; set if ChainError proves that the primary accepts no connections
-	Lag        *agent.Lag `json:",omitempty"` // nil if the lag is unknown
-	Behind     string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
-	OldestWAL  int64      `json:",omitempty"` // the first position that the upstream server keeps; asked only if isWaitingForWAL() is true
+	Chain      []*server    `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
+	ChainError string       `json:",omitempty"` // why Chain is empty
+	ChainFault reason.Fault `json:",omitzero"`  // the other parts of ChainError
+	Outage     string       `json:",omitempty"` // a sentence; set if ChainError proves that the primary accepts no connections
+	Lag        *agent.Lag   `json:",omitempty"` // nil if the lag is unknown
+	Behind     string       `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
+	OldestWAL  int64        `json:",omitempty"` // the first position that the upstream server keeps; asked only if isWaitingForWAL() is true
 }
 
 func (a *answers) chainError() *reason.Reason {
@@ -148,8 +148,8 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 			f.Degrade(wire.StatusUnhealthy, a.splitBrain(blocked+"; "+a.Rival+" is a primary too"))
 		} else {
 			awaited := reason.New(record.ReasonTooFewReplicas, "%w", reason.Join(own.awaited(nil), ", ")).Lacking(needed - confirming)
-			f.Degrade(wire.StatusUnhealthy, pg.Consequence(awaited, blocked))
-			f.Mark(driver.Unsafe, pg.Consequence(awaited, "it has commits that no standby has confirmed"))
+			f.Degrade(wire.StatusUnhealthy, awaited.Consequence(blocked))
+			f.Mark(driver.Unsafe, awaited.Consequence("it has commits that no standby has confirmed"))
 		}
 	}
 	_, behind := a.splitSenders(standbys)
@@ -172,7 +172,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	if len(chain) == 0 {
 		f.Degrade(wire.StatusUnhealthy, a.chainError())
-		f.Mark(driver.Unsafe, pg.Consequence(a.chainError(), "the primary cannot be queried, so this replica may have writes that no other server has"))
+		f.Mark(driver.Unsafe, a.chainError().Consequence("the primary cannot be queried, so this replica may have writes that no other server has"))
 		return
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
@@ -307,7 +307,7 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 	var unknown error
 	for _, a := range members {
 		if a.err != nil {
-			unknown = reason.Errorf("%s cannot be queried: %w", pg.Failed(a.address, a.err), pg.Brief(a.err))
+			unknown = reason.Errorf("%s cannot be queried: %w", pg.Failed(a.address, a.err), driver.Brief(a.err))
 		} else if a.isSecondPrimary(own) {
 			return nil, reason.New(record.ReasonRoleConflict, "%s is a primary too", reason.Named(a.address)).
 				Advise("stop one of the two, and make it a standby of the other")

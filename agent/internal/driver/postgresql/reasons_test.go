@@ -17,7 +17,7 @@ import (
 
 func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 	failing := func(err error) func(*answers) {
-		return func(a *answers) { a.ChainError, a.ChainFault = pg.Split(&upstreamError{"db:1", err}) }
+		return func(a *answers) { a.ChainError, a.ChainFault = reason.Split(&upstreamError{"db:1", err}) }
 	}
 	const awaited = "too_few_replicas(unfit pg-2, unfit pg-3; lacks 1)"
 	for _, row := range []struct {
@@ -51,7 +51,7 @@ func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 }
 
 func TestTheErrorOfAnUpstreamKeepsItsAdviceApart(t *testing.T) {
-	cause, fault := pg.Split(&upstreamError{"db:1", reason.Text("rejected").Advise("add a rule")})
+	cause, fault := reason.Split(&upstreamError{"db:1", reason.Text("rejected").Advise("add a rule")})
 	recorded.Text(t, "the parts", cause+"|"+fault.Advice, "rejected|add a rule")
 }
 

@@ -24,7 +24,7 @@ func (e *upstreamError) Error() string { return e.Unwrap().Error() }
 // Unwrap returns the reason, which wraps e.err.
 func (e *upstreamError) Unwrap() error {
 	member := pg.Failed(e.address, e.err)
-	why := reason.New(record.ReasonPrimaryLost, "%s, from which it replicates, cannot be queried: %w", member, pg.Brief(e.err))
+	why := reason.New(record.ReasonPrimaryLost, "%s, from which it replicates, cannot be queried: %w", member, driver.Brief(e.err))
 	if member.State == "" {
 		return why.On("query")
 	}
@@ -58,7 +58,7 @@ func judgeWrites(a *answers, f *driver.Facts) {
 	case a.Shutdown != nil:
 		f.WritesDown(reason.New(record.ReasonStopping, "%s", a.Shutdown.Cause()).Advise("%s", a.Shutdown.Advice))
 	case a.Outage != "":
-		f.WritesDown(pg.Consequence(a.chainError(), a.Outage).Advise("Writes resume when the primary is back. If it stays away, read its log."))
+		f.WritesDown(a.chainError().Consequence(a.Outage).Advise("Writes resume when the primary is back. If it stays away, read its log."))
 	case a.Own == nil:
 	case !a.Own.Standby:
 		judgeCommits(a, a.Own, f)

@@ -87,7 +87,7 @@ func (r *redis) askPrimary(ctx context.Context, a *answers) {
 	asked := time.Now()
 	var err error
 	if a.Primary, err = r.primaryOf(ctx, a.Own); err != nil {
-		a.PrimaryError, a.PrimaryDetails = split(err)
+		a.PrimaryError, a.PrimaryDetails = reason.Split(err)
 		a.PrimaryGone = isGone(err)
 		return
 	}
@@ -193,7 +193,7 @@ func rejectsLogin(err error) bool {
 // withKeys extends an authentication error with the config keys that the operator should check. Other errors pass unchanged.
 func withKeys(err error, below string) error {
 	if rejectsLogin(err) {
-		return reason.Errorf("%w", err).Advise("check %s.user and %s.password", below, below)
+		return &driver.LoginError{Err: reason.Of(err).Advise("check %s.user and %s.password", below, below)}
 	}
 	return err
 }
@@ -242,7 +242,7 @@ func (r *redis) askSentinel(ctx context.Context, a *answers, status string) *sen
 	}
 	var err error
 	if s.Group, err = r.sentinel.group(ctx); err != nil {
-		s.Error, s.Details = split(err)
+		s.Error, s.Details = reason.Split(err)
 		s.LastName = cmp.Or(r.sentinel.lastName, r.sentinel.name)
 		return s
 	}
@@ -308,8 +308,8 @@ func (s *sentinel) list(ctx context.Context, args ...any) (all []fields, err err
 	command := goredis.NewMapStringStringSliceCmd(ctx, append([]any{"SENTINEL"}, args...)...)
 	if err := s.client.Process(ctx, command); err != nil {
 		why := reason.New(record.ReasonQueryFailed, "%w", withKeys(err, "datastore.sentinel")).On("sentinel")
-		if silent := silence(err); silent != nil {
-			why = reason.New(record.ReasonSentinelDown, "%w", silent)
+		if driver.Silence(err) != nil {
+			why = reason.New(record.ReasonSentinelDown, "%w", driver.Brief(err))
 		}
 		return nil, fmt.Errorf("the Sentinel at %s cannot be queried: %w", s.address, why)
 	}

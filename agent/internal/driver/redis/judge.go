@@ -21,13 +21,13 @@ type answers struct {
 	File fields `json:",omitempty"` // the settings in redis.conf; read only for a primary
 
 	// These fields are set only for a replica.
-	Primary        *server    `json:",omitempty"` // nil if the primary is unreachable
-	PrimaryError   string     `json:",omitempty"` // why the primary is unreachable
-	PrimaryDetails details    `json:",omitzero"`
-	PrimaryGone    bool       `json:",omitempty"` // true if the primary's machine has refused the connection
-	Lag            *agent.Lag `json:",omitempty"` // nil if the lag is unknown
-	Behind         string     `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
-	LoginRejected  bool       `json:",omitempty"` // true if the primary rejects the replica's login
+	Primary        *server      `json:",omitempty"` // nil if the primary is unreachable
+	PrimaryError   string       `json:",omitempty"` // why the primary is unreachable
+	PrimaryDetails reason.Fault `json:",omitzero"`
+	PrimaryGone    bool         `json:",omitempty"` // true if the primary's machine has refused the connection
+	Lag            *agent.Lag   `json:",omitempty"` // nil if the lag is unknown
+	Behind         string       `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
+	LoginRejected  bool         `json:",omitempty"` // true if the primary rejects the replica's login
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
@@ -138,8 +138,9 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	f.Attributes["primary"], f.Attributes["priority"] = own.upstream(), own.Info.number("slave_priority")
 	switch {
 	case a.Primary == nil:
-		f.Degrade(wire.StatusUnhealthy, a.PrimaryDetails.with(a.PrimaryError))
-		f.Mark(driver.Unsafe, a.PrimaryDetails.consequence("its primary cannot be queried, so it may have writes that no other server has"))
+		why := a.PrimaryDetails.Reason(a.PrimaryError)
+		f.Degrade(wire.StatusUnhealthy, why)
+		f.Mark(driver.Unsafe, why.Consequence("its primary cannot be queried, so it may have writes that no other server has"))
 	case own.Info.is("master_sync_in_progress"):
 		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "this replica is doing a full sync from %s", reason.Named(own.upstream())))
 	case !own.streams():

@@ -287,7 +287,7 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 			return reason.New(record.ReasonRoleConflict, "its replica %s has become a primary too", reason.Named(addresses[i])).
 				Advise("make one of the two a replica of the other")
 		}
-		if err := driver.Warn(notes, reason.Errorf("its replica %s cannot be queried (%s)", reason.Named(addresses[i]), cmp.Or(silence(err), err)).
+		if err := driver.Warn(notes, reason.Errorf("its replica %s cannot be queried (%s)", reason.Named(addresses[i]), driver.Brief(err)).
 			Advise("check that it has not become a primary")); err != nil {
 			return err
 		}

@@ -89,11 +89,11 @@ func (g *group) reset() string {
 // sentinelAnswers are the Sentinel's answers in one status check.
 type sentinelAnswers struct {
 	Address  string
-	Group    *group  // nil if the query failed
-	Error    string  `json:",omitempty"` // why the query failed
-	Details  details `json:",omitzero"`
-	LastName string  `json:",omitempty"` // if the query failed, the primary's name as far as it is known
-	OwnEntry int     // the index of this server in Group.entries, or -1
+	Group    *group       // nil if the query failed
+	Error    string       `json:",omitempty"` // why the query failed
+	Details  reason.Fault `json:",omitzero"`
+	LastName string       `json:",omitempty"` // if the query failed, the primary's name as far as it is known
+	OwnEntry int          // the index of this server in Group.entries, or -1
 	// OtherPrimary is true if Sentinel and this server disagree on which process is the primary. It is not determined for a replica
 	// that is unhealthy anyway, or for a primary that Sentinel lists as a replica.
 	OtherPrimary bool `json:",omitempty"`
@@ -200,8 +200,9 @@ func judgeSentinel(a *answers, f *driver.Facts) (missing downReplicaSet) {
 	g := s.Group
 	if g == nil {
 		f.Shards[0].ID = cmp.Or(s.LastName, f.Shards[0].ID)
-		f.Degrade(wire.StatusUnhealthy, s.Details.with(s.Error))
-		why := s.Details.consequence("the agent cannot tell whether Sentinel could fail over")
+		failure := s.Details.Reason(s.Error)
+		f.Degrade(wire.StatusUnhealthy, failure)
+		why := failure.Consequence("the agent cannot tell whether Sentinel could fail over")
 		if s.Details.Key == record.ReasonSentinelDown {
 			why = cmp.Or(a.tooFewSentinels(), why)
 		}
