@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -154,6 +155,12 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	t.Unit, t.Packages = d.unitOf(ctx, own), d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
 	return t, nil
 }
+
+// Cause returns the message of an error of Try without its advice.
+func Cause(err error) string { return reason.Of(err).Value().Parts().Cause }
+
+// BlamesLogin reports whether an error of Try advises only to check the login in the config file.
+func BlamesLogin(err error) bool { return errors.As(err, new(*driver.LoginError)) }
 
 // tryPeers returns a warning for each unreachable member. It fails if the server itself or a required peer is unreachable.
 func (d *Datastore) tryPeers(ctx context.Context) (warnings []string, err error) {

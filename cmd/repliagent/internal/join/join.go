@@ -265,11 +265,13 @@ func (j *joiner) warnUnlessHealthy(joined record.JoinAnswer) {
 		return
 	}
 	j.Say("warning: node %s is %s, which can hold up runs on its cluster", joined.Node, status)
-	if cause := j.trial.Reason.Cause; !strings.Contains(joined.StatusReason, cause) {
-		j.Say("  Cause: %s", cause)
-	}
-	if advice := j.trial.Reason.Advice; advice != "" {
-		j.Say("  To do: %s", advice)
+	// If the agent has reported the trial's status, start() has printed its reason, which is newer and includes the advice.
+	printed := joined.Disabled == "" && joined.Status == j.trial.Status && joined.StatusReason != ""
+	if why := j.trial.Reason; why.Cause != "" && !printed {
+		j.Say("  Cause: %s", why.Cause)
+		if why.Advice != "" {
+			j.Say("  To do: %s", why.Advice)
+		}
 	}
 	j.Say("  You need not join again. To check the node, run: %s", j.place.Command("check"))
 }

@@ -86,7 +86,7 @@ func (d *Dialog) LogIn(ctx context.Context) (datastore.Trial, error) {
 			return trial, fmt.Errorf("%w\n  Check --tls-ca-file.\n"+
 				"  If only the host name is wrong, use the certificate's name in --address, or give --tls-verify ca", err)
 		case errors.Is(err, context.DeadlineExceeded): // another login would not help
-			return trial, fmt.Errorf("%s\n  The server may hang, or a firewall may drop the packets", strings.TrimSuffix(err.Error(), "; see datastore.timeout"))
+			return trial, fmt.Errorf("%s\n  The server may hang, or a firewall may drop the packets", datastore.Cause(err))
 		case !d.Interactive || logins == maxLogins:
 			flags := "--user and --password-file"
 			if errors.Is(err, datastore.ErrSentinel) {
@@ -112,8 +112,10 @@ func (d *Dialog) LogIn(ctx context.Context) (datastore.Trial, error) {
 
 // withoutHint returns the error text without the advice to check config keys, because no config file exists.
 func withoutHint(err error) string {
-	text, _, _ := strings.Cut(err.Error(), "; check datastore.")
-	return text
+	if datastore.BlamesLogin(err) {
+		return datastore.Cause(err)
+	}
+	return err.Error()
 }
 
 func (d *Dialog) rightsText(rights string) string {
