@@ -91,7 +91,8 @@ func newTerm(config Config, of record.Term) *term {
 		Limiter: cluster.NewLimiter(config.Concurrency), Capacity: capacity,
 		Inventory: cluster.NewInventory(cluster.InventoryConfig{
 			Store: config.Store, Agents: config.Agents, Term: of.Term, Clock: clock, ForgetAfter: config.ForgetAfter,
-			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged, History: t.history, WritesChanged: t.runners.WritesChanged,
+			Concurrency: config.Concurrency, Log: t.log, Changed: t.nodesChanged, History: t.history,
+			WritesChanged: t.runners.WritesChanged, WantsWrites: t.runners.HasRun,
 			Disconnected: t.runners.Disconnected,
 		}),
 		HigherTerm: t.higherTerm, Rules: t.rules.For, ChildCommitted: t.runners.ChildCommitted,

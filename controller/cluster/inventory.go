@@ -47,10 +47,11 @@ type InventoryConfig struct {
 	Changed func(cluster string, complete bool, present []record.Node, gone []string)
 	// History is told of every change of a node. It may be nil.
 	History recorder
-	// WritesChanged is called like Changed when the writes of a cluster's shards change. It may call shards(), which copies the state of
-	// all of them, until it returns. Conditions is told of all changes. Both may be nil.
-	WritesChanged func(cluster string, shards func() map[string]outage.Shard)
-	Conditions    conditions
+	// WritesChanged is called like Changed when the writes of a cluster's shards change. Conditions is told of all changes. Both may be nil.
+	WritesChanged func(cluster string, shards map[string]outage.Shard)
+	// WantsWrites, unless it is nil, says for which clusters to call WritesChanged. That call copies the state of all shards.
+	WantsWrites func(cluster string) bool
+	Conditions  conditions
 	// Disconnected is called like Changed with all nodes of a cluster that still have a key, but whose agents have lost the tunnel to their
 	// replica and have not reconnected. The map has their status reasons, and must not be changed. The function may be nil.
 	Disconnected func(cluster string, reasons map[string]string)

@@ -47,8 +47,8 @@ func (v *Inventory) judgeWrites(cluster string, changed bool) {
 	if t := v.writes[cluster]; t != nil {
 		var news bool
 		news, ended = t.Judge(v.Clock.Now())
-		if news && v.WritesChanged != nil {
-			v.WritesChanged(cluster, t.Shards)
+		if news && v.WritesChanged != nil && (v.WantsWrites == nil || v.WantsWrites(cluster)) {
+			v.WritesChanged(cluster, t.Shards())
 		}
 		changed = changed || news
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
@@ -103,12 +103,16 @@ func (p *Pool) Members(cluster string, complete bool, present []record.Node, gon
 	}
 }
 
-// WritesChanged tells the runs of a cluster whether its shards accept writes. It calls shards() only if the cluster has a run.
-func (p *Pool) WritesChanged(cluster string, shards func() map[string]outage.Shard) {
-	shards = sync.OnceValue(shards)
+// HasRun reports whether a cluster has an open run.
+func (p *Pool) HasRun(cluster string) bool {
+	return slices.ContainsFunc(p.All(), func(r *run.Runner) bool { return r.Cluster() == cluster })
+}
+
+// WritesChanged tells the runs of a cluster whether its shards accept writes.
+func (p *Pool) WritesChanged(cluster string, shards map[string]outage.Shard) {
 	for _, r := range p.All() {
 		if r.Cluster() == cluster && !r.IsCampaign() {
-			r.WritesChanged(shards())
+			r.WritesChanged(shards)
 		}
 	}
 }
