@@ -47,7 +47,7 @@ func (v *Inventory) judgeWrites(cluster string, changed bool) {
 	if t := v.writes[cluster]; t != nil {
 		var news bool
 		news, ended = t.Judge(v.Clock.Now())
-		if news && v.WritesChanged != nil {
+		if news && v.WritesChanged != nil && (v.WantsWrites == nil || v.WantsWrites(cluster)) {
 			v.WritesChanged(cluster, t.Shards())
 		}
 		changed = changed || news
@@ -71,14 +71,15 @@ func (v *Inventory) ContinueWrites(cluster string, outages []record.ShardWrites,
 	}
 }
 
-// Inspect calls do() with the nodes of a cluster as people see them, in any order, and with its shards. It runs under the
-// inventory's lock, so do() must be quick, and must neither change nor keep a node.
+// Inspect calls do() with copies of a cluster's nodes as people see them, in any order, and with its shards. It runs under the
+// inventory's lock, so do() must be quick. It may keep the copies, but must not change what they point to.
 func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]outage.Shard)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	nodes := make([]*record.Node, 0, len(v.nodes[cluster]))
+	copies, nodes := make([]record.Node, 0, len(v.nodes[cluster])), make([]*record.Node, 0, len(v.nodes[cluster]))
 	for _, n := range v.nodes[cluster] {
-		nodes = append(nodes, v.shown(n))
+		copies = append(copies, *v.shown(n))
+		nodes = append(nodes, &copies[len(copies)-1])
 	}
 	do(nodes, v.writes[cluster].Shards())
 }
@@ -88,13 +89,10 @@ func (v *Inventory) Inspect(cluster string, do func([]*record.Node, map[string]o
 func (v *Inventory) takeReporters() (nodes []record.Node) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	now := v.Clock.Now()
-	for cluster, t := range v.writes {
-		for _, id := range t.TakeDue(now) {
-			if n := v.nodes[cluster][id]; n != nil && n.Present && !v.reporters[n.Key()] {
-				v.reporters[n.Key()] = true
-				nodes = append(nodes, *n)
-			}
+	for _, key := range outage.TakeDue(v.writes, v.Clock.Now()) {
+		if n := v.nodes[key.Cluster][key.Node]; n != nil && n.Present && !v.reporters[key] {
+			v.reporters[key] = true
+			nodes = append(nodes, *n)
 		}
 	}
 	return nodes

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
@@ -100,6 +101,11 @@ func (p *Pool) Members(cluster string, complete bool, present []record.Node, gon
 			r.Members(complete, present, gone)
 		}
 	}
+}
+
+// HasRun reports whether a cluster has an open run.
+func (p *Pool) HasRun(cluster string) bool {
+	return slices.ContainsFunc(p.All(), func(r *run.Runner) bool { return r.Cluster() == cluster })
 }
 
 // WritesChanged tells the runs of a cluster whether its shards accept writes.
