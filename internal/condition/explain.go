@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -15,11 +16,12 @@ type explainer struct {
 	onNode   map[string][]*problem
 	ofShard  map[string][]*problem // the problems that may explain others anywhere in their shard
 	troubled map[string][]*problem // by shard, those of the members that are down or unhealthy
+	splits   []*problem            // one for each node that takes writes in a split shard
 }
 
 // explain sets the causes of the problems, and passes ranks and codes up to them.
 func explain(problems []*problem) {
-	e := explainer{map[string][]*problem{}, map[string][]*problem{}, map[string][]*problem{}}
+	e := explainer{onNode: map[string][]*problem{}, ofShard: map[string][]*problem{}, troubled: map[string][]*problem{}}
 	for _, p := range problems {
 		if kindOf(p.code).explains == nil {
 			continue
@@ -29,6 +31,9 @@ func explain(problems []*problem) {
 		}
 		if !p.concernsShard() {
 			e.onNode[p.nodeID()] = append(e.onNode[p.nodeID()], p)
+		}
+		if p.code == record.FindingShardSplit {
+			e.splits = append(e.splits, p)
 		}
 		if p.costsMember() {
 			e.troubled[p.inShard()] = append(e.troubled[p.inShard()], p)
@@ -69,7 +74,11 @@ func (p *problem) passUp(code record.FindingCode, rank record.Rank) {
 // causesOf returns the problems that together explain an effect, or nil.
 func (e *explainer) causesOf(effect *problem, links link) (causes []*problem) {
 	if links == accompanies {
-		return first(e.onNode[effect.nodeID()], func(c *problem) bool { return c.links(effect, accompanies) && c.accompanies(effect) })
+		candidates := e.onNode[effect.nodeID()]
+		if kindOf(record.FindingShardSplit).explains[effect.code]&accompanies != 0 {
+			candidates = e.splits
+		}
+		return first(candidates, func(c *problem) bool { return c.links(effect, accompanies) && c.accompanies(effect) })
 	}
 	for _, r := range effect.reasons {
 		near := func(c *problem) bool {
@@ -171,6 +180,13 @@ func (p *problem) has(r record.NodeReason) bool {
 // accompanies reports whether p and an effect on the same node describe one fact.
 func (p *problem) accompanies(effect *problem) bool {
 	switch {
+	case effect.code == record.FindingNodeForeign: // the node has founded a datastore of its own
+		return p.node == effect.node
+	case effect.code == record.FindingMemberWithoutAgent: // the datastore that the node has left still lists it
+		named, _ := effect.data["named"].([]any)
+		return len(named) == 1 && p.node.Upkeep != nil && slices.ContainsFunc(p.node.Upkeep.Members, func(m record.Member) bool {
+			return m.ID == p.node.Upkeep.MemberID && named[0] == cmp.Or(m.Address, m.ID)
+		})
 	case p.code == record.FindingDatastoreCertEnded:
 		return effect.key() == record.ReasonCertificateExpired
 	case effect.code == record.FindingNodeUnreachable: // the agent and the server have gone together, as their machine does
