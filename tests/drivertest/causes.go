@@ -74,8 +74,8 @@ func (f *Fleet) condition() *record.Condition {
 	return &c
 }
 
-// noteSetUp remembers the findings that the cluster has before a fault, so that they do not count as the fault's.
-func (f *Fleet) noteSetUp() { f.setUp = f.condition().Problems() }
+// NoteSetUp remembers the findings that the cluster has before a fault, so that they do not count as the fault's.
+func (f *Fleet) NoteSetUp() { f.setUp = f.condition().Problems() }
 
 // unexplained returns the errors and warnings that no other finding explains, and that the set-up did not have.
 func (f *Fleet) unexplained(c *record.Condition) []record.ClusterFinding {
@@ -102,7 +102,7 @@ func (tr *trial) findings() {
 	replicas := slices.DeleteFunc(slices.Clone(tr.Lab.Servers), func(s *Server) bool { return s.Datastore == "" || slices.Contains(primaries, s) })
 	victim, other := replicas[0], replicas[1]
 	down := Cause{Code: record.FindingServerDown, Names: []string{victim.Name}}
-	tr.noteSetUp()
+	tr.NoteSetUp()
 	victim.Kill()
 	tr.JudgeCauses(down)
 	tr.Agents[other.Name].Kill()

@@ -104,7 +104,7 @@ func (d *driftTrial) run() {
 	d.writer = StartWriter(d.cluster, 100*time.Millisecond)
 	defer d.writer.Stop()
 	d.awaitWrites()
-	f.noteSetUp()
+	f.NoteSetUp()
 	f.setUp = slices.DeleteFunc(f.setUp, func(found record.ClusterFinding) bool { return found.Code == record.FindingBadStart }) // Start may stage the drift
 	if d.Apply != nil {
 		d.Apply(f, d.cluster)

@@ -107,7 +107,7 @@ func (tr *FaultTrial) run() {
 	defer follower.Stop()
 	defer stayer.Stop()
 	tr.Timeout.Until(tr.T, "both clients write", func() bool { return min(follower.Count(), stayer.Count()) >= 5 })
-	tr.noteSetUp()
+	tr.NoteSetUp()
 	lift, refusal := tr.begin()
 	if tr.fault.Control {
 		tr.runControl(refusal)

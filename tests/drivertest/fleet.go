@@ -63,7 +63,7 @@ type Fleet struct {
 	// hurried keeps the judge of the views from asking for a plan, which waits for frozen members longer than a paused primary does.
 	hurried     bool
 	advisedArgs []string                // see Arguments
-	setUp       []record.ClusterFinding // see noteSetUp
+	setUp       []record.ClusterFinding // see NoteSetUp
 }
 
 // Attach starts a control plane, and an agent for each server that has a Datastore. It returns when their nodes are known.

@@ -357,7 +357,7 @@ func (tr *trial) awaitWaiting(s *Server) {
 // hangAndLag gives the restarted replica one fault after the other, and then lets the run finish.
 func (tr *trial) hangAndLag() {
 	tr.afterFirst(func(first *Server) {
-		tr.noteSetUp()
+		tr.NoteSetUp()
 		thaw := first.Freeze()
 		tr.blockedBy(first, &Cause{}, func() {
 			defer thaw()

@@ -289,6 +289,8 @@ func TestAReplicaThatIsPromotedDuringAPauseIsASplit(t *testing.T) {
 	fleet.AwaitHealthy()
 	leader.configure(`{"pause": true}`)
 	wait.ForText(t, "PAUSE: no action", stray.Log)
+	fleet.JudgeCauses(drivertest.Cause{Code: record.FindingNoFailover, Names: []string{"paused"}})
+	fleet.NoteSetUp() // the pause is a fault of its own, which outlasts the repair of the split
 	stray.sql("SELECT pg_promote()")
 	leader.driver().Await("does not advise resuming", func(f driver.Facts) bool { return f.Attributes["paused"] == true && len(f.Lasting) == 0 })
 	fleet.JudgeSplit(stray.Server, func() {

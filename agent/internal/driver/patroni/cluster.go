@@ -330,14 +330,29 @@ func (c *cluster) checkEligible(m *member) error {
 	return nil
 }
 
-var errPaused = reason.New(record.ReasonFailoverPaused, "somebody has paused Patroni, so nothing would fail over").
-	Advise("run patronictl resume when that work is done")
+const pausedCause = "somebody has paused Patroni, so nothing would fail over"
+
+var errPaused = reason.New(record.ReasonFailoverPaused, pausedCause).Advise("run patronictl resume when that work is done")
+
+// paused returns the objection to a pause. It has no advice beside a second primary, which resuming would rewind.
+func (c *cluster) paused() *reason.Reason {
+	if c.hasSecondPrimary() {
+		return reason.New(record.ReasonFailoverPaused, pausedCause)
+	}
+	return errPaused
+}
+
+func (c *cluster) hasSecondPrimary() bool {
+	return slices.ContainsFunc(c.Members, func(m *member) bool {
+		return m != c.leader && m.status != nil && m.status.runs() && m.status.isPrimary()
+	})
+}
 
 // busy returns an error if a switchover would interfere with a pause or a scheduled switchover.
 func (c *cluster) busy() error {
 	switch {
 	case c.Pause:
-		return errPaused
+		return c.paused()
 	case c.Scheduled != nil:
 		return reason.New(record.ReasonOtherWork, "somebody has scheduled a switchover for %s, and a new switchover would cancel the scheduled one",
 			c.Scheduled.At).On("scheduled switchover")

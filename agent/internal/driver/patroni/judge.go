@@ -67,9 +67,7 @@ func judge(a *answers) driver.Facts {
 // mayResume reports whether Patroni is paused, and has no second primary. Resuming would rewind that primary, so a split has its own advice.
 func (a *answers) mayResume() bool {
 	if c := a.Cluster; c != nil {
-		return c.Pause && !slices.ContainsFunc(c.Members, func(m *member) bool {
-			return m != c.leader && m.status != nil && m.status.runs() && m.status.isPrimary()
-		})
+		return c.Pause && !c.hasSecondPrimary()
 	}
 	return a.Own != nil && a.Own.Pause && !a.Own.runs()
 }
@@ -290,7 +288,7 @@ func (c *cluster) fallbacks() []*member {
 func judgeReplica(a *answers, f *driver.Facts) {
 	c := a.Cluster
 	if c.Pause {
-		f.Mark(driver.Unsafe, errPaused)
+		f.Mark(driver.Unsafe, c.paused())
 	}
 	if a.Work.Delay != "" && !c.fromArchive(c.self) {
 		pg.AddDelayRisk(f, a.Work.Delay)

@@ -46,3 +46,15 @@ func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 		})
 	}
 }
+
+func TestNobodyAdvisesResumingBesideASecondPrimary(t *testing.T) {
+	for _, name := range []string{"leader", "replica"} {
+		f := judge(load(t, name, func(r *recording) {
+			r.Cluster.Pause, r.Statuses["pg-3"].Role = true, "primary"
+		}))
+		paused := slices.DeleteFunc(slices.Concat(f.Obstacles, f.Lasting), func(r record.NodeReason) bool { return r.Key != record.ReasonFailoverPaused })
+		if len(paused) != 1 || paused[0].Advice != "" {
+			t.Errorf("%s: want the pause without advice; got %+v", name, paused)
+		}
+	}
+}
