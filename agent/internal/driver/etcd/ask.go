@@ -21,7 +21,7 @@ type answers struct {
 	StartID       string
 	LoginError    string `json:",omitempty"` // if set, the fields after NoLeader are empty
 	LoginAdvice   string `json:",omitempty"`
-	NoLeader      bool   `json:",omitempty"` // true if the login has failed because the member has no leader
+	NoLeader      bool   `json:",omitempty"` // true if the login has failed because the member, or a learner's voter, has no leader
 	Own           *pb.StatusResponse
 	OwnLag        measuredLag      `json:",omitzero"`
 	Members       []*pb.Member     `json:",omitempty"`
@@ -75,7 +75,7 @@ func (e *etcd) ask(ctx context.Context) (a answers, err error) {
 	switch {
 	case err != nil && a.Own.IsLearner:
 		why := reason.Of(err).Value()
-		a.MembersError, a.MembersAdvice = why.Cause, why.Advice
+		a.MembersError, a.MembersAdvice, a.NoLeader = why.Cause, why.Advice, errors.Is(err, rpctypes.ErrNoLeader)
 	case err != nil:
 		return a, err
 	case c.self != nil:

@@ -209,16 +209,19 @@ func refusedByLearner(err error) bool {
 }
 
 // anyVoter tries the voters in turn, until a voter succeeds or rejects the password. Each attempt has its own timeout,
-// so a hung voter cannot use up all the time.
+// so a hung voter cannot use up all the time. If all fail, a voter without a leader says more than one that is down.
 func anyVoter(ctx context.Context, voters []*client, try func(context.Context, *client) error) error {
 	var err error = reason.Errorf("an etcd learner cannot list the other members").
 		Advise("list some voting members in datastore.options.voters")
 	for _, voter := range voters {
 		asking, cancel := driver.PeerContext(ctx)
-		err = try(asking, voter)
+		result := try(asking, voter)
 		cancel()
-		if err == nil || errors.Is(err, rpctypes.ErrAuthFailed) {
-			break
+		if result == nil || errors.Is(result, rpctypes.ErrAuthFailed) {
+			return result
+		}
+		if !errors.Is(err, rpctypes.ErrNoLeader) {
+			err = result
 		}
 	}
 	return err

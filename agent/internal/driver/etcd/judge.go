@@ -36,7 +36,11 @@ func judge(a answers) (f driver.Facts) {
 	describe(a.Own, &f)
 	switch c := newCluster(a.Own, a.Members); {
 	case a.MembersError != "":
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonMembersUnknown, "its lag cannot be measured: %s", a.MembersError).Advise("%s", a.MembersAdvice))
+		key := record.ReasonMembersUnknown
+		if a.NoLeader {
+			key = record.ReasonNoLeader
+		}
+		f.Degrade(wire.StatusUnhealthy, reason.New(key, "its lag cannot be measured: %s", a.MembersError).Advise("%s", a.MembersAdvice))
 	case c.self == nil:
 		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this node is not in etcd's member list"))
 	default:

@@ -188,6 +188,8 @@ func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 		{"no-quorum", func(a *answers) { *a = answers{LoginError: "no", NoLeader: true} }, "no_quorum(lacks 1) no_quorum(lacks 1) no_quorum(lacks 1)"},
 		{"alarm", nil, "alarm no_spare alarm"},
 		{"learner-lags", nil, "lag"},
+		{"learner-without-voters", nil, "members_unknown"},
+		{"learner-without-voters", func(a *answers) { a.NoLeader = true }, "no_leader"},
 	} {
 		a := recorded.Load[answers](t, row.recording)
 		if row.change != nil {
