@@ -55,7 +55,7 @@ type FaultTrial struct {
 	fault    Fault
 	runID    string
 	follower *Writer
-	frozen   []string // the names of the servers that Freezing has frozen
+	frozen   []string // the nodes whose servers Freezing has frozen
 }
 
 // Freezing returns an Inject that freezes the servers that pick() returns.
@@ -63,7 +63,10 @@ func Freezing(pick func(*FaultTrial) []*Server) func(*FaultTrial) func() error {
 	return func(tr *FaultTrial) func() error {
 		var thaws []func()
 		for _, s := range pick(tr) {
-			thaws, tr.frozen = append(thaws, s.Freeze()), append(tr.frozen, s.Name)
+			thaws = append(thaws, s.Freeze())
+			if s.Datastore != "" {
+				tr.frozen = append(tr.frozen, s.Name)
+			}
 		}
 		return func() error {
 			for _, thaw := range thaws {
@@ -165,7 +168,7 @@ func (tr *FaultTrial) showsAsOne(c *record.Condition) bool {
 		return len(found) == 0 && tr.runID != ""
 	}
 	faulty := tr.frozen
-	if faulty == nil {
+	if faulty == nil { // any other fault is aimed at the node that the run restarts
 		faulty = []string{tr.Primary.Name}
 	}
 	return Cause{Names: faulty}.matches(found[0]) || tr.fault.Names != nil && Cause{Names: tr.fault.Names}.matches(found[0])
