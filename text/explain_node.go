@@ -3,6 +3,7 @@ package text
 import (
 	"slices"
 
+	"github.com/replicante-io/playbooks/internal/verdict"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -73,9 +74,10 @@ func unfinished(headlines ...string) explainer {
 	}
 }
 
-// statusLines returns a sentence with the status of a node and its reason. It returns nothing for a node that is simply healthy.
+// statusLines returns a sentence with the status of a node and its reason. It returns nothing for a node that is simply healthy, or
+// whose status a plan has given already.
 func statusLines(v values) []string {
-	if v.text("status") == "" || v.text("status") == string(record.StatusHealthy) && v.text("status_reason") == "" {
+	if v.text("status") == "" || v[verdict.KeyTold] == true || v.text("status") == string(record.StatusHealthy) && v.text("status_reason") == "" {
 		return nil
 	}
 	subject := "The node"

@@ -66,13 +66,13 @@ func TestTheWorstReasonDecidesTheVerdictAndTheOthersBecomeWarnings(t *testing.T)
 
 func TestAPlanGivesOneCauseOnce(t *testing.T) {
 	const cause = "the server rejects the password"
-	plan := ForPlan(restartOfOneNode())
-	explained := &record.Explanation{Headline: "the state of db-1 is unknown", Cause: []string{"Node db-1: " + cause + "."}}
-	plan.WouldWait = &record.Wait{For: record.WaitGuard, Stage: "restart", Explanation: explained}
-	plan.Stages[0].Guard = &record.PlanGuard{Error: &record.Error{Explanation: explained}}
+	plan := restartOfOneNode()
+	unknown := map[string]any{"false_for": []any{map[string]any{"node": "db-1", "status": "UNKNOWN", "status_reason": cause}}}
+	plan.WouldWait = &record.Wait{For: record.WaitGuard, Stage: "restart", Data: record.Document{"error": map[string]any{"code": record.CauseCheckFalse, "data": unknown}}}
+	plan.Stages[0].Guard = &record.PlanGuard{Error: &record.Error{Code: record.CauseCheckFalse, Data: unknown}}
 	plan.Forecast.NotChecked = []record.ForecastGap{{Why: cause, SomeNodes: record.SomeNodes{Nodes: []string{"db-1"}, Count: 1}}}
 	plan.Condition = conditionWith(record.FindingNodeUnhealthy, cause, "db-1", "db-2")
-	if got := fmt.Sprint(SummarizePlan(&plan)); strings.Count(got, "rejects the password") != 1 || !strings.Contains(got, "db-2") {
+	if got := fmt.Sprint(SummarizePlan(new(ForPlan(plan)))); strings.Count(got, "rejects the password") != 1 || !strings.Contains(got, "db-2") {
 		t.Errorf("want the cause once, and both nodes; got %s", got)
 	}
 }

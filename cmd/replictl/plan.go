@@ -120,7 +120,7 @@ func (t *tool) refusedPlan(ctx context.Context, c *client.Client, start record.R
 	answer, _ := errors.AsType[*client.Error](err)
 	why := &record.Error{Code: answer.Code, Message: answer.Message, Explanation: answer.Explanation}
 	plan := record.Plan{Cluster: start.Cluster, Playbook: record.PlanPlaybook{Name: start.Playbook, Revision: start.Revision}, Params: start.Params,
-		Where: start.Where, Only: start.Nodes, ObservedTS: t.Now(), Stages: []record.PlanStage{}, Error: why,
+		Where: start.Where, Only: start.Nodes, ObservedTS: t.Now(), Stages: []record.PlanStage{}, Error: why, Verdict: record.VerdictRefused,
 		Summary: &record.PlanSummary{Verdict: record.VerdictRefused, Headline: text.Refused(start), Reasons: []record.Explanation{*why.Explained()}}}
 	return cmp.Or(t.Print(struct {
 		record.Plan

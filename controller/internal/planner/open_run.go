@@ -16,6 +16,10 @@ import (
 
 // ForRun returns the plan for the rest of an existing run. If fresh is set, it first checks the status of all nodes.
 func (p *Planner) ForRun(ctx context.Context, runID string, fresh bool) (record.Plan, error) {
+	return decided(p.forRun(ctx, runID, fresh))
+}
+
+func (p *Planner) forRun(ctx context.Context, runID string, fresh bool) (record.Plan, error) {
 	progress, err := p.progress(ctx, runID)
 	if err != nil {
 		return record.Plan{}, err

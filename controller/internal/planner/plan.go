@@ -1,8 +1,8 @@
 // Package planner assembles the plan that `replictl plan` shows, for a requested run or for the rest of an existing run. It reads the
 // current state of the cluster, and adds warnings, holds and freezes to the predictions of two other packages.
 //
-// Package preview simulates the run's batches, and package restartimpact says what the restarts would do to the servers. A plan covers
-// one run. For the future starts of schedules, see package agenda.
+// Package preview simulates the run's batches, and package restartimpact says what the restarts would do to the servers. Package verdict
+// judges the result. A plan covers one run. For the future starts of schedules, see package agenda.
 package planner
 
 import (
@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/internal/runners"
 	"github.com/replicante-io/playbooks/controller/internal/start"
 	"github.com/replicante-io/playbooks/controller/preview"
+	"github.com/replicante-io/playbooks/internal/verdict"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -35,6 +36,19 @@ const planTime = 12 * time.Second
 
 // ForRequest returns the plan of the run that a request would start.
 func (p *Planner) ForRequest(ctx context.Context, req start.Request) (record.Plan, error) {
+	return decided(p.forRequest(ctx, req))
+}
+
+// decided adds the verdict to a plan that is otherwise complete.
+func decided(plan record.Plan, err error) (record.Plan, error) {
+	if err != nil {
+		return record.Plan{}, err
+	}
+	plan.Verdict = verdict.Of(&plan)
+	return plan, nil
+}
+
+func (p *Planner) forRequest(ctx context.Context, req start.Request) (record.Plan, error) {
 	d, err := p.Starter.DryRun(ctx, req)
 	if err != nil {
 		return record.Plan{}, err
