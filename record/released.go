@@ -100,6 +100,35 @@ func ReleasedLogCommand(message string) (proof NodeReason, command string) {
 	return releasedMessage(message, "", true), command
 }
 
+// ReleasedGapReason returns the reason for a gap without a key, in the form in which the data of an error has the same message.
+func ReleasedGapReason(gap *ForecastGap) NodeReason { return releasedMessage(gap.Why, "", false) }
+
+// ReleasedExitReason returns what an agent has added to the message of CodeExit after the exit status, or "".
+func ReleasedExitReason(message string) string {
+	_, added, _ := strings.Cut(message, "; ")
+	return added
+}
+
+// ReleasedAgentError returns a stored error of the agent client without the URL at its end. The URL begins with the agent's address.
+func ReleasedAgentError(message, address string) string {
+	if at := strings.LastIndex(message, " ("+address); at >= 0 && strings.HasSuffix(message, ")") {
+		return message[:at]
+	}
+	return message
+}
+
+// ReleasedNotReadyFinding returns the finding that has the same cause as one of the reasons why a replica is not ready, or "". Replicas
+// of all versions send these reasons only as sentences.
+func ReleasedNotReadyFinding(reason string) FindingCode {
+	switch {
+	case strings.HasPrefix(reason, "the primary store: "):
+		return FindingStoreUnreachable
+	case strings.HasPrefix(reason, "etcd: read "):
+		return FindingEtcdUnreachable
+	}
+	return ""
+}
+
 // instruction matches the start of the advice in a message, such as "; restart ".
 var instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
 

@@ -96,8 +96,7 @@ func explainExit(v values) draft {
 	if v.text("exit_code") == "" {
 		return explainFailed(v)
 	}
-	_, hint, _ := strings.Cut(v.text("message"), "; ") // the agent may have added a reason after the exit code
-	v = v.with("Exit", exitText(v)).with("message", hint)
+	v = v.with("Exit", exitText(v)).with("message", record.ReleasedExitReason(v.text("message")))
 	return v.headline("step {step} failed with {Exit}", "the command failed with {Exit}").reported("message").defaultAdvice(readOutput)
 }
 

@@ -46,11 +46,7 @@ func (v values) agentCause() string {
 	if at == "" {
 		return Shorten(why)
 	}
-	// An error from the agent client already ends with the URL.
-	if i := strings.LastIndex(why, " ("+at); i >= 0 && strings.HasSuffix(why, ")") {
-		why = why[:i]
-	}
-	return strings.TrimSpace(Shorten(why) + " (" + at + ")")
+	return strings.TrimSpace(Shorten(record.ReleasedAgentError(why, at)) + " (" + at + ")")
 }
 
 // or returns the text in v[key], or the given fallback if that text is empty.

@@ -230,8 +230,7 @@ func (x *exam) judgeReplicas(answers []answer, leader string) {
 
 // isKnown reports whether a replica's reason for not being ready is already covered by another finding.
 func (x *exam) isKnown(reason string) bool {
-	return strings.HasPrefix(reason, "the primary store: ") && x.Findings.Has(record.FindingStoreUnreachable) ||
-		strings.HasPrefix(reason, "etcd: read ") && x.Findings.Has(record.FindingEtcdUnreachable)
+	return x.Findings.Has(record.ReleasedNotReadyFinding(reason))
 }
 
 // addCertificate adds a finding if a certificate has expired or expires soon.

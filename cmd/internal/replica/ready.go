@@ -28,7 +28,8 @@ type readiness struct {
 }
 
 // NotReady returns the reasons why this replica is not ready, or nothing if it is ready. The checks of the store and etcd are
-// read-only, and their result is cached for readyCacheTTL.
+// read-only, and their result is cached for readyCacheTTL. Other replicas recognize a reason by its first words, so keep those: see
+// record.ReleasedNotReadyFinding.
 func (r *Replica) NotReady(ctx context.Context) []string {
 	select {
 	case r.readiness.token <- struct{}{}:
