@@ -24,9 +24,11 @@ type ForecastChange struct {
 	SomeNodes     `bson:",inline"`
 }
 
-// ForecastGap says why some nodes were not checked, or only partly.
+// ForecastGap says why some nodes were not checked, or only partly. It is a reason of the kind ReasonNotChecked.
 type ForecastGap struct {
-	Why       string `json:"why"`
+	Why string `json:"why"`
+	// Key is empty if an older leader has made the forecast. See StartReport.NotCheckedKey.
+	Key       ReasonKey `json:"key,omitempty"`
 	SomeNodes `bson:",inline"`
 }
 
@@ -66,7 +68,7 @@ func NewForecast(reports map[string]*StartReport) *Forecast {
 		}
 		f.MoreChanges = max(f.MoreChanges, report.MoreChanges)
 		if report.NotChecked != "" {
-			f.addGap(id, report.NotChecked)
+			f.addGap(id, report.NotChecked, cmp.Or(report.NotCheckedKey, ReasonSettingsUnread))
 		}
 	}
 	slices.SortStableFunc(f.Changes, func(a, b ForecastChange) int { return cmp.Compare(a.Name, b.Name) })
@@ -91,17 +93,17 @@ func (f *Forecast) Rows(report *StartReport) (rows []int) {
 	return rows
 }
 
-func (f *Forecast) addGap(node, why string) {
+func (f *Forecast) addGap(node, why string, key ReasonKey) {
 	const maxGaps = 5
-	at := slices.IndexFunc(f.NotChecked, func(gap ForecastGap) bool { return gap.Why == why })
+	at := slices.IndexFunc(f.NotChecked, func(gap ForecastGap) bool { return gap.Key == key && gap.Why == why })
 	switch {
 	case at >= 0:
 	case len(f.NotChecked) < maxGaps:
 		at = len(f.NotChecked)
-		f.NotChecked = append(f.NotChecked, ForecastGap{Why: why})
+		f.NotChecked = append(f.NotChecked, ForecastGap{Why: why, Key: key})
 	default:
 		at = maxGaps - 1
-		f.NotChecked[at].Why = "the reasons differ from node to node"
+		f.NotChecked[at].Why, f.NotChecked[at].Key = "the reasons differ from node to node", ReasonSettingsUnread
 	}
 	f.NotChecked[at].Add(node)
 }

@@ -22,6 +22,9 @@ type StartReport struct {
 	Unchanged []string `json:"unchanged,omitempty"`
 	// NotChecked says why the report is incomplete. If it is set, an empty list of changes does not mean that nothing changes.
 	NotChecked string `json:"not_checked,omitempty"`
+	// NotCheckedKey is the key of that reason: ReasonServerDown, ReasonNoAnswer, ReasonQueryFailed or ReasonAgentUnreachable. An empty
+	// key stands for ReasonSettingsUnread.
+	NotCheckedKey ReasonKey `json:"not_checked_key,omitempty"`
 }
 
 // SettingChange is a setting, or a watched file, that differs after a restart.
@@ -124,6 +127,7 @@ func (r *StartReport) Storable() *StartReport {
 	const maxItems = 16
 	short := func(text string) string { return CleanText(text, maxSettingText) }
 	stored := &StartReport{NotChecked: CleanCause(r.NotChecked, maxSentences), Unpredicted: StorableUnpredicted(r.Unpredicted)}
+	stored.NotCheckedKey = ReasonKey(short(string(r.NotCheckedKey)))
 	for _, c := range r.Changes[:min(len(r.Changes), MaxSettingChanges)] {
 		c.Name, c.Before, c.After, c.File = short(c.Name), short(c.Before), short(c.After), short(c.File)
 		stored.Changes = append(stored.Changes, c)

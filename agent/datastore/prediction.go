@@ -88,6 +88,8 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 	}
 	if status.answers() {
 		report.addNotChecked(status.files.Unknown)
+	} else {
+		report.NotCheckedKey = noAnswerKey(status)
 	}
 	for _, pattern := range status.files.Changed {
 		// Name a file only if no changed setting explains its change.
@@ -105,6 +107,17 @@ func noAnswer(status *serverStatus) error {
 		return errors.New("the agent cannot query the server")
 	}
 	return errors.New("the server does not answer")
+}
+
+// noAnswerKey returns the key of the reason that noAnswer gives.
+func noAnswerKey(status *serverStatus) record.ReasonKey {
+	switch {
+	case status.Status == wire.StatusUnavailable:
+		return record.ReasonServerDown
+	case status.rejectsDriver():
+		return record.ReasonQueryFailed
+	}
+	return record.ReasonNoAnswer
 }
 
 // refuseBadStart returns an error if a restart is predicted to cause a harm that the argument start_check refuses. It keeps the

@@ -22,7 +22,46 @@ const MaxExplained = 3
 type told struct {
 	items  []Item
 	causes map[string][]string // the nodes that were named with each cause ID
+	status statuses            // of the nodes that were named with a status
 }
+
+// statuses has the status of some nodes.
+type statuses map[string]record.Status
+
+// gapStatus has the status of a node that leaves a gap with a key. A gap with any other key has a cause of its own.
+var gapStatus = map[record.ReasonKey]record.Status{
+	record.ReasonServerDown: record.StatusUnavailable, record.ReasonAgentUnreachable: record.StatusUnreachable,
+	record.ReasonNoAnswer: record.StatusUnknown, record.ReasonQueryFailed: record.StatusUnknown,
+}
+
+// explainGap reports whether each node of a gap has the status from which the gap follows.
+func (s statuses) explainGap(gap *record.ForecastGap) bool {
+	status, follows := gapStatus[gap.Key]
+	return follows && gap.Count == len(gap.Nodes) && all(gap.Nodes, func(node string) bool { return s[node] == status })
+}
+
+// addFinding adds the status that a finding says its nodes have, if any.
+func (s statuses) addFinding(f *record.ClusterFinding) {
+	var status record.Status
+	switch f.Code {
+	case record.FindingServerDown:
+		status = record.StatusUnavailable
+		if f.Data["seen_by"] != nil || f.Data["last_report"] != nil { // the agent is silent too
+			return
+		}
+	case record.FindingNodeUnreachable:
+		status = record.StatusUnreachable
+	case record.FindingNodeUnhealthy:
+		status = record.Status(word(f.Data, "status"))
+	default:
+		return
+	}
+	for _, node := range f.Nodes {
+		s[node] = status
+	}
+}
+
+func newTold() *told { return &told{causes: map[string][]string{}, status: statuses{}} }
 
 // addAll returns the items that are new. Each is marked with what it repeats.
 func (t *told) addAll(items []Item) (fresh []Item) {
@@ -118,16 +157,16 @@ func (t *told) addCauses(data record.Document) {
 				t.addCause(about.NodeReason(key).CauseID(), nodes)
 			}
 		}
-		if kind := word(about, "harm"); kind != "" {
+		if word(about, "status_reason") != "" {
+			t.status[nodes[0]] = record.Status(word(about, "status"))
+		}
+		if word(about, "harm") != "" {
 			t.addCause(harmID(about), nodes)
 		}
 	})
 }
 
 func (t *told) addCause(id string, nodes []string) {
-	if t.causes == nil {
-		t.causes = map[string][]string{}
-	}
 	t.causes[id] = append(t.causes[id], nodes...)
 }
 
@@ -165,11 +204,15 @@ func (t *told) addFinding(f *record.ClusterFinding) {
 	for _, id := range causeIDs(f) {
 		t.addCause(id, f.Nodes)
 	}
+	t.status.addFinding(f)
 }
 
 // knowsGap reports whether the cause of a gap has been given.
 func (t *told) knowsGap(gap *record.ForecastGap) bool {
-	_, given := t.causes[record.Document{"why": gap.Why}.NodeReason("why").CauseID()]
+	if gap.Key != "" {
+		return t.status.explainGap(gap)
+	}
+	_, given := t.causes[record.ReleasedGapReason(gap).CauseID()]
 	return given
 }
 

@@ -12,7 +12,7 @@ const maxFindings = 5
 
 // arrange puts the plan's own items, the cluster's findings and the gaps of the forecast into the lists of a result.
 func arrange(plan *record.Plan, reasons, warnings []Item) (r Result) {
-	var t told
+	t := newTold()
 	r.Reasons, warnings = t.addAll(reasons), t.addAll(warnings)
 	var urgent, others []Item
 	for _, f := range plan.Condition.Problems() {
@@ -26,9 +26,8 @@ func arrange(plan *record.Plan, reasons, warnings []Item) (r Result) {
 		case nodes:
 			r.Folded = append(r.Folded, item)
 		default:
-			if item.SameCause = cause; !cause {
-				t.addFinding(&f)
-			}
+			item.SameCause = cause
+			t.addFinding(&f)
 			others = append(others, item)
 		}
 	}

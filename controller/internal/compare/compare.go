@@ -42,18 +42,19 @@ func WithSettings(ctx context.Context, a agents, nodes []record.Node) record.Dif
 	predicting.Go(func() { t.Restart, t.Harms = restartimpact.ForNodes(ctx, a, asked) })
 	reading, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	answers := a.AskSettings(reading, slices.DeleteFunc(slices.Clone(asked), func(n record.Node) bool { return restartimpact.WhyNotAsked(&n, record.FeatureSettings) != "" }))
+	answers := a.AskSettings(reading, slices.DeleteFunc(slices.Clone(asked), func(n record.Node) bool { return !restartimpact.CanAsk(&n, record.FeatureSettings) }))
 	predicting.Wait()
 
 	gaps := map[string]*record.StartReport{}
 	for i := range nodes {
 		answer, answered := answers[nodes[i].NodeID]
+		gap := &record.StartReport{NotChecked: answer.NotChecked}
 		if i >= maxAsked {
-			answer.NotChecked = "only the first " + strconv.Itoa(maxAsked) + " nodes are asked"
+			gap.NotChecked = "only the first " + strconv.Itoa(maxAsked) + " nodes are asked"
 		} else if !answered {
-			answer.NotChecked = cmp.Or(restartimpact.WhyNotAsked(&nodes[i], record.FeatureSettings), "the agent did not answer within "+timeout.String())
+			gap = restartimpact.Unanswered(&nodes[i], record.FeatureSettings, timeout)
 		}
-		gaps[nodes[i].NodeID] = (&record.StartReport{NotChecked: answer.NotChecked}).Storable()
+		gaps[nodes[i].NodeID] = gap.Storable()
 	}
 	t.NotChecked = record.NewForecast(gaps).NotChecked
 	t.addSettings(answers)

@@ -29,26 +29,37 @@ type agents interface {
 func Ask(ctx context.Context, a agents, nodes []record.Node) map[string]*record.StartReport {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	reports := a.AskRestarts(ctx, slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return WhyNotAsked(&n, record.FeatureStartCheck) != "" }))
+	reports := a.AskRestarts(ctx, slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return !CanAsk(&n, record.FeatureStartCheck) }))
 	for i := range nodes {
 		if n := &nodes[i]; reports[n.NodeID] == nil {
-			reports[n.NodeID] = &record.StartReport{NotChecked: cmp.Or(WhyNotAsked(n, record.FeatureStartCheck), "the agent did not answer within "+timeout.String())}
+			reports[n.NodeID] = Unanswered(n, record.FeatureStartCheck, timeout)
 		}
 	}
 	return reports
 }
 
-// WhyNotAsked says why a request that needs a feature of the agent cannot succeed, or returns "".
-func WhyNotAsked(n *record.Node, feature string) string {
+// CanAsk reports whether a request that needs a feature of the agent can succeed.
+func CanAsk(n *record.Node, feature string) bool { return whyNotAsked(n, feature) == nil }
+
+// Unanswered returns the report for a node that was not asked, or that has not answered in time.
+func Unanswered(n *record.Node, feature string, within time.Duration) *record.StartReport {
+	return cmp.Or(whyNotAsked(n, feature), notChecked(record.ReasonAgentUnreachable, "the agent did not answer within "+within.String()))
+}
+
+func whyNotAsked(n *record.Node, feature string) *record.StartReport {
 	switch {
 	case !n.Present || n.Disabled || n.Status == record.StatusUnreachable:
-		return "the agent is not connected"
+		return notChecked(record.ReasonAgentUnreachable, "the agent is not connected")
 	case !slices.Contains(n.Kinds, feature):
-		return "the agent is too old, or has no driver"
+		return notChecked("", "the agent is too old, or has no driver")
 	case n.Hangs:
-		return "the server does not answer"
+		return notChecked(record.ReasonNoAnswer, "the server does not answer")
 	}
-	return ""
+	return nil
+}
+
+func notChecked(key record.ReasonKey, why string) *record.StartReport {
+	return &record.StartReport{NotChecked: why, NotCheckedKey: key}
 }
 
 // Result is the forecast for a run.
