@@ -80,6 +80,10 @@ type Plan struct {
 // Refused reports whether the rule bad_start would refuse the run. Other refusals are errors of the request, and have no plan.
 func (p *Plan) Refused() bool { return p.Error != nil && p.Error.Code == CodeBadStart }
 
+// KeyExplainedBy is in the data of a plan's objection, and of its wait for one, if the repair of other problems would end the objection.
+// It lists those problems. Each is an object with the code of a "finding", and one "node" of that finding.
+var KeyExplainedBy = plainKey[[]any]("explained_by")
+
 // Verdict says what would happen if a planned run were started now.
 type Verdict string
 
@@ -102,6 +106,8 @@ type PlanSummary struct {
 	Warnings   []Explanation `json:"warnings,omitempty"`
 	NotChecked []string      `json:"not_checked,omitempty"`
 	LeftOut    []string      `json:"left_out,omitempty"`
+	// Folded has the findings, objections, waits and gaps that the reasons and warnings explain. `-o wide` shows them.
+	Folded []Explanation `json:"folded,omitempty"`
 }
 
 // PlanOverride describes a rule that can be overridden when the run starts. Label and Consequence are display texts.

@@ -20,7 +20,7 @@ var verdictWords = map[record.Verdict]string{
 func SummarizePlan(plan *record.Plan) *record.PlanSummary {
 	r := verdict.Explain(plan)
 	s := &record.PlanSummary{Verdict: r.Verdict, Reasons: explainItems(plan, &r, r.Reasons), Warnings: explainItems(plan, &r, r.Warnings),
-		LeftOut: leftOutOfPlan(plan)}
+		Folded: explainItems(plan, &r, r.Folded), LeftOut: leftOutOfPlan(plan)}
 	for _, item := range r.NotChecked {
 		s.NotChecked = append(s.NotChecked, "Settings not checked on "+SomeNodes(item.Gap.SomeNodes, plan.Forecast.Nodes)+
 			cmp.Or(when(item.SameCause, ". "+sameCause), ": "+item.Gap.Why))

@@ -23,7 +23,7 @@ func explainItems(plan *record.Plan, r *verdict.Result, items []verdict.Item) (a
 		case !item.SameCause:
 		case item.Kind == verdict.Finding: // an agent's advice has come with the cause
 			e = record.Explanation{Headline: e.Headline, Cause: []string{sameCause}, Advice: when(values(item.Finding.Data).text("advice") == "", e.Advice)}
-		case len(e.Cause) > 1:
+		case len(e.Cause) > 1, item.Kind == verdict.Wait, item.Kind == verdict.Error:
 			e.Cause = []string{sameCause}
 		}
 		all = append(all, e)
@@ -59,6 +59,8 @@ func explainItem(plan *record.Plan, r *verdict.Result, item *verdict.Item) *reco
 		return below("no cluster of stage "+item.Stage+" can begin now", "Cluster "+item.Clusters[0].Cluster, item.Clusters[0].Waiting.Explained())
 	case verdict.Finding:
 		return cmp.Or(item.Finding.Explanation, &record.Explanation{Headline: item.Finding.Summary})
+	case verdict.Gap:
+		return &record.Explanation{Headline: "settings are not checked on " + SomeNodes(item.Gap.SomeNodes, plan.Forecast.Nodes) + ": " + item.Gap.Why}
 	case verdict.MoreFindings:
 		return &record.Explanation{Headline: "the cluster has " + Plural(item.Count, "more problem"), Advice: "To see them all: replictl doctor -c " + plan.Cluster}
 	}

@@ -82,7 +82,7 @@ var allowed = map[string][]string{
 	"controller/internal/restartimpact": {"record"},
 	"controller/internal/compare":       {"controller/internal/restartimpact", "record"},
 	"controller/internal/history":       {"internal/outage", "internal/condition", "internal/retry", "record", "store"},
-	"controller/internal/planner":       {"agent/wire", "controller/internal/restartimpact", "controller/campaign", "controller/internal/runners", "controller/internal/start", "controller/policy/choose", "controller/preview", "internal/verdict", "playbook", "record", "store"},
+	"controller/internal/planner":       {"agent/wire", "controller/internal/restartimpact", "controller/campaign", "controller/internal/runners", "controller/internal/start", "controller/policy/choose", "controller/preview", "internal/condition", "internal/verdict", "playbook", "record", "store"},
 	"controller/internal/rules":         {"controller/policy/choose", "playbook", "record"},
 	"controller/internal/runners":       {"internal/outage", "internal/condition", "controller/campaign", "controller/internal/rules", "controller/policy", "controller/run", "internal/failpoint", "internal/retry", "playbook", "record", "store"},
 	"controller/internal/scheduler":     {"controller/cluster", "controller/internal/start", "controller/notify", "internal/calendar", "internal/retry", "playbook", "record", "store"},

@@ -23,6 +23,7 @@ type told struct {
 	items  []Item
 	causes map[string][]string // the nodes that were named with each cause ID
 	status statuses            // of the nodes that were named with a status
+	found  family              // the findings, and what they explain
 }
 
 // statuses has the status of some nodes.
@@ -61,7 +62,9 @@ func (s statuses) addFinding(f *record.ClusterFinding) {
 	}
 }
 
-func newTold() *told { return &told{causes: map[string][]string{}, status: statuses{}} }
+func newTold() *told {
+	return &told{causes: map[string][]string{}, status: statuses{}, found: family{status: statuses{}}}
+}
 
 // addAll returns the items that are new. Each is marked with what it repeats.
 func (t *told) addAll(items []Item) (fresh []Item) {
@@ -70,7 +73,7 @@ func (t *told) addAll(items []Item) (fresh []Item) {
 			continue
 		}
 		shown := t.shortened(item)
-		shown.SameCause = slices.ContainsFunc(t.items, item.sharesCause)
+		shown.SameCause = slices.ContainsFunc(t.items, item.sharesCause) || item.explainedBy() != nil && t.found.explains(item)
 		t.items, fresh = append(t.items, item), append(fresh, shown)
 		for _, data := range item.documents() {
 			t.addCauses(data)
@@ -200,11 +203,15 @@ func (t *told) knows(f *record.ClusterFinding) (cause, nodes bool) {
 	return cause, cause && all(f.Nodes, func(node string) bool { return slices.Contains(named, node) })
 }
 
-func (t *told) addFinding(f *record.ClusterFinding) {
-	for _, id := range causeIDs(f) {
-		t.addCause(id, f.Nodes)
+func (t *told) addFamily(m *family) {
+	for _, f := range m.causes {
+		for _, id := range causeIDs(f) {
+			t.addCause(id, f.Nodes)
+		}
 	}
-	t.status.addFinding(f)
+	maps.Copy(t.status, m.status)
+	maps.Copy(t.found.status, m.status)
+	t.found.causes, t.found.effects = append(t.found.causes, m.causes...), append(t.found.effects, m.effects...)
 }
 
 // knowsGap reports whether the cause of a gap has been given.
@@ -220,7 +227,7 @@ func (t *told) knowsGap(gap *record.ForecastGap) bool {
 func (t *told) knowsStatus(node record.Document) bool {
 	why := node.NodeReason("status_reason")
 	_, given := t.causes[why.CauseID()]
-	return given && why.Key == record.ReasonQueryFailed
+	return given && why.Key == record.ReasonQueryFailed || t.found.hasStatus(node)
 }
 
 // shortened marks the nodes of an item whose status has been given. See Item.Shortened.
@@ -279,6 +286,16 @@ func word(data record.Document, key string) string {
 func list(data record.Document, key string) []any {
 	items, _ := data[key].([]any)
 	return items
+}
+
+func number(data record.Document, key string) int {
+	switch n := data[key].(type) {
+	case int64:
+		return int(n)
+	case float64:
+		return int(n)
+	}
+	return 0
 }
 
 // object returns a value of a document as an object, or nil.

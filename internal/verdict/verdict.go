@@ -60,7 +60,7 @@ type Result struct {
 	Reasons, Warnings []Item
 	// NotChecked has the gaps of the forecast.
 	NotChecked []Item
-	// Folded has the items that the other lists make redundant.
+	// Folded has the items that the other lists explain or repeat.
 	Folded []Item
 	// StartedFirst names the nodes that are down, and whose servers the run would start at once.
 	StartedFirst []string

@@ -56,6 +56,7 @@ func (p *Planner) forRun(ctx context.Context, runID string, fresh bool) (record.
 	if plan, err = p.simulate(ctx, simulation, progress.Spec, known); err != nil {
 		return record.Plan{}, err
 	}
+	explainObjections(&plan, known)
 	if r.State == record.RunPendingApprove {
 		plan.Behind = p.Fleet.Capacity.InTheWay(r)
 		plan.Forecast = r.Forecast

@@ -17,11 +17,7 @@ const maxListed = 8
 func unsafeToStop(plan *record.Plan, spec *playbook.Spec, known []record.Node) (all []record.Error) {
 	for i := range known {
 		n := &known[i]
-		why := n.Objections()
-		if n.Role == record.RolePrimary && n.Upkeep.KnowsDatastore() && !n.HasDowntime() {
-			why = n.HandOverObjections()
-		}
-		if len(why) > 0 && len(all) < maxListed && mayStop(plan, spec, n) {
+		if why := objectionsInRun(n); len(why) > 0 && len(all) < maxListed && mayStop(plan, spec, n) {
 			all = append(all, record.Error{Code: record.CauseUnsafeToStop, Data: record.Document{"next": n.NodeID}.WithNodeReason("why", record.JoinReasons(why...))})
 		}
 	}

@@ -73,6 +73,7 @@ func (p *Planner) forRequest(ctx context.Context, req start.Request) (record.Pla
 		return create.Run.Overrides(record.RuleUnsafeToStop) ||
 			plan.WouldWait != nil && plan.WouldWait.Cause() == record.WaitCause(e.Code) && record.KeyNext.Get(plan.WouldWait.Data) == record.KeyNext.Get(e.Data)
 	})
+	explainObjections(&plan, known)
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
 	plan.Overridden = slices.DeleteFunc(slices.Clone(record.Rules), func(rule record.Rule) bool { return !create.Run.Overrides(rule) })
 	if plan.Freeze != nil {

@@ -20,14 +20,14 @@ const (
 )
 
 // Plan shows a plan in at most width columns: the verdict and its reasons, the changes, the order, what clients notice, and who is left
-// out. A wide plan also shows the mechanism: expressions, arguments and limits.
+// out. A wide plan also shows what is folded, and the mechanism: expressions, arguments and limits.
 func Plan(plan *record.Plan, width int, wide bool) []string {
 	s := plan.Summary
 	if s == nil { // an older replicore sends none
 		s = text.SummarizePlan(plan)
 	}
-	sections := [][]string{{s.Headline}, messages("", s.Reasons), messages("warning: ", s.Warnings), changesSinceRequest(plan.Changes),
-		append(plannedChanges(plan), s.NotChecked...), requestLines(plan, wide), planMaintenanceLines(plan.Maintenance, wide)}
+	sections := [][]string{{s.Headline}, messages("", s.Reasons), messages("warning: ", s.Warnings), foldedLines(s.Folded, wide),
+		changesSinceRequest(plan.Changes), append(plannedChanges(plan), s.NotChecked...), requestLines(plan, wide), planMaintenanceLines(plan.Maintenance, wide)}
 	for i := range plan.Stages {
 		sections = append(sections, planStageLines(plan, &plan.Stages[i], width, wide))
 	}
@@ -37,6 +37,18 @@ func Plan(plan *record.Plan, width int, wide bool) []string {
 	var lines []string
 	for _, line := range paragraphs(append(sections, append(clientLines(plan), s.LeftOut...))...) {
 		lines = append(lines, layout.Wrap(line, width, layout.Unbounded)...)
+	}
+	return lines
+}
+
+// foldedLines returns what the reasons and warnings explain. Only a wide plan shows it.
+func foldedLines(folded []record.Explanation, wide bool) []string {
+	if !wide || len(folded) == 0 {
+		return nil
+	}
+	lines := []string{"Explained by the above:"}
+	for _, line := range messages("", folded) {
+		lines = append(lines, "  "+line)
 	}
 	return lines
 }

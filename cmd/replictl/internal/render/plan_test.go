@@ -12,3 +12,12 @@ func TestAPickPromisesNoReplacementIfAFailureEndsTheRun(t *testing.T) {
 		t.Error(line)
 	}
 }
+
+func TestOnlyAWidePlanShowsWhatIsFolded(t *testing.T) {
+	plan := &record.Plan{Summary: &record.PlanSummary{Folded: []record.Explanation{{Headline: "writes are down"}}}}
+	for _, wide := range []bool{false, true} {
+		if got := strings.Join(Plan(plan, 80, wide), "\n"); strings.Contains(got, "writes are down") != wide {
+			t.Errorf("wide is %v; got %s", wide, got)
+		}
+	}
+}
