@@ -181,12 +181,12 @@ func TestTheHistoryTellsThePauseOfAFailoverButNotThatOfARun(t *testing.T) {
 		s.publish("node-1", reportsWrites(record.WritesDown, "The primary is down."), func(n *membership.Node) { n.Status, n.Role, n.Upkeep.Side = "UNAVAILABLE", "", nil })
 		time.Sleep(6 * time.Second)
 		s.publish("node-2", leads(2, true), reportsWrites(record.WritesUp, ""))
-		s.wantFindings(time.Minute, "node_unhealthy")
+		s.wantFindings(time.Minute, "server_down node_unhealthy")
 		s.restartPlane()
 		s.switchOff("node-2") // the dead primary's agent still says that writes are down
 		time.Sleep(time.Minute)
 		s.publish("node-1")
-		s.wantFindings(time.Minute, "node_unreachable node_unhealthy")
+		s.wantFindings(time.Minute, "server_down node_unhealthy node_unreachable")
 		s.wantHistory("writes went down", "writes were up again after about 6s")
 	})
 	withShard(t, slow, func(s *shard) {
@@ -233,7 +233,7 @@ func TestAFindingOutlastsSilenceAndItsLeader(t *testing.T) {
 		s.publish("node-2", next(record.NextStart{Harms: []record.Harm{{Kind: record.HarmFileError, Cause: "Line 41 is wrong."}}}))
 		s.wantFindings(time.Minute, "bad_start")
 		s.switchOff("node-2")
-		s.wantFindings(time.Minute, "node_unreachable bad_start")
+		s.wantFindings(time.Minute, "bad_start node_unreachable")
 		next(record.NextStart{Pending: true})(s.facts["node-2"])
 		s.startAgent("node-2")
 		s.restartPlane()
