@@ -90,6 +90,7 @@ export interface StartReport {
   limits?: ReplicaLimit[]
   more_changes?: number
   not_checked?: string
+  not_checked_key?: string
   unchanged?: string[]
   unpredicted?: UnpredictedChange[]
 }
@@ -557,6 +558,7 @@ export interface ForecastChange {
 
 export interface ForecastGap {
   count: number
+  key?: string
   nodes: string[]
   why: string
 }
@@ -2324,6 +2326,7 @@ export interface Plan {
   together?: string[][]
   undecided?: PlanUndecided[]
   untouched?: string[]
+  verdict?: string
   warnings?: Error[]
   where?: string
   windows?: PlanWindows
@@ -2500,6 +2503,7 @@ export interface PlanPick {
 }
 
 export interface PlanSummary {
+  folded?: Explanation[]
   headline: string
   left_out?: string[]
   not_checked?: string[]
