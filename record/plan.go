@@ -8,6 +8,9 @@ import (
 // Plan predicts what a run would do. It is based on one status check of the nodes. It assumes that every step succeeds, every
 // health check passes and every approval is given.
 type Plan struct {
+	// Verdict is the planner's decision. It is empty in the plan of an existing run, unless that run would fail or the plan is
+	// incomplete. Older leaders leave it out, so scripts should read it from Summary.
+	Verdict Verdict `json:"verdict,omitempty"`
 	// Summary has the verdict and its reasons. The API adds it.
 	Summary *PlanSummary `json:"summary,omitempty"`
 	// NodeCount is the number of the cluster's enabled nodes.
@@ -77,6 +80,10 @@ type Plan struct {
 // Refused reports whether the rule bad_start would refuse the run. Other refusals are errors of the request, and have no plan.
 func (p *Plan) Refused() bool { return p.Error != nil && p.Error.Code == CodeBadStart }
 
+// KeyExplainedBy is in the data of a plan's objection, and of its wait for one, if the repair of other problems would end the objection.
+// It lists those problems. Each is an object with the code of a "finding", and one "node" of that finding.
+var KeyExplainedBy = plainKey[[]any]("explained_by")
+
 // Verdict says what would happen if a planned run were started now.
 type Verdict string
 
@@ -99,6 +106,8 @@ type PlanSummary struct {
 	Warnings   []Explanation `json:"warnings,omitempty"`
 	NotChecked []string      `json:"not_checked,omitempty"`
 	LeftOut    []string      `json:"left_out,omitempty"`
+	// Folded has the findings, objections, waits and gaps that the reasons and warnings explain. `-o wide` shows them.
+	Folded []Explanation `json:"folded,omitempty"`
 }
 
 // PlanOverride describes a rule that can be overridden when the run starts. Label and Consequence are display texts.
