@@ -206,6 +206,8 @@ func lastReport(f *record.ClusterFinding, n *record.Node) *problem {
 		}
 		delete(p.data, mark)
 	}
+	p.advice, _ = p.data["advice"].(string)
+	delete(p.data, "advice")
 	delete(p.data, "cause")
 	delete(p.data, "causes")
 	p.data["last_report"] = true

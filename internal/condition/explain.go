@@ -1,7 +1,6 @@
 package condition
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -184,9 +183,7 @@ func (p *problem) accompanies(effect *problem) bool {
 		return p.node == effect.node
 	case effect.code == record.FindingMemberWithoutAgent: // the datastore that the node has left still lists it
 		named, _ := effect.data["named"].([]any)
-		return len(named) == 1 && p.node.Upkeep != nil && slices.ContainsFunc(p.node.Upkeep.Members, func(m record.Member) bool {
-			return m.ID == p.node.Upkeep.MemberID && named[0] == cmp.Or(m.Address, m.ID)
-		})
+		return len(named) == 1 && p.node.Upkeep != nil && slices.ContainsFunc(p.node.Upkeep.Aliases, func(alias string) bool { return named[0] == alias })
 	case p.code == record.FindingDatastoreCertEnded:
 		return effect.key() == record.ReasonCertificateExpired
 	case effect.code == record.FindingNodeUnreachable: // the agent and the server have gone together, as their machine does

@@ -24,7 +24,7 @@ func TestASplitExplainsThatItsStrayHasLeftTheDatastore(t *testing.T) {
 		}
 		f.Nodes[0].Upkeep.Side = &record.Side{ID: "old", Size: 2, Origins: []string{"data"}, Settled: true}
 		stray := f.Nodes[2].Upkeep
-		stray.Marks, stray.MemberCount, stray.Members = []string{"new"}, 1, []record.Member{{ID: "n2", Address: "at-n2"}}
+		stray.Marks, stray.MemberCount, stray.Members, stray.Aliases = []string{"new"}, 1, nil, []string{"at-n2"}
 		if c.splits {
 			stray.Side = &record.Side{ID: "new", Size: 1, Origins: []string{"data"}, Settled: true}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
@@ -19,9 +20,10 @@ type problem struct {
 	// others are the nodes of an outage. The field node is then the one that reports it, and may be nil.
 	others []string
 	since  time.Time
-	// data says what is wrong, and is equal for the nodes that share a finding. The cause may differ between them.
+	// data says what is wrong, and is equal for the nodes that share a finding. The cause and the advice may differ between them.
 	data    record.Document
 	cause   string
+	advice  string
 	reasons []record.NodeReason
 	// marks are the keys of the lists in the finding's data that name this node. The nodes of a finding need not share them.
 	marks []string
@@ -54,10 +56,7 @@ func because(code record.FindingCode, n *record.Node, reasons ...record.NodeReas
 // saying sets the cause and the advice. Both may be empty.
 func (p *problem) saying(cause, advice string) *problem {
 	const maxText = 600
-	p.cause = record.CleanCause(cause, maxText)
-	if advice != "" {
-		p.data["advice"] = advice
-	}
+	p.cause, p.advice = record.CleanCause(cause, maxText), advice
 	return p
 }
 
@@ -107,10 +106,13 @@ type identity struct {
 // group is a finding while it is built.
 type group struct {
 	record.ClusterFinding
-	since   map[string]time.Time // by node
-	causes  []any                // of the first nodes
-	nearest *problem             // its problem with the shortest way to an unexplained one
-	effects []*group
+	since map[string]time.Time // by node
+	told  []*problem           // the first problems that have a cause
+	// The flags are set if not all problems have the cause or the advice of the first.
+	first                       *problem
+	causesDiffer, adviceDiffers bool
+	nearest                     *problem // its problem with the shortest way to an unexplained one
+	effects                     []*group
 }
 
 // grouped puts the problems with the same cause together, and orders the findings.
@@ -127,7 +129,7 @@ func grouped(problems []*problem) []record.ClusterFinding {
 		g := byIdentity[id]
 		if g == nil {
 			count[p.code]++
-			g = &group{since: map[string]time.Time{}, nearest: p, ClusterFinding: record.ClusterFinding{
+			g = &group{since: map[string]time.Time{}, nearest: p, first: p, ClusterFinding: record.ClusterFinding{
 				Code: p.code, Severity: Severity(p.code), Rank: p.rank, ID: string(p.code), Shard: id.shard, Since: p.since, Data: maps.Clone(data)}}
 			if count[p.code] > 1 {
 				g.ID += fmt.Sprint(".", count[p.code])
@@ -169,16 +171,37 @@ func (g *group) add(p *problem) {
 		nodes, _ := g.Data[mark].([]any)
 		g.Data[mark] = append(nodes, p.nodeID())
 	}
-	if p.cause != "" && len(g.causes) < maxCauses {
-		g.causes = append(g.causes, map[string]any{"node": p.nodeID(), "cause": p.cause})
+	if p.cause != "" && len(g.told) < maxCauses {
+		g.told = append(g.told, p)
 	}
-	switch first, given := g.Data["cause"]; {
-	case p.cause == "" && !given:
-	case !given:
-		g.Data["cause"] = p.cause
-	case first != p.cause, g.Data["causes"] != nil:
-		g.Data["causes"] = g.causes
+	g.causesDiffer = g.causesDiffer || g.told != nil && p.cause != g.told[0].cause
+	g.adviceDiffers = g.adviceDiffers || p.advice != g.first.advice
+}
+
+// addTexts adds the cause and the advice to the data. Advice that differs between the nodes, such as a line to edit, follows each cause.
+func (g *group) addTexts() {
+	if g.Data == nil {
+		return
 	}
+	if g.first.advice != "" && !g.adviceDiffers {
+		g.Data["advice"] = g.first.advice
+	}
+	if g.told == nil {
+		return
+	}
+	g.Data["cause"] = g.told[0].cause
+	if !g.causesDiffer && !g.adviceDiffers {
+		return
+	}
+	var causes []any
+	for _, p := range g.told {
+		cause := p.cause
+		if g.adviceDiffers && p.advice != "" {
+			cause = strings.TrimSuffix(cause, ".") + ". " + p.advice
+		}
+		causes = append(causes, map[string]any{"node": p.nodeID(), "cause": cause})
+	}
+	g.Data["causes"] = causes
 }
 
 // union adds codes to a list that has the worst code first.
@@ -195,6 +218,7 @@ func union(codes []record.FindingCode, more ...record.FindingCode) []record.Find
 func inOrder(findings []record.ClusterFinding, groups []*group) []record.ClusterFinding {
 	slices.SortStableFunc(groups, func(a, b *group) int { return Compare(&a.ClusterFinding, &b.ClusterFinding) })
 	for _, g := range groups {
+		g.addTexts()
 		f := g.ClusterFinding
 		f.Nodes = slices.SortedFunc(maps.Keys(g.since), record.CompareIDs)
 		for _, node := range f.Nodes {

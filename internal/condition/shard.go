@@ -51,7 +51,6 @@ func outageOf(reporter *record.Node, s *record.ShardWrites) *problem {
 	p := because(record.FindingWritesDown, reporter)
 	if reporter != nil {
 		p = because(p.code, reporter, reporter.WritesReasons()...)
-		delete(p.data, "advice")
 	}
 	p.shard, p.data["node"] = s.Shard, s.Node
 	return p.saying(s.Cause, s.Advice)
