@@ -42,9 +42,7 @@ const (
 	ObstacleRisk          ObstacleKind = CodeRisk
 )
 
-// Obstacles returns the reasons not to stop the node, from the report of an agent of any version.
-//
-// Deprecated: Use StopReasons.
+// Obstacles returns the result of StopReasons in its released form.
 func (n *Node) Obstacles() (all []Obstacle) {
 	for _, r := range n.StopReasons() {
 		all = append(all, r.obstacle())

@@ -27,8 +27,7 @@ func TestOnlyTheMessagesOfOlderAgentsAreSearchedForAdvice(t *testing.T) {
 func TestALongCauseDoesNotCutTheAdviceOff(t *testing.T) {
 	sent := record.Reason{Cause: strings.Repeat("é", 2000), Advice: "run CLUSTER FORGET bd0a on all members"}
 	n := record.Node{StatusReason: sent.String(), Upkeep: (&record.Upkeep{Reasons: []record.Reason{sent}}).Storable()}
-	message, parts := n.ShortReason(1000)
-	got := statusLines(values(record.Document{"status": "UNHEALTHY"}.WithReason("status_reason", message, parts)))[0]
+	got := statusLines(values(record.Document{"status": "UNHEALTHY"}.WithNodeReason("status_reason", n.StatusReasons()[0])))[0]
 	if !strings.Contains(got, "é…; "+sent.Advice) {
 		t.Errorf("want a shortened cause, and the whole advice; got %q", got)
 	}

@@ -54,7 +54,6 @@ func (a *attempt) watchStart(ctx context.Context, before start) {
 		s.oldInvocation = s.unit(ctx).InvocationID
 	}
 	a.watch = s
-	a.call.Advise(s.log.command())
 	a.progress.show(s.describe)
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-//lint:ignore ST1005 Sentinel is a name
 var errWatched = reason.New(record.ReasonUnsupported, "Sentinel watches this server, and the driver has to ask it").On("datastore.sentinel").
 	Advise("set datastore.sentinel")
 
