@@ -10,10 +10,7 @@ import (
 // agent gives none. Both may be empty: a key has its own advice, or none.
 type reasonText struct{ headline, advice string }
 
-const (
-	checkLogin   = "Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."
-	readAndStart = "Read {Its} {Logs}, and start {Them}."
-)
+const checkLogin = "Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."
 
 var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonQueryFailed:        {"", checkLogin},
@@ -24,7 +21,7 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonReplayPaused:       {"replay is paused on {Nodes}", ""},
 	record.ReasonReplicationStopped: {"replication is stopped on {Nodes}", ""},
 	record.ReasonReplicationError:   {"replication has failed on {Nodes}", ""},
-	record.ReasonSentinelDown:       {"the {Sentinel} of {Nodes} {Is} down", readAndStart},
+	record.ReasonSentinelDown:       {"the {Sentinel} of {Nodes} {Does} not answer", "Read {Its} {Logs}, and start or restart {Them}."},
 	record.ReasonSentinelQuorum:     {"", "Start the Sentinels that are down, or repair their network."},
 	record.ReasonNoCandidate:        {"", "Repair a replica, or allow one to become the primary."},
 	record.ReasonNoLeader:           {"", "Check whether the node can reach the other members."},
@@ -53,7 +50,7 @@ func serverDownAdvice(v values) string {
 	case v["run"] != nil:
 		steps = append(steps, v.sentences("To see why, and how to go on: replictl run get {run}")...)
 	case v["AllUnseen"] != true:
-		steps = append(steps, v.sentences(readAndStart)...)
+		steps = append(steps, v.sentences("Read {Its} {Logs}, and start {Them}.")...)
 	}
 	return strings.Join(steps, " ")
 }
