@@ -139,6 +139,9 @@ func (r *fleetRoutes) node(ctx context.Context, in *nodeInput) (*oneOutput[recor
 		var condition record.Condition
 		condition, err = r.clusters.Conditions.Of(ctx, in.Cluster)
 		condition.Findings = slices.DeleteFunc(condition.Findings, func(f record.ClusterFinding) bool { return !f.Concerns(in.Node) })
+		for i, f := range condition.Findings {
+			condition.Findings[i] = f.On(in.Node)
+		}
 		node.Findings = text.ForCondition(condition, record.Now()).Findings
 	}
 	shown := []record.Node{node}

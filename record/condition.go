@@ -1,6 +1,7 @@
 package record
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
@@ -130,6 +131,17 @@ func (f *ClusterFinding) CauseOn(node string) (cause string) {
 		}
 	}
 	return cause
+}
+
+// On returns the finding with only the cause that one of its nodes reports.
+func (f ClusterFinding) On(node string) ClusterFinding {
+	if f.Data["causes"] != nil {
+		cause := f.CauseOn(node)
+		f.Data = maps.Clone(f.Data)
+		f.Data["cause"] = cause
+		delete(f.Data, "causes")
+	}
+	return f
 }
 
 // Concerns reports whether a finding with all its nodes is about this node, or about the whole cluster.

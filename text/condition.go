@@ -113,7 +113,7 @@ func causeOfFinding(f *record.ClusterFinding, v values) (lines []string) {
 		for _, one := range own[:min(len(own), maxLines)] {
 			lines = append(lines, "On "+one.text("node")+": "+one.text("cause")+when(!endsSentence(one.text("cause")) && !record.EndsInCode(one.text("cause")), "."))
 		}
-		return lines
+		return append(lines, v.sentences(when(len(own) > maxLines, "For the other nodes, see replictl node get."))...)
 	}
 	template := clusterFindings[f.Code].cause
 	switch cause, known := v.fill(template); {
@@ -183,15 +183,8 @@ func RoughAge(since, now time.Time) string {
 }
 
 // FindingDetail returns the cause of a finding in one line, for a record.Case.
-func FindingDetail(f *record.ClusterFinding) string { return FindingDetailOn(f, "") }
-
-// FindingDetailOn is like FindingDetail, with the cause that one of the finding's nodes reports.
-func FindingDetailOn(f *record.ClusterFinding, node string) string {
-	own := *f
-	if f.Data["causes"] != nil {
-		own.Data = record.Document(values(f.Data).with("cause", f.CauseOn(node)))
-	}
-	v := findingValues(&own, f.Since)
+func FindingDetail(f *record.ClusterFinding) string {
+	v := findingValues(f, f.Since)
 	switch {
 	case f.Code == record.FindingShardSplit && f.Data != nil:
 		return explainSplit(v).summary()

@@ -84,3 +84,18 @@ func TestTheDoctorNamesWhatIsNotYetJudged(t *testing.T) {
 		t.Errorf("want exit 0, and both nodes in the verdict; got %+v", got)
 	}
 }
+
+func TestANodeShowsItsOwnCauseOfASharedFinding(t *testing.T) {
+	p := &installation{operator: newOperator(t)}
+	var nodes []func(*record.Node)
+	for i := range 12 {
+		nodes = append(nodes, reporting("redis", "SECONDARY", record.StatusUnavailable,
+			record.NodeReason{Kind: record.ReasonUnhealthy, Key: record.ReasonServerDown, Cause: fmt.Sprintf("nothing listens at host-%d:6379", i+1)}))
+	}
+	p.nodes(nodes...)
+	for _, number := range []string{"5", "12"} {
+		if got := p.run("node", "get", "db-"+number, "-c", "orders").out; strings.Count(got, "nothing listens") != 1 || !strings.Contains(got, "host-"+number+":6379") {
+			t.Errorf("want only the cause of db-%s; got\n%s", number, got)
+		}
+	}
+}

@@ -81,7 +81,7 @@ func (e *explainer) causesOf(effect *problem, links link) (causes []*problem) {
 	}
 	for _, r := range effect.reasons {
 		near := func(c *problem) bool {
-			return c.links(effect, links&sameCause) && c.has(r) && (c.concernsShard() || c.node == effect.node) ||
+			return c.links(effect, links&sameCause) && c.has(r) && (c.node == effect.node || c.concernsShard() && isShared(r)) ||
 				c.links(effect, links&byKey) && keyExplains(c, r.Key) && (r.Key == record.ReasonSentinelQuorum || r.Key == record.ReasonRoleConflict || r.Members == nil)
 		}
 		found := first(e.onNode[effect.nodeID()], near)
@@ -123,7 +123,7 @@ func (e *explainer) lackingMembers(effect *problem, r record.NodeReason) (found 
 	if troubled := e.troubled[effect.inShard()]; lacking == nil && needed > 0 { // the driver has only counted its members
 		for _, c := range troubled[:min(len(troubled), maxFound)] {
 			// A server may be down while its Sentinel runs, unless its machine is gone.
-			if c.node != effect.node && c.links(effect, byMember) && (r.Key != record.ReasonSentinelQuorum || c.node.AgentSilent()) {
+			if c.node != effect.node && !c.has(r) && c.links(effect, byMember) && (r.Key != record.ReasonSentinelQuorum || c.node.AgentSilent()) {
 				found = append(found, c)
 			}
 		}
@@ -147,21 +147,29 @@ func lacked(r record.NodeReason) (members []record.NamedMember) {
 	return members
 }
 
+// isShared reports whether all nodes that give a reason describe one fact. Two nodes that cannot write to their disks do not.
+func isShared(r record.NodeReason) bool {
+	return lacked(r) != nil || slices.Contains(leaderless, r.Key) || slices.Contains(preventsFailover, r.Key) || slices.Contains(shardWide, r.Key)
+}
+
 // links reports whether the table lets p explain an effect by one of the links, and whether that would close no circle.
 func (p *problem) links(effect *problem, links link) bool {
-	return kindOf(p.code).explains[effect.code]&links != 0 && !p.follows(effect)
+	const maxSteps = 256
+	return kindOf(p.code).explains[effect.code]&links != 0 && !p.mayFollow(effect, new(maxSteps))
 }
 
-func (p *problem) follows(other *problem) bool {
-	return p == other || slices.ContainsFunc(p.causes, func(c *problem) bool { return c.follows(other) })
+// mayFollow reports whether another problem explains p, directly or not. It is also true if the search needs too many steps.
+func (p *problem) mayFollow(other *problem, steps *int) bool {
+	*steps--
+	return p == other || *steps < 0 || slices.ContainsFunc(p.causes, func(c *problem) bool { return c.mayFollow(other, steps) })
 }
 
-// depth counts the causes between p and a problem that nothing explains.
-func (p *problem) depth() (depth int) {
-	for ; p.causes != nil; p = p.causes[0] {
-		depth++
+// depth counts the causes between p and a problem that nothing explains. Call it only after explain.
+func (p *problem) depth() int {
+	if p.knownDepth == 0 && p.causes != nil {
+		p.knownDepth = p.causes[0].depth() + 1
 	}
-	return depth
+	return p.knownDepth
 }
 
 // has reports whether p has the cause of a reason, or lacks the same members.

@@ -128,6 +128,10 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 		"one repair is not enough":     {changes{healthy(0, noWrites(record.ReasonTooFewReplicas, 2)), dies(1)}, "writes writes_down [n0 n1 n2]; redundancy server_down [n1] [node_unhealthy]"},
 		"a barred replica is down":     {changes{dies(1), healthy(0, objection(record.ReasonNoCandidate, 0, members("", "n1", "n2")...))}, "redundancy server_down [n1] [node_unhealthy]; redundancy no_failover [n0]"},
 		"an outage beside a dead copy": {changes{healthy(0, noWrites(record.ReasonOutOfMemory, 0)), dies(1)}, "writes writes_down [n0 n1 n2]; redundancy server_down [n1] [node_unhealthy]"},
+		"a full disk on a replica too": {changes{unhealthy(0, record.ReasonDiskError, noWrites(record.ReasonDiskError, 0)), unhealthy(1, record.ReasonDiskError)},
+			"writes writes_down [n0 n1 n2] [node_unhealthy]; redundancy node_unhealthy [n1]"},
+		"members that all lack another": {changes{says(0, record.StatusUnhealthy, record.NodeReason{Key: "later", Lacks: 1}),
+			says(1, record.StatusUnhealthy, record.NodeReason{Key: "later", Lacks: 1})}, "redundancy node_unhealthy [n0 n1]"},
 		"a fault of its own as well": {changes{dies(0), unhealthy(1, record.ReasonDiskError, record.NodeReason{Key: record.ReasonPrimaryLost, Members: downPrimary})},
 			"redundancy server_down [n0] [node_unhealthy]; redundancy node_unhealthy [n1]"},
 		"a broken link to a primary that lags": {changes{unhealthy(0, record.ReasonLag), lacking(1, record.ReasonPrimaryLost, downPrimary)},
@@ -199,6 +203,18 @@ func TestFindingsBeyondTheLimitOfCausesKeepTheirAge(t *testing.T) {
 	causes := record.Fold(c.Findings)
 	if last := causes[len(causes)-1]; len(causes) != maxCauses+1 || len(last.Nodes) != maxCauses || !last.Since.Equal(start) {
 		t.Errorf("want the further nodes in one finding, since the start; got %+v", c.Findings)
+	}
+}
+
+// Each node blames all later ones, so the number of ways from the first to the last doubles with each node.
+func TestNodesThatBlameEachOtherAreJudgedInBoundedTime(t *testing.T) {
+	f := sound(200)
+	for i := range f.Nodes {
+		says(i, record.StatusUnhealthy, record.NodeReason{Key: record.ReasonLag, Subject: fmt.Sprint(i), Lacks: 1})(f)
+	}
+	objections := []Objection{{f.Nodes[199], []record.NodeReason{objection(record.ReasonLastCopy, 1)}}}
+	if c := after(f, record.ConditionRecord{}, time.Minute); len(record.Fold(c.Findings)) == 0 || len(CausesOf(objections, f.Nodes, f.At)) != 1 {
+		t.Errorf("want a finding that nothing explains; got %+v", c.Findings)
 	}
 }
 

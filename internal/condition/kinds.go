@@ -82,6 +82,10 @@ var kinds = []kind{
 var leaderless = []record.ReasonKey{record.ReasonNoQuorum, record.ReasonNoLeader, record.ReasonRoleMoving, record.ReasonPrimaryLost,
 	record.ReasonUnassigned, record.ReasonUnconfirmedWrites}
 
+// shardWide are further keys that describe the whole shard, whichever node reports them.
+var shardWide = []record.ReasonKey{record.ReasonAlarm, record.ReasonDiskFull, record.ReasonTooFewReplicas, record.ReasonWritesPaused,
+	record.ReasonManagerLost, record.ReasonOtherWork, record.ReasonSettingInTheWay}
+
 // keyExplains reports whether a finding with one key explains a reason with another.
 func keyExplains(cause *problem, effect record.ReasonKey) bool {
 	switch key := cause.key(); {

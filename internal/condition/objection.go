@@ -45,7 +45,7 @@ func CausesOf(objections []Objection, nodes []*record.Node, at time.Time) [][]Ca
 	explain(j.found)
 	causes := make([][]Cause, len(objections))
 	for i, p := range effects {
-		causes[i] = p.addRoots(nil)
+		causes[i] = p.addRoots(nil, map[*problem]bool{})
 	}
 	return causes
 }
@@ -64,13 +64,16 @@ func (j *judge) ownServerDown(o Objection) []*problem {
 }
 
 // addRoots appends the problems that explain p, directly or not, and that nothing explains in turn.
-func (p *problem) addRoots(roots []Cause) []Cause {
+func (p *problem) addRoots(roots []Cause, seen map[*problem]bool) []Cause {
 	for _, c := range p.causes {
-		if root := (Cause{c.code, c.nodeID()}); c.causes != nil {
-			roots = c.addRoots(roots)
-		} else if !slices.Contains(roots, root) {
+		switch root := (Cause{c.code, c.nodeID()}); {
+		case seen[c]:
+		case c.causes != nil:
+			roots = c.addRoots(roots, seen)
+		case !slices.Contains(roots, root):
 			roots = append(roots, root)
 		}
+		seen[c] = true
 	}
 	return roots
 }

@@ -28,9 +28,10 @@ type problem struct {
 	// marks are the keys of the lists in the finding's data that name this node. The nodes of a finding need not share them.
 	marks []string
 
-	causes   []*problem // the problems that explain this one; see explain.go
-	explains []record.FindingCode
-	mate     *problem // another problem whose finding this one shares, because they explain one outage together
+	causes     []*problem // the problems that explain this one; see explain.go
+	knownDepth int
+	explains   []record.FindingCode
+	mate       *problem // another problem whose finding this one shares, because they explain one outage together
 }
 
 // because returns a problem of a node, with the reasons for it.

@@ -94,7 +94,7 @@ func (x *exam) addCases(cluster string, f *record.ClusterFinding) {
 	for _, node := range nodes {
 		one := record.Case{Cluster: cluster, Name: node, Advice: advice}
 		if !x.Findings.Full(f.Code) {
-			one.Detail = text.FindingDetailOn(f, node)
+			one.Detail = text.FindingDetail(new(f.On(node)))
 		}
 		x.Findings.Add(f.Code, one)
 	}
