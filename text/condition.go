@@ -26,6 +26,9 @@ func BriefFinding(f record.ClusterFinding) record.ClusterFinding {
 	if f.Data["harm"] == string(record.HarmFileError) {
 		f.Summary = "would not start again"
 	}
+	if f.Code == record.FindingNodeUnhealthy {
+		f.Summary = cmp.Or(reasonTexts[record.ReasonKey(values(f.Data).text("key"))].summary, f.Summary)
+	}
 	for _, c := range consequences {
 		if slices.Contains(f.Explains, c.code) {
 			f.Summary += ", so " + c.summary

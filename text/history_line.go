@@ -188,7 +188,9 @@ func (o *Occurrence) runEffects() (clauses []string) {
 // LastingProblem describes a finding in one line, with its age and its cause. The finding must have its explanation.
 func LastingProblem(f *record.ClusterFinding, now time.Time) string {
 	what, cause := f.Explanation.Headline, values(f.Data).text("cause")
-	if len(f.Nodes) > 1 && f.Code != record.FindingWritesDown {
+	if own := values(f.Data).objects("causes"); len(own) > 0 {
+		cause = "on " + own[0].text("node") + ": " + own[0].text("cause")
+	} else if len(f.Nodes) > 1 && f.Code != record.FindingWritesDown {
 		cause = optional(eachNode, cause)
 	}
 	if cause == "" && len(f.Explanation.Cause) > 0 {

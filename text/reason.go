@@ -6,25 +6,25 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// reasonText has the templates for what is said of a reason's key. The headline replaces that of the finding node_unhealthy. The advice applies if the
-// agent gives none. Both may be empty: a key has its own advice, or none.
-type reasonText struct{ headline, advice string }
+// reasonText has the templates for what is said of a reason's key. The summary and the headline replace those of the finding node_unhealthy. The advice applies if the
+// agent gives none. Each may be empty: a key has its own advice, or none.
+type reasonText struct{ summary, headline, advice string }
 
 const checkLogin = "Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."
 
 var reasonTexts = map[record.ReasonKey]reasonText{
-	record.ReasonQueryFailed:        {"", checkLogin},
-	record.ReasonMissingRight:       {"", "Run repliagent check on the node. It prints the rights that the driver needs."},
-	record.ReasonCertificateExpired: {"", renewDatastore},
-	record.ReasonUnknownValue:       {"", "Upgrade the agent. If it is the newest already, report the value."},
-	record.ReasonNoAnswer:           {"{Servers} {Does} not answer", "Check whether the server hangs, or its machine is overloaded."},
-	record.ReasonReplayPaused:       {"replay is paused on {Nodes}", ""},
-	record.ReasonReplicationStopped: {"replication is stopped on {Nodes}", ""},
-	record.ReasonReplicationError:   {"replication has failed on {Nodes}", ""},
-	record.ReasonSentinelDown:       {"the {Sentinel} of {Nodes} {Does} not answer", "Read {Its} {Logs}, and start or restart {Them}."},
-	record.ReasonSentinelQuorum:     {"", "Start the Sentinels that are down, or repair their network."},
-	record.ReasonNoCandidate:        {"", "Repair a replica, or allow one to become the primary."},
-	record.ReasonNoLeader:           {"", "Check whether the node can reach the other members."},
+	record.ReasonQueryFailed:        {"", "", checkLogin},
+	record.ReasonMissingRight:       {"", "", "Run repliagent check on the node. It prints the rights that the driver needs."},
+	record.ReasonCertificateExpired: {"", "", renewDatastore},
+	record.ReasonUnknownValue:       {"", "", "Upgrade the agent. If it is the newest already, report the value."},
+	record.ReasonNoAnswer:           {"server does not answer", "{Servers} {Does} not answer", "Check whether the server hangs, or its machine is overloaded."},
+	record.ReasonReplayPaused:       {"replay is paused", "replay is paused on {Nodes}", ""},
+	record.ReasonReplicationStopped: {"replication is stopped", "replication is stopped on {Nodes}", ""},
+	record.ReasonReplicationError:   {"replication has failed", "replication has failed on {Nodes}", ""},
+	record.ReasonSentinelDown:       {"Sentinel does not answer", "the {Sentinel} of {Nodes} {Does} not answer", "Read {Its} {Logs}, and start or restart {Them}."},
+	record.ReasonSentinelQuorum:     {"", "", "Start the Sentinels that are down, or repair their network."},
+	record.ReasonNoCandidate:        {"", "", "Repair a replica, or allow one to become the primary."},
+	record.ReasonNoLeader:           {"", "", "Check whether the node can reach the other members."},
 }
 
 // findingAdvice returns the advice that belongs to the cause of a finding, or "".

@@ -7,7 +7,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-const sameCause = "The cause is the same as above."
+const sameCause = "Its cause is given above."
 
 // explainItems words the items of one of a result's lists.
 func explainItems(plan *record.Plan, r *verdict.Result, items []verdict.Item) (all []record.Explanation) {

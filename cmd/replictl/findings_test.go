@@ -2,12 +2,15 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/golden"
 )
+
+var clockTime = regexp.MustCompile(`\d{4}-\d\d-\d\d[ T][\d:]+Z?|\d\d:\d\d(:\d\d)?`)
 
 // reporting returns a node whose driver has given the same status and reasons for three days.
 func reporting(driver, role string, status record.Status, reasons ...record.NodeReason) func(*record.Node) {
@@ -68,6 +71,7 @@ func TestEachCauseShowsAsOneFinding(t *testing.T) {
 				fmt.Fprintf(&printed, "$ replictl %s\n%s(exit %d)\n\n", command, findings, got.code)
 			}
 			fmt.Fprintf(&printed, "$ replictl cluster list\n%s", p.run("cluster", "list").out)
+			fmt.Fprintf(&printed, "\n$ replictl cluster history orders\n%s", clockTime.ReplaceAllString(p.run("cluster", "history", "orders").out, "TIME"))
 			golden.Compare(t, "outputs/findings-"+name+".txt", printed.String())
 		})
 	}

@@ -32,6 +32,7 @@ type Work struct {
 	Runs        map[string]string       // the run of each of those nodes, if it is known
 	Busy        bool                    // true if they have locked any node, if only for a hand-over
 	Holds       map[string]*record.Hold // by node
+	Holders     map[string]*record.Hold // by run, including the holds that are still taking their nodes out of service
 	Announced   map[string]bool         // the shards whose downtime a run has announced
 	Maintenance bool                    // true while a run has changed the whole cluster, for example by pausing its failover
 }
@@ -39,7 +40,10 @@ type Work struct {
 // Add adds the hold, the maintenance and the announced downtime of a run.
 func (w *Work) Add(run *record.Run) {
 	if w.Holds == nil {
-		w.Holds, w.Announced = map[string]*record.Hold{}, map[string]bool{}
+		w.Holds, w.Holders, w.Announced = map[string]*record.Hold{}, map[string]*record.Hold{}, map[string]bool{}
+	}
+	if run.Hold != nil {
+		w.Holders[run.ID] = run.Hold
 	}
 	if h := run.UnsettledHold(); h != nil {
 		w.Holds[h.Node] = h

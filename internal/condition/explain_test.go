@@ -271,3 +271,23 @@ func BenchmarkJudgeABadDay(b *testing.B) {
 		Judge(f, &previous)
 	}
 }
+
+func TestAHoldThatIsStillTakingItsNodeNamesItsHolder(t *testing.T) {
+	f := sound(2)
+	dies(1)(f)
+	f.Out, f.Runs = map[string]bool{"n1": true}, map[string]string{"n1": "r1"}
+	f.Add(&record.Run{ID: "r1", State: record.RunRunning, Hold: &record.Hold{RunID: "r1", Node: "n1", Holder: "ops", State: record.HoldWaiting}})
+	want := []record.Excuse{{Nodes: []string{"n1"}, RunID: "r1", Held: true, Holder: "ops"}}
+	if got := Judge(f, &record.ConditionRecord{}); !reflect.DeepEqual(got.Excuses, want) || len(got.Unjudged()) > 0 {
+		t.Errorf("want %+v; got %+v", want, got.Condition)
+	}
+}
+
+func TestAnOutageSaysThatItsReporterHasFallenSilent(t *testing.T) {
+	f := sound(2)
+	says(0, record.StatusHealthy, noWrites(record.ReasonOutOfMemory, 0))(f)
+	f.Nodes[0].Status = record.StatusUnreachable
+	if got := after(f, record.ConditionRecord{}, time.Minute).Findings[0]; got.Code != record.FindingWritesDown || got.Data["last_report"] != true {
+		t.Errorf("want the outage as a last report; got %+v", got)
+	}
+}

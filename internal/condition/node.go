@@ -80,7 +80,7 @@ func (j *judge) excuse(n *record.Node) {
 		return
 	}
 	by := record.Excuse{RunID: j.Runs[n.NodeID]}
-	if h := j.Holds[n.NodeID]; h != nil {
+	if h := cmp.Or(j.Holds[n.NodeID], j.Holders[by.RunID]); h != nil {
 		by = record.Excuse{RunID: h.RunID, Held: true, Holder: h.Holder}
 	}
 	at := slices.IndexFunc(c.Excuses, func(e record.Excuse) bool { return e.RunID == by.RunID && e.Held == by.Held })

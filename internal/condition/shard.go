@@ -51,6 +51,9 @@ func outageOf(reporter *record.Node, s *record.ShardWrites) *problem {
 	p := because(record.FindingWritesDown, reporter)
 	if reporter != nil {
 		p = because(p.code, reporter, reporter.WritesReasons()...)
+		if reporter.AgentSilent() {
+			p.data["last_report"] = true
+		}
 	}
 	p.shard, p.data["node"] = s.Shard, s.Node
 	return p.saying(s.Cause, s.Advice)
