@@ -112,6 +112,9 @@ func TestTheFilesOfAPatternAreJoinedWithoutASeparator(t *testing.T) {
 		got := outcome.Values["appendonly"].Text
 		if len(outcome.Problems) > 0 {
 			got = strings.Replace(outcome.Problems[0].Place.String(), dir+"/", "", 1)
+			if _, known := outcome.Values["appendonly"]; known == outcome.Problems[0].Joined {
+				t.Errorf("%q and %q: want appendonly unknown only if an invalid line may hide it; got %+v", c.first, c.second, outcome.Values["appendonly"])
+			}
 		}
 		_, swallowed := Read(Start{Version: redis7, File: "main", Dir: dir}).Swallowed("appendonly")
 		if !strings.HasPrefix(got, c.want) || swallowed != (c.want == "no") {

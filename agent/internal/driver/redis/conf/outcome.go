@@ -101,13 +101,21 @@ func (f *Files) Evaluate(server Server) Outcome {
 
 func (e *evaluation) reject(at Place, setting, what string, certain bool) {
 	e.Problems = append(e.Problems, Problem{at, setting, what, certain && !e.server.Lenient})
+	if at.Joined { // the line hides the first line of the next file
+		e.forgetValues()
+	}
+}
+
+// forgetValues accounts for unread lines, which may set anything.
+func (e *evaluation) forgetValues() {
+	e.Values, e.Complete, e.commentedBind = Values{}, false, nil
 }
 
 func (e *evaluation) apply(d directive) {
 	_, reported := e.server.Settings[d.name]
 	switch {
-	case d.name == "": // the unread lines may set anything
-		e.Values, e.Complete, e.commentedBind = Values{}, false, nil
+	case d.name == "":
+		e.forgetValues()
 	case d.name == "watchdog-period" && e.files.version.Major < 7: // only CONFIG SET accepts this name
 		e.unknown = append(e.unknown, d)
 	case reported || d.name == "replicaof":
