@@ -56,14 +56,19 @@ func addConsequence(e *record.Explanation, f *record.ClusterFinding, later []rec
 		if !slices.Contains(f.Explains, c.code) {
 			continue
 		}
-		effect, causes := &record.ClusterFinding{}, []string{f.ID}
-		for i := 0; i < len(later) && effect.Code == "" && slices.Contains(causes, later[i].ExplainedBy); i++ {
+		var effect *record.ClusterFinding
+		causes, shards := map[string]bool{f.ID: true}, map[string]bool{}
+		for i := 0; i < len(later) && causes[later[i].ExplainedBy]; i++ {
 			if later[i].Code == c.code {
-				effect = &later[i]
+				effect, shards[later[i].Shard] = cmp.Or(effect, &later[i]), true
 			}
-			causes = append(causes, later[i].ID)
+			causes[later[i].ID] = true
 		}
+		effect = cmp.Or(effect, &record.ClusterFinding{})
 		v := findingValues(effect, now)
+		if all := Plural(len(shards), "shard"); len(shards) > 1 {
+			v = v.with("Writes", "writes in "+all).with("Shard", all)
+		}
 		headline, _ := v.fill(c.headline)
 		e.Headline += ", so " + headline
 		if effect.Code != "" && !slices.Contains(f.Nodes, v.text("node")) { // a node's own report of the outage only repeats its status

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -115,4 +116,18 @@ func headlinesOf(all []record.Explanation) (headlines []string) {
 		headlines = append(headlines, e.Headline)
 	}
 	return headlines
+}
+
+func TestAFindingCountsTheShardsThatItsConsequenceHits(t *testing.T) {
+	findings := []record.ClusterFinding{{ID: "cause", Code: record.FindingServerDown, Nodes: []string{"db-2"}, Explains: []record.FindingCode{record.FindingWritesDown}}}
+	for _, c := range []struct{ shard, explainedBy, want string }{
+		{"a", "cause", "so writes in shard a are down"},
+		{"b", "cause", "so writes in 2 shards are down"},
+		{"c", "", "so writes in 2 shards are down"},
+	} {
+		findings = append(findings, record.ClusterFinding{ID: c.shard, Code: record.FindingWritesDown, Shard: c.shard, ExplainedBy: c.explainedBy})
+		if got := ForCondition(record.Condition{Findings: findings}, time.Now()).Findings[0].Explanation.Headline; !strings.HasSuffix(got, c.want) {
+			t.Errorf("with shard %s: want a headline that ends with %q; got %q", c.shard, c.want, got)
+		}
+	}
 }
