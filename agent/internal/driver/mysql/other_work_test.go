@@ -85,7 +85,7 @@ func TestStoppedWritesAndBackupsAreSeen(t *testing.T) {
 		w.sees(writesUp, noWork)
 		release := primary.hold("FLUSH TABLES WITH READ LOCK")
 		finish = primary.blockedWrite(-2)
-		if work := w.sees(healthy, writesDown, "{work writes are waiting for a global read lock").OtherWork(); work[0].Work != record.WorkLock {
+		if work := w.sees(healthy, writesDown, "work=[writes are waiting for a global read lock").OtherWork(); work[0].Work != record.WorkLock {
 			l.Errorf("want other work of the kind lock; got %+v", work)
 		}
 		finish(release)

@@ -43,7 +43,9 @@ func TestAReplicaIsHealthyOnlyIfItHasCaughtUp(t *testing.T) {
 		third.do("CREATE DATABASE IF NOT EXISTS shop")
 		l.write()
 		errant := third.watch()
-		if advice := errant.sees(healthy, spare, "lasting=[{risk it has a transaction that its primary never had").Lasting; f.maria {
+		if advice := errant.sees(healthy, spare, "lasting=[it has a transaction that its primary never had").Lasting; advice[0].Obstacle != record.ObstacleRisk {
+			t.Fatalf("want a risk; got %q", advice[0].Obstacle)
+		} else if f.maria {
 			third.followAdvice(`RESET \w+`, advice)
 		} else {
 			primary.followAdvice(`SET .* AUTOMATIC`, advice)
