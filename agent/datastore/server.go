@@ -257,8 +257,7 @@ func (s *server) checkJoining(ctx context.Context, status *serverStatus) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	_ = s.with(func(d driver.Driver) error {
-		if doing := d.Joining(ctx); doing != "" {
-			why := reason.New(record.ReasonSyncing, "%s", doing)
+		if why := d.Joining(ctx); why != nil {
 			status.notListening, status.Status, status.Reasons = true, wire.StatusJoining, nil
 			status.Degrade(wire.StatusJoining, why)
 			status.Remove(driver.Unsafe)

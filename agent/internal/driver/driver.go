@@ -40,9 +40,9 @@ type Driver interface {
 	// Until Finish succeeds, the node is not HEALTHY and shows that error as the reason. The error also blocks the next hand-over
 	// or stop, unless it is a HarmlessError.
 	Finish(ctx context.Context, notes Notes) error
-	// Joining describes what the server is doing while nothing listens at its address, such as copying its data. It returns "" if the
+	// Joining describes what the server is doing while nothing listens at its address, such as copying its data. It returns nil if the
 	// server may be down. Calls of Joining never overlap with each other or with Status.
-	Joining(ctx context.Context) string
+	Joining(ctx context.Context) *reason.Reason
 	// Stopping returns what the old server process is waiting for, as a noun phrase such as "the consumer at 10.0.0.7". It returns ""
 	// if it cannot tell. The argument pid is 0 if the process is unknown. The server may no longer accept connections.
 	Stopping(ctx context.Context, pid int) string
@@ -101,7 +101,7 @@ var ErrLoginDelayed = errors.New("the driver's login works on the primary, but h
 type Base struct{}
 
 // Joining implements Driver.
-func (Base) Joining(context.Context) string { return "" }
+func (Base) Joining(context.Context) *reason.Reason { return nil }
 
 // Stopping implements Driver.
 func (Base) Stopping(context.Context, int) string { return "" }

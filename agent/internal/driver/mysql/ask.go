@@ -9,6 +9,8 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // answers holds everything that one status check has read from the servers.
@@ -224,12 +226,12 @@ func (m *mysql) askNodes(ctx context.Context, addresses []string) []reply {
 }
 
 // Joining implements driver.Driver. A Galera node does not listen during a full state transfer, so Joining asks the other nodes.
-func (m *mysql) Joining(ctx context.Context) string {
+func (m *mysql) Joining(ctx context.Context) *reason.Reason {
 	if m.component.own == "" {
-		return ""
+		return nil
 	}
 	if donor := findDonor(m.component.own, m.askNodes(ctx, m.component.peers)); donor != "" {
-		return "this node is receiving a state transfer from " + donor
+		return reason.New(record.ReasonSyncing, "this node is receiving a state transfer from %s", reason.Named(donor))
 	}
-	return ""
+	return nil
 }
