@@ -96,6 +96,14 @@ func writeFiles(t *testing.T, files map[string]string) string {
 	return dir
 }
 
+func TestAJoinedLineThatMayBeValidKeepsTheOtherValues(t *testing.T) {
+	dir := writeFiles(t, map[string]string{"d/1": "appendonly no\nmodule.option 1", "d/2": "0\n"})
+	outcome := evaluate(t, redis7, dir, "include d/*")
+	if len(outcome.Problems) != 1 || outcome.Problems[0].Fatal || outcome.Values["appendonly"].Text != "no" {
+		t.Errorf("want one problem that is not fatal, and appendonly no; got %+v and %q", outcome.Problems, outcome.Values["appendonly"].Text)
+	}
+}
+
 func TestTheFilesOfAPatternAreJoinedWithoutASeparator(t *testing.T) {
 	for _, c := range []struct{ first, second, want string }{
 		{"hz 20\n", "appendonly yes", "yes"},

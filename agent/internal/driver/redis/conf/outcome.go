@@ -100,8 +100,9 @@ func (f *Files) Evaluate(server Server) Outcome {
 }
 
 func (e *evaluation) reject(at Place, setting, what string, certain bool) {
-	e.Problems = append(e.Problems, Problem{at, setting, what, certain && !e.server.Lenient})
-	if at.Joined { // the line hides the first line of the next file
+	fatal := certain && !e.server.Lenient
+	e.Problems = append(e.Problems, Problem{at, setting, what, fatal})
+	if fatal && at.Joined { // the line hides the first line of the next file; a start that may succeed must still show its harms
 		e.forgetValues()
 	}
 }
