@@ -73,8 +73,8 @@ func (a *attempt) moveRoleWithProgress(ctx context.Context, status *serverStatus
 	const line = "the primary is handing its role over"
 	old := machine.Find(status.PID)
 	defer a.progress.show(func(ctx context.Context) *reason.Reason {
-		if whom := a.stopWaitsFor(ctx, old); whom != "" {
-			return reason.Text(line + ", and its shutdown is waiting for " + whom)
+		if whom := a.stopWaitsFor(ctx, old); !whom.Empty() {
+			return reason.Errorf(line+", and its shutdown is waiting for %w", whom)
 		}
 		switch latest := a.server.latest.Load(); {
 		case latest.Status == wire.StatusUnavailable, latest.answers() && latest.HandOverMode == driver.NoHandOverNeeded:
@@ -87,10 +87,10 @@ func (a *attempt) moveRoleWithProgress(ctx context.Context, status *serverStatus
 	return a.moveRole(ctx, status)
 }
 
-// stopWaitsFor asks the driver what keeps the old server process from stopping. It returns "" if that is unknown.
-func (d *Datastore) stopWaitsFor(ctx context.Context, old machine.Process) (whom string) {
+// stopWaitsFor asks the driver what keeps the old server process from stopping. The result is nil or empty if that is unknown.
+func (d *Datastore) stopWaitsFor(ctx context.Context, old machine.Process) (whom *reason.Reason) {
 	if old.PID != 0 && !old.Runs() {
-		return ""
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()

@@ -1,8 +1,10 @@
 package datastore_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,7 +26,9 @@ import (
 // slowDriver is a fileDriver whose server can be slow to stop and to load, and can die during a start check.
 type slowDriver struct{ fileDriver }
 
-func (d slowDriver) Stopping(context.Context, int) string { return d.n.read("whom") }
+func (d slowDriver) Stopping(context.Context, int) *reason.Reason {
+	return reason.Errorf("%s", reason.Named(d.n.read("whom")))
+}
 
 func (d slowDriver) Status(ctx context.Context) (driver.Facts, error) {
 	f, err := d.fileDriver.Status(ctx)
@@ -58,7 +62,7 @@ func slowNode(t *testing.T) *node {
 	return n
 }
 
-// beginRestart starts a restart. The returned function waits until the action's phase, progress line or error contains a text.
+// beginRestart starts a restart. The returned function waits until the action's phase, progress line, error or named members contain a text.
 func (n *node) beginRestart(args string) (shows func(string)) {
 	agents, id := client.New(client.Config{}), uuid.NewString()
 	if _, err := agents.Post(n.t.Context(), n.agent, wire.ActionRequest{ID: id, Kind: record.ActionRestart, Args: json.RawMessage(args)}, 0); err != nil {
@@ -68,7 +72,8 @@ func (n *node) beginRestart(args string) (shows func(string)) {
 		n.t.Helper()
 		wait.ForText(n.t, text, func() string {
 			action, _ := agents.Get(n.t.Context(), n.agent, id, 0)
-			return string(action.State.Phase) + " " + action.State.Waiting + string(action.State.Error)
+			named := cmp.Or(action.State.Details, &wire.Details{}).Members
+			return fmt.Sprintf("%s %s %q %s", action.State.Phase, action.State.Waiting, named, action.State.Error)
 		})
 	}
 }
@@ -83,8 +88,8 @@ func TestASlowRestartSaysWhatItSees(t *testing.T) {
 	shows("handing its role over")
 	n.write("moved", "")
 	shows("has not stopped yet")
-	n.write("whom", "the consumer")
-	shows("waiting for the consumer")
+	n.write("whom", "db-2:6379")
+	shows(`waiting for db-2:6379 ["db-2:6379"]`)
 	n.write("stopped", "")
 	shows("processes that it started are still running")
 	n.write("ended", "")

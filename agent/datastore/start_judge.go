@@ -14,8 +14,8 @@ type observation struct {
 	managed  bool // true if a manager such as Patroni starts and stops the server
 	ordering bool // see startWatch
 
-	oldRuns, oldAnswers bool   // about the process from before the restart
-	waitsFor            string // what keeps that process from stopping
+	oldRuns, oldAnswers bool           // about the process from before the restart
+	waitsFor            *reason.Reason // what keeps that process from stopping
 
 	unitName string // empty if no unit is known to contain the server
 	unit     units.Unit
@@ -49,8 +49,8 @@ func (o *observation) nothingRuns() bool {
 func (o *observation) line(why *reason.Reason, logCommand string) *reason.Reason {
 	state, status := "the server is down, or still starting", o.status
 	switch {
-	case o.waitsFor != "":
-		return reason.Text("the server has not stopped yet, and is waiting for " + o.waitsFor)
+	case !o.waitsFor.Empty():
+		return reason.Errorf("the server has not stopped yet, and is waiting for %w", o.waitsFor)
 	case o.stopping():
 		return reason.Text("the server has not stopped yet")
 	case status.Status == wire.StatusJoining:

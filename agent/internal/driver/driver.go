@@ -43,9 +43,9 @@ type Driver interface {
 	// Joining describes what the server is doing while nothing listens at its address, such as copying its data. It returns nil if the
 	// server may be down. Calls of Joining never overlap with each other or with Status.
 	Joining(ctx context.Context) *reason.Reason
-	// Stopping returns what the old server process is waiting for, as a noun phrase such as "the consumer at 10.0.0.7". It returns ""
-	// if it cannot tell. The argument pid is 0 if the process is unknown. The server may no longer accept connections.
-	Stopping(ctx context.Context, pid int) string
+	// Stopping returns what the old server process is waiting for, as a noun phrase such as "the consumer at 10.0.0.7". The result is
+	// nil or empty if it cannot tell. The argument pid is 0 if the process is unknown. The server may no longer accept connections.
+	Stopping(ctx context.Context, pid int) *reason.Reason
 	// Certificates opens a new connection to each TLS port of the node's own server. It must work while Status fails, because an expired
 	// certificate may be the reason. Calls may overlap.
 	Certificates(ctx context.Context) []Presented
@@ -104,7 +104,7 @@ type Base struct{}
 func (Base) Joining(context.Context) *reason.Reason { return nil }
 
 // Stopping implements Driver.
-func (Base) Stopping(context.Context, int) string { return "" }
+func (Base) Stopping(context.Context, int) *reason.Reason { return nil }
 
 // Certificates implements Driver.
 func (Base) Certificates(context.Context) []Presented { return nil }

@@ -111,7 +111,7 @@ func (p *patroni) askWriteEvidence(ctx context.Context, a *answers) {
 	}
 }
 
-func (p *patroni) Stopping(_ context.Context, pid int) string {
+func (p *patroni) Stopping(_ context.Context, pid int) *reason.Reason {
 	return pg.Stopping(cmp.Or(pid, p.postmaster()))
 }
 

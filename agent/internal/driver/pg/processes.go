@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
@@ -46,7 +47,7 @@ type Shutdown struct {
 func WatchShutdown(postmaster int) Shutdown { return judgeShutdown(titles(postmaster)) }
 
 // Stopping implements the method of driver.Driver.
-func Stopping(postmaster int) string { return WatchShutdown(postmaster).WaitsFor }
+func Stopping(postmaster int) *reason.Reason { return reason.Text(WatchShutdown(postmaster).WaitsFor) }
 
 // Cause returns the sentence that says why writes are down.
 func (s Shutdown) Cause() string {

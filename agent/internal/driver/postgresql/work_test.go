@@ -87,7 +87,7 @@ func TestAStuckConsumerIsNamedBeforeAndDuringAShutdown(t *testing.T) {
 		primary.write()
 		top := primary.driver()
 		awaitWork(top, "slot cdc at 127.0.0.1")
-		recorded.Text(t, "the wait of a running server", pg.Stopping(postmaster), "")
+		recorded.Text(t, "the wait of a running server", pg.Stopping(postmaster).Error(), "")
 		l.Must(pg.Ping(t.Context(), driver.Config{}, primary.address))
 
 		l.Must(syscall.Kill(postmaster, syscall.SIGINT))

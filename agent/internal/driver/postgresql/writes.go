@@ -50,7 +50,7 @@ func (p *postgresql) watchShutdown(message string) *pg.Shutdown {
 	return new(pg.WatchShutdown(p.stopping))
 }
 
-func (p *postgresql) Stopping(_ context.Context, pid int) string { return pg.Stopping(pid) }
+func (p *postgresql) Stopping(_ context.Context, pid int) *reason.Reason { return pg.Stopping(pid) }
 
 // judgeWrites reports whether the primary takes writes.
 func judgeWrites(a *answers, f *driver.Facts) {

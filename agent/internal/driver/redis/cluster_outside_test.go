@@ -206,7 +206,10 @@ func TestASlowStopNamesTheReplicaThatItWaitsFor(t *testing.T) {
 	watcher, thaw := l.driver(0), l.servers[1].Freeze()
 	l.Must(l.Write(t.Context(), 1))
 	stopped := l.startCLI("-p", strconv.Itoa(l.ports[0]), "SHUTDOWN")
-	wait.Until(t, "the replica is named", func() bool { return strings.Contains(watcher.Stopping(t.Context(), 0), l.clients[1].Options().Addr) })
+	wait.Until(t, "the replica is named", func() bool {
+		whom := watcher.Stopping(t.Context(), 0)
+		return !whom.Empty() && slices.Equal(whom.Value().Members, []record.NamedMember{{Name: l.clients[1].Options().Addr, State: record.MemberUnfit}})
+	})
 	thaw()
 	_ = stopped() // the server closes the connection without an answer
 }

@@ -335,12 +335,12 @@ func (r *redis) Peers(ctx context.Context) (map[string]error, error) {
 }
 
 // Stopping implements driver.Driver.
-func (r *redis) Stopping(ctx context.Context, _ int) string {
+func (r *redis) Stopping(ctx context.Context, _ int) *reason.Reason {
 	ctx, cancel := briefContext(ctx)
 	defer cancel()
 	own, err := readInfo(ctx, r.own())
 	if err != nil {
-		return ""
+		return nil
 	}
 	return own.awaitedAtStop()
 }

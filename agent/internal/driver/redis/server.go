@@ -164,12 +164,12 @@ func (s *server) loss(stored fields) error {
 	return nil
 }
 
-// awaitedAtStop names the replica for which a server delays its shutdown, or returns "".
-func (s *server) awaitedAtStop() string {
+// awaitedAtStop names the replica for which a server delays its shutdown, or returns nil.
+func (s *server) awaitedAtStop() *reason.Reason {
 	for _, replica := range s.replicas() {
 		if s.Info.text("shutdown_in_milliseconds") != "" && replica.number("offset") < s.Info.number("master_repl_offset") {
-			return "the lagging replica " + replica.address()
+			return reason.Errorf("the lagging replica %s", reason.Unfit(replica.address()))
 		}
 	}
-	return ""
+	return nil
 }
