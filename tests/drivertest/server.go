@@ -35,7 +35,7 @@ type Server struct {
 	OwnRestart bool
 	// Daemon returns the PID of a server process that has detached from Command, or 0 if there is none. Daemon may be nil.
 	Daemon func() int
-	// Revive performs the manual steps that a killed primary needs after it has started again. Revive may be nil.
+	// Revive performs the manual steps that a killed server needs after it has started again. Revive may be nil.
 	Revive func()
 
 	log     string

@@ -77,7 +77,8 @@ func (in dialling) loseMachine(leads bool) {
 	for _, view := range [][2]string{
 		{"node list -c test", "UNREACHABLE"},
 		{"node get " + node, "replicore process " + replica.Name},
-		{"cluster get test", "Not healthy for now: " + node},
+		{"cluster get test", node + " (UNREACHABLE)"},
+		{"cluster get test", "Taken out of service by run " + id + ": " + node},
 		{"run get " + id, "has not connected to another"},
 		{"run get " + id, "agent of node " + node + " does not answer"},
 	} {

@@ -18,10 +18,10 @@ func runSuite(t *testing.T, f flavor, full string) {
 	primary, replica := f.semiSync(24 * time.Hour)
 	for _, topology := range []drivertest.Topology{
 		{Name: "semi-synchronous with GTIDs", Start: func(l *drivertest.Lab) drivertest.Cluster {
-			return replicated(l, f, true, readOnly+primary, readOnly+replica, readOnly+replica+byHand)
+			return replicated(l, f, true, readOnly+primary, readOnly+replica, readOnly+replica+byHand).startedByHand(2)
 		}},
 		{Name: "asynchronous without GTIDs", Start: func(l *drivertest.Lab) drivertest.Cluster {
-			return replicated(l, f, false, readOnly, readOnly+byHand, readOnly)
+			return replicated(l, f, false, readOnly, readOnly+byHand, readOnly).startedByHand(1)
 		}},
 	} {
 		t.Run(topology.Name, func(t *testing.T) {
@@ -33,6 +33,16 @@ func runSuite(t *testing.T, f flavor, full string) {
 			drivertest.Run(t, topology)
 		})
 	}
+}
+
+// startedByHand names the replica whose replication a person has to start after a crash.
+func (l *lab) startedByHand(replica int) *lab {
+	n := l.nodes[replica]
+	n.Revive = func() {
+		n.await()
+		n.do("%s", l.choose("START ALL SLAVES", "START REPLICA"))
+	}
+	return l
 }
 
 func TestMariaDBIsRestartedWithoutALoss(t *testing.T) {
