@@ -53,19 +53,18 @@ const (
 
 // What a stop would harm.
 const (
-	ReasonQuorumAtRisk      ReasonKey = "quorum_at_risk"     // The quorum needs this member, because others are not ready.
-	ReasonLastCopy          ReasonKey = "last_copy"          // The node has the last copy or replica that is caught up.
-	ReasonNeededForWrites   ReasonKey = "needed_for_writes"  // Writes need this replica, because others are not ready.
-	ReasonNoSpare           ReasonKey = "no_spare"           // The topology has no member to spare, so a stop interrupts clients.
-	ReasonFeedsMember       ReasonKey = "feeds_member"       // Another member is copying data from this server, or a stop would wait for it.
-	ReasonUnconfirmedWrites ReasonKey = "unconfirmed_writes" // The server may have writes that no other member has.
-	ReasonMembersUnknown    ReasonKey = "members_unknown"    // The driver cannot see the other members.
-	ReasonLosesData         ReasonKey = "loses_data"         // The server would not come back with all of its data.
-	ReasonLostSlot          ReasonKey = "lost_slot"          // The next primary lacks a logical slot.
-	ReasonMayNotCatchUp     ReasonKey = "may_not_catch_up"   // After a stop, the replica may be unable to catch up.
-	ReasonSettingInTheWay   ReasonKey = "setting_in_the_way" // A setting of the datastore makes a restart unsafe.
-	ReasonOtherWork         ReasonKey = "other_work"         // A backup, a lock or other work is under way.
-	ReasonHandOverRefused   ReasonKey = "hand_over_refused"  // The datastore has refused to begin a hand-over.
+	ReasonQuorumAtRisk    ReasonKey = "quorum_at_risk"     // The quorum needs this member, because others are not ready.
+	ReasonLastCopy        ReasonKey = "last_copy"          // The node has the last copy or replica that is caught up.
+	ReasonNeededForWrites ReasonKey = "needed_for_writes"  // Writes need this replica, because others are not ready.
+	ReasonNoSpare         ReasonKey = "no_spare"           // The topology has no member to spare, so a stop interrupts clients.
+	ReasonFeedsMember     ReasonKey = "feeds_member"       // Another member is copying data from this server, or a stop would wait for it.
+	ReasonMembersUnknown  ReasonKey = "members_unknown"    // The driver cannot see the other members.
+	ReasonLosesData       ReasonKey = "loses_data"         // The server would not come back with all of its data.
+	ReasonLostSlot        ReasonKey = "lost_slot"          // The next primary lacks a logical slot.
+	ReasonMayNotCatchUp   ReasonKey = "may_not_catch_up"   // After a stop, the replica may be unable to catch up.
+	ReasonSettingInTheWay ReasonKey = "setting_in_the_way" // A setting of the datastore makes a restart unsafe.
+	ReasonOtherWork       ReasonKey = "other_work"         // A backup, a lock or other work is under way.
+	ReasonHandOverRefused ReasonKey = "hand_over_refused"  // The datastore has refused to begin a hand-over.
 )
 
 // The agent and its machine.

@@ -80,7 +80,7 @@ var kinds = []kind{
 
 // leaderless are the keys of a shard without a working primary. An outage with one of them explains the others.
 var leaderless = []record.ReasonKey{record.ReasonNoQuorum, record.ReasonNoLeader, record.ReasonRoleMoving, record.ReasonPrimaryLost,
-	record.ReasonUnassigned, record.ReasonUnconfirmedWrites}
+	record.ReasonUnassigned}
 
 // shardWide are further keys that describe the whole shard, whichever node reports them.
 var shardWide = []record.ReasonKey{record.ReasonAlarm, record.ReasonDiskFull, record.ReasonTooFewReplicas, record.ReasonWritesPaused,

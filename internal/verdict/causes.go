@@ -47,7 +47,7 @@ func (s statuses) addFinding(f *record.ClusterFinding) {
 	switch f.Code {
 	case record.FindingServerDown:
 		status = record.StatusUnavailable
-		if f.Data["seen_by"] != nil || f.Data["last_report"] != nil { // the agent is silent too
+		if f.Data["last_report"] != nil { // the agent is silent too
 			return
 		}
 	case record.FindingNodeUnreachable:
@@ -58,7 +58,9 @@ func (s statuses) addFinding(f *record.ClusterFinding) {
 		return
 	}
 	for _, node := range f.Nodes {
-		s[node] = status
+		if !slices.Contains(list(f.Data, "seen_by_members"), any(node)) { // otherwise its agent is silent too
+			s[node] = status
+		}
 	}
 }
 
