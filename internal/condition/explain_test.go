@@ -119,6 +119,7 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 		"no Sentinel":                  {changes{noSentinel(0), noSentinel(1), noSentinel(2)}, "redundancy node_unhealthy [n0 n1 n2] [no_failover]"},
 		"no replica may lead":          {changes{healthy(0, objection(record.ReasonNoCandidate, 0, members("", "n1", "n2")...))}, "redundancy no_failover [n0]"},
 		"the only candidate is down":   {changes{dies(1), healthy(0, objection(record.ReasonNoCandidate, 1, members(record.MemberDown, "n1")...))}, "redundancy server_down [n1] [no_failover node_unhealthy]"},
+		"one node is cut off":          {changes{unhealthy(0, record.ReasonNoQuorum, objection(record.ReasonNoCandidate, 1, members(record.MemberDown, "n1", "n2")...))}, "redundancy node_unhealthy [n0]"},
 		"a paused failover":            {changes{healthy(0, lasting(record.ReasonFailoverPaused)), healthy(1, lasting(record.ReasonFailoverPaused))}, "redundancy no_failover [n0 n1] [restart_waits]"},
 		"a paused replay":              {changes{unhealthy(1, record.ReasonReplayPaused, lasting(record.ReasonReplayPaused))}, "redundancy node_unhealthy [n1] [restart_waits]"},
 		"a full disk":                  {changes{unhealthy(0, record.ReasonDiskError, noWrites(record.ReasonDiskError, 0))}, "writes writes_down [n0 n1 n2] [node_unhealthy]"},

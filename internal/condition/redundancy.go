@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/replicante-io/playbooks/record"
@@ -107,7 +108,7 @@ func (j *judge) judgeFailover(n *record.Node) {
 	var seen []string
 	lasting := n.LastingReasons()
 	for i, r := range slices.Concat(lasting, n.StopReasons()) {
-		if !slices.Contains(preventsFailover, r.Key) || slices.Contains(seen, r.CauseID()) {
+		if !slices.Contains(preventsFailover, r.Key) || slices.Contains(seen, r.CauseID()) || j.onlyCutOff(r) {
 			continue
 		}
 		seen = append(seen, r.CauseID())
@@ -118,4 +119,16 @@ func (j *judge) judgeFailover(n *record.Node) {
 		p.shard = n.WriteShard()
 		j.addIfLasting(p, lasts, j.anyWork())
 	}
+}
+
+// onlyCutOff reports whether enough of the members that a reason calls down are healthy by their own word. The node that gives the
+// reason is then cut off from them, and they can fail over without it.
+func (j *judge) onlyCutOff(r record.NodeReason) bool {
+	lacking, healthy := lacked(r), 0
+	for _, m := range lacking {
+		if n := j.node(m.Node); m.State == record.MemberDown && n != nil && n.Status == record.StatusHealthy {
+			healthy++
+		}
+	}
+	return healthy > 0 && healthy >= cmp.Or(r.Lacks, len(lacking))
 }

@@ -24,20 +24,9 @@ func TestEtcdIsRestartedWithoutALoss(t *testing.T) {
 	t.Parallel()
 	eachVersion(t, func(t *testing.T, program string) {
 		drivertest.Run(t, drivertest.Topology{Name: "etcd, three voters and a learner", Elections: 1, FailsOver: true, HandOverPoints: 2,
-			Measured: program == newestProgram(t), MoreFindings: killTwoVoters,
+			Measured: program == newestProgram(t), MoreFindings: drivertest.KillTwoVoters(0, record.FindingWritesDown),
 			Start: func(l *drivertest.Lab) drivertest.Cluster { return start(l, program, 3).addLearner() }})
 	})
-}
-
-func killTwoVoters(f *drivertest.Fleet, _ drivertest.Cluster) {
-	victims := f.Lab.Servers[:2]
-	for _, s := range victims {
-		s.Kill()
-	}
-	f.JudgeCauses(drivertest.Cause{Code: record.FindingServerDown, Names: []string{victims[0].Name, victims[1].Name}, Folds: record.FindingWritesDown})
-	for _, s := range victims {
-		f.Must(s.Start())
-	}
 }
 
 // open returns a new driver for a server, after applying the changes to the driver's configuration.

@@ -32,6 +32,8 @@ type answers struct {
 	ControllerError string      `json:",omitempty"` // why Quorum is nil
 	// Controller is set with ControllerError if the driver has asked another controller directly.
 	Controller reason.Member `json:",omitzero"`
+	// SilentVoters is set with ControllerError. It has those of Node.Voters that accept no connection.
+	SilentVoters []int32 `json:",omitempty"`
 
 	Offline []offlineDirectory `json:",omitempty"`
 }
@@ -79,6 +81,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 	}
 	if err != nil {
 		a.loseController(err)
+		a.SilentVoters = silentVoters(ctx, a.Node)
 		return a, nil
 	}
 

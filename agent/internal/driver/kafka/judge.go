@@ -63,12 +63,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotListed, "it is fenced"))
 	}
 	if a.Quorum == nil {
-		var asked []reason.Member
-		if a.Controller.Name != "" {
-			asked = append(asked, a.Controller)
-		}
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonManagerLost, "the active controller cannot be queried: %s", a.ControllerError).About(asked...))
-		f.Mark(driver.Unsafe, reason.New(record.ReasonManagerLost, "no active controller answers").About(asked...))
+		judgeWithoutController(a, &f)
 		return f
 	}
 	q := newQuorumHealth(a.Quorum, maxLag)
@@ -77,6 +72,30 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 	q.judge(n, &f)
 	judgeWrites(a, q, &f)
 	return f
+}
+
+// judgeWithoutController says why no active controller answers. It finds a lost quorum only if controller.quorum.voters lists the voters.
+func judgeWithoutController(a answers, f *driver.Facts) {
+	voters := len(a.Node.Voters)
+	majority := voters/2 + 1
+	if lacks := majority - (voters - len(a.SilentVoters)); lacks > 0 && len(a.SilentVoters) > 0 {
+		var silent []string
+		for _, id := range a.SilentVoters {
+			silent = append(silent, alias(id))
+		}
+		why := reason.New(record.ReasonNoQuorum, "the controllers need %d of %d voters, and there is no answer from %s",
+			majority, voters, reason.List(reason.Down, silent)).Lacking(lacks)
+		f.Degrade(wire.StatusUnhealthy, why)
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNoCandidate, "no active controller can be elected, and so no partition leader: %w", why).
+			Advise("bring the missing controllers back"))
+		return
+	}
+	var asked []reason.Member
+	if a.Controller.Name != "" {
+		asked = append(asked, a.Controller)
+	}
+	f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonManagerLost, "the active controller cannot be queried: %s", a.ControllerError).About(asked...))
+	f.Mark(driver.Unsafe, reason.New(record.ReasonManagerLost, "no active controller answers").About(asked...))
 }
 
 // alias returns the name by which reasons know a node.

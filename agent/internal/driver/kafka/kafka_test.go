@@ -36,6 +36,7 @@ func TestKafkaIsRestartedWithoutALoss(t *testing.T) {
 		t.Run(cluster.name, func(t *testing.T) {
 			t.Parallel()
 			drivertest.Run(t, drivertest.Topology{Name: "Kafka, " + cluster.name, Elections: 1, FailsOver: true, Only: cluster.only, Measured: true,
+				MoreFindings: drivertest.KillTwoVoters(len(cluster.roles)-2, record.FindingNoFailover),
 				Start: func(l *drivertest.Lab) drivertest.Cluster {
 					return (&lab{Lab: l, version: cluster.version, tls: testenv.FullMatrix()}).start(cluster.roles...)
 				}})

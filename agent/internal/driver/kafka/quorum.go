@@ -112,6 +112,25 @@ func (k *kafka) readQuorum(ctx context.Context, n *node, cluster *kmsg.DescribeC
 	return slices.MaxFunc(found, func(a, b *quorum) int { return cmp.Compare(a.Epoch, b.Epoch) }), nil
 }
 
+// silentVoters returns the other voters whose listeners accept no connection. It needs no login, which a broker's driver may lack there.
+func silentVoters(ctx context.Context, n *node) (silent []int32) {
+	ctx, cancel := driver.PeerContext(ctx)
+	defer cancel()
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(n.Voters)), func(id int32) bool { return id == n.ID })
+	for i, silence := range driver.Each(others, func(id int32) error {
+		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.Voters[id].String())
+		if err == nil {
+			_ = conn.Close()
+		}
+		return driver.Silence(err)
+	}) {
+		if silence != nil {
+			silent = append(silent, others[i])
+		}
+	}
+	return silent
+}
+
 func describeQuorum(ctx context.Context, from kmsg.Requestor) (*quorum, error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: metadataTopic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}

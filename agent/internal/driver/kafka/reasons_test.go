@@ -24,6 +24,9 @@ func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 			a.loseController(err)
 		}
 	}
+	silence := func(ids ...int32) func(*answers) {
+		return func(a *answers) { a.Node.Voters, a.SilentVoters = parseVoters("1@a:1,2@b:1,3@c:1"), ids }
+	}
 	for _, row := range []struct {
 		name, recording           string
 		change                    func(*answers)
@@ -41,7 +44,9 @@ func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 			a.Quorum.Leader, a.Partitions, a.Partitions[0].Leader = 4, a.Partitions[:1], -1
 			kill(a, 1)
 		}, "unassigned", "", "unassigned(down node 1)"},
-		{"no quorum", "no-quorum", nil, "manager_lost", "manager_lost", ""},
+		{"no quorum, and unknown voters", "no-quorum", nil, "manager_lost", "manager_lost", ""},
+		{"no quorum", "no-quorum", silence(2, 3), "no_quorum(down node 2, down node 3; lacks 1)", "no_candidate(down node 2, down node 3; lacks 1)", ""},
+		{"an election after the loss of one voter", "no-quorum", silence(2), "manager_lost", "manager_lost", ""},
 		{"the active controller is down", "controller", failing(syscall.ECONNREFUSED), "manager_lost(down c:1)", "manager_lost(down c:1)", ""},
 		{"it rejects the login", "controller", failing(kerr.SaslAuthenticationFailed), "manager_lost(c:1)", "manager_lost(c:1)", ""},
 	} {

@@ -45,6 +45,7 @@ func TestMongoDBIsRestartedWithoutALoss(t *testing.T) {
 				NoSwitchover:        set.noSwitchover,
 				Only:                set.only,
 				Measured:            true,
+				MoreFindings:        drivertest.KillTwoVoters(1, record.FindingWritesDown),
 				WritesNeedAllCopies: set.name == "arbiter", // the client asks for a majority, and an arbiter stores nothing
 				Start:               func(l *drivertest.Lab) drivertest.Cluster { return replicated(l, set.members...) }})
 		})

@@ -164,10 +164,11 @@ func (o *opensearch) ask(ctx context.Context) (a answers, err error) {
 		o.cached.Store(a.State)
 		o.explained = map[shardID]explanation{}
 	}
-	if a.State.Manager == "" {
+	a.Answering, err = o.readNodes(ctx)
+	if a.State.Manager == "" { // after an error, only the names of the missing voters are unknown
 		return a, nil
 	}
-	if a.Answering, err = o.readNodes(ctx); err != nil {
+	if err != nil {
 		return a, err
 	}
 	a.Explained = o.explained

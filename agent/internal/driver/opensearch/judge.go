@@ -31,8 +31,7 @@ func judge(a answers) (f driver.Facts) {
 	if s.Manager == "" {
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNoLeader, "it knows no cluster manager"))
 		f.Mark(driver.Unsafe, reason.New(record.ReasonNoLeader, "without a cluster manager, the state of the other nodes is unknown"))
-		f.WritesDown(reason.New(record.ReasonNoLeader, "The cluster has no manager.").
-			Advise("An election usually takes a few seconds. It needs a majority of the nodes that can be managers."))
+		f.WritesDown(a.whyNoManager())
 		return f
 	}
 	f.Role, f.Marks = "SECONDARY", []string{s.ClusterUUID}
@@ -96,6 +95,29 @@ func judgeNodes(a *answers, f *driver.Facts) {
 		f.Mark(driver.Unsafe, reason.New(record.ReasonQuorumAtRisk, "a cluster manager needs %d of %d votes, and only %d would be left", majority, len(voters), len(others)).
 			About(a.down(voters)...).Lacking(min(majority, len(voters)-1)-len(others)))
 	}
+}
+
+// whyNoManager names the voters that an election lacks, if there are any.
+func (a *answers) whyNoManager() *reason.Reason {
+	voters := a.State.Metadata.Coordination.Voters
+	var missing []error
+	for _, id := range voters {
+		member := reason.Down(a.State.name(id))
+		if _, listed := a.State.Nodes[id]; !listed { // the server asks only the nodes of its last cluster state
+			member = reason.Unfit(id)
+		}
+		if id != a.ID && !a.answers(id) {
+			missing = append(missing, reason.Errorf("%s", member))
+		}
+	}
+	majority := len(voters)/2 + 1
+	if lacks := majority - (len(voters) - len(missing)); lacks > 0 && len(missing) > 0 && len(a.Answering) > 0 {
+		return reason.New(record.ReasonNoQuorum, "The cluster has no manager. An election needs %d of %d voters, and this node has no contact with %s.",
+			majority, len(voters), reason.Join(missing, ", ")).Lacking(lacks).
+			Advise("Bring back the missing nodes, or repair the network. The cluster then elects a manager by itself.")
+	}
+	return reason.New(record.ReasonNoLeader, "The cluster has no manager.").
+		Advise("An election usually takes a few seconds. It needs a majority of the nodes that can be managers.")
 }
 
 // down returns those of the other nodes that do not answer.

@@ -27,8 +27,8 @@ func TestOpenSearchIsRestartedWithoutALoss(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			drivertest.Run(t, drivertest.Topology{Name: "OpenSearch " + version, Elections: 1, FailsOver: true, NoPassword: version == three,
-				Measured: version == three,
-				Only:     map[string][]string{two: drivertest.Basics("wrong password")}[version],
+				Measured: version == three, MoreFindings: drivertest.KillTwoVoters(0, record.FindingWritesDown),
+				Only: map[string][]string{two: drivertest.Basics("wrong password")}[version],
 				Start: func(in *drivertest.Lab) drivertest.Cluster {
 					return (&lab{Lab: in, version: version, secured: version == two}).start(both, both, both)
 				}})
