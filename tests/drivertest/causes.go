@@ -124,14 +124,14 @@ func (tr *trial) findings() {
 // KillTwoVoters returns a Topology.MoreFindings that kills two of three voters: the server with the index "first", and the next one. The
 // lost quorum must show as one finding that names both servers, and explains the given consequence.
 func KillTwoVoters(first int, consequence record.FindingCode) func(*Fleet, Cluster) {
-	return func(f *Fleet, _ Cluster) {
+	return func(f *Fleet, c Cluster) {
 		victims := f.Lab.Servers[first : first+2]
 		for _, s := range victims {
 			s.Kill()
 		}
 		f.JudgeCauses(Cause{Code: record.FindingServerDown, Names: []string{victims[0].Name, victims[1].Name}, Folds: consequence})
-		for _, s := range victims {
-			f.Must(s.Start())
-		}
+		f.Must(victims[0].Start())
+		f.AwaitPrimaries(c) // an OpenSearch node that returns while the new manager removes it can leave a copy unrecovered
+		f.Must(victims[1].Start())
 	}
 }
