@@ -145,7 +145,15 @@ func replicated(in *drivertest.Lab, settings ...bson.M) *lab {
 	}
 	l.do(l.Servers[0], nil, "replSetInitiate", bson.M{"_id": "rs0", "members": members,
 		"settings": bson.M{"electionTimeoutMillis": electionTimeout.Milliseconds(), "heartbeatIntervalMillis": 500}}, nil)
-	l.addUsers(l.Servers[0])
+	var elected []*drivertest.Server
+	wait.Until(l, "the set has a primary", func() bool {
+		elected = l.Primaries(l.Context())
+		return len(elected) == 1
+	})
+	l.addUsers(elected[0])
+	if elected[0] != l.Servers[0] { // on a busy machine, another member can win the first election
+		l.do(l.Servers[0], &root, "replSetStepUp", 1, nil)
+	}
 	if settings[0]["priority"] != nil {
 		l.preferred = l.Servers[0]
 	}

@@ -197,7 +197,7 @@ func TestADelayIsNoLagButAPauseIs(t *testing.T) {
 		primary.write()
 		delayed := func(f driver.Facts) bool { return statustest.Free(f) && f.Shards[0].Lag.Value >= 3600 }
 		caveats := standby.driver().Await("is healthy, an hour behind", delayed).Caveats()
-		recorded.Text(t, "the caveats", fmt.Sprint(caveats), "risk…receives no WAL until its delay of 1h has passed")
+		recorded.Text(t, "the caveats", fmt.Sprint(described(caveats)), "risk…receives no WAL until its delay of 1h has passed")
 		standby.stop()
 		standby.startAgain()
 		standby.driver().Await("is healthy after a restart", delayed)
