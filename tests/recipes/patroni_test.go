@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func testPatroni(t *testing.T) {
@@ -31,9 +32,8 @@ func testPatroni(t *testing.T) {
 // testPausedUpgrade tests a playbook's maintenance mode and the packaged probe on a real Patroni cluster.
 func testPausedUpgrade(t *testing.T) {
 	x := installPatroni(t, "testdata/paused")
-	if nodes := x.Do("node", "get", "pg-1", "--cluster", "patroni", "-o", "json"); !strings.Contains(nodes, "shared_buffers") {
-		t.Errorf("want the probe to report the cluster's parameters; got %s", nodes)
-	}
+	// The probe reads the cluster's parameters from a file that Patroni writes only after the server has started.
+	wait.ForText(t, "shared_buffers", func() string { return x.Do("node", "get", "pg-1", "--cluster", "patroni", "-o", "json") })
 	x.whileWriting(x.table, func() { x.run("upgrade", x.upgrade, record.RunDone) })
 	x.checkDone("install", 3)
 	x.checkDone("restart", 3)
