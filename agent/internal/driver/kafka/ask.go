@@ -32,8 +32,8 @@ type answers struct {
 	ControllerError string      `json:",omitempty"` // why Quorum is nil
 	// Controller is set with ControllerError if the driver has asked another controller directly.
 	Controller reason.Member `json:",omitzero"`
-	// SilentVoters is set with ControllerError. It has those of Node.Voters that accept no connection.
-	SilentVoters []int32 `json:",omitempty"`
+	// SilentVoters is set with ControllerError. It has those of Node.Voters that accept no connection. Recordings have neither field.
+	SilentVoters []int32 `json:"-"`
 
 	Offline []offlineDirectory `json:",omitempty"`
 }

@@ -86,6 +86,7 @@ func judgeWithoutController(a answers, f *driver.Facts) {
 		why := reason.New(record.ReasonNoQuorum, "the controllers need %d of %d voters, and there is no answer from %s",
 			majority, voters, reason.List(reason.Down, silent)).Lacking(lacks)
 		f.Degrade(wire.StatusUnhealthy, why)
+		// Writes go on until a partition needs a new leader, so this key makes the finding no_failover instead of an outage.
 		f.Mark(driver.Unsafe, reason.New(record.ReasonNoCandidate, "no active controller can be elected, and so no partition leader: %w", why).
 			Advise("bring the missing controllers back"))
 		return
