@@ -131,7 +131,7 @@ func KillTwoVoters(first int, consequence record.FindingCode) func(*Fleet, Clust
 		}
 		f.JudgeCauses(Cause{Code: record.FindingServerDown, Names: []string{victims[0].Name, victims[1].Name}, Folds: consequence})
 		f.Must(victims[0].Start())
-		f.AwaitPrimaries(c) // an OpenSearch node that returns while the new manager removes it can leave a copy unrecovered
+		f.AwaitPrimaries(c) // if two OpenSearch nodes return at once, a copy can stay unrecovered
 		f.Must(victims[1].Start())
 	}
 }

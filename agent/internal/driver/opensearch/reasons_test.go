@@ -18,6 +18,7 @@ func TestReasonsHaveTheKeyOfTheirCauseAndNameTheirMembers(t *testing.T) {
 		{name: "no manager", edit: `{"State": {"master_node": ""}}`, status: "no_leader", unsafe: "no_leader", writes: "no_leader"},
 		{name: "no quorum", edit: `{"State": {"master_node": "", "metadata": {"cluster_coordination": {"last_committed_config": ["os-1", "os-2", "os-5"]}}}}`,
 			silent: "os-2", status: "no_leader", unsafe: "no_leader", writes: "no_quorum(down os-2, unfit os-5; lacks 1)"},
+		{name: "no manager, and the nodes cannot be asked", edit: `{"State": {"master_node": ""}, "Answering": null}`, status: "no_leader", unsafe: "no_leader", writes: "no_leader"},
 		{name: "a voter hangs", edit: `{}`, silent: "os-2", unsafe: "members_unknown(down os-2) quorum_at_risk(down os-2; lacks 1)…", writes: "members_unknown(down os-2)"},
 		{name: "a node has left", edit: left("os-2", "os-5"), unsafe: "unassigned(down os-5)"},
 		{name: "the last copy", edit: left("os-1", "os-5"), unsafe: "last_copy(down os-5)"},
