@@ -21,8 +21,8 @@ func (c *Caveat) AppliesTo(kind string, effect Effect, status Status) bool {
 	if kind == ActionLeave && (status == StatusUnavailable || status == StatusUnreachable) {
 		return false // the node is down, so its caveat is stale; the failover rule protects the node instead
 	}
-	if len(c.Actions) > 0 {
-		return slices.Contains(c.Actions, kind)
+	if len(c.Actions) > 0 { // a user's own command reboots the machine just as well, but only the built-in action promises a start at boot
+		return slices.Contains(c.Actions, kind) || effect == EffectReboot && c.Key.OfBoot() && c.Code != CodeUnsupported
 	}
 	return effect.TakesOut()
 }

@@ -196,6 +196,7 @@ const (
 	FindingServerDown         FindingCode = "server_down"
 	FindingNoFailover         FindingCode = "no_failover"
 	FindingBadStart           FindingCode = "bad_start"
+	FindingBadBoot            FindingCode = "bad_boot"
 	FindingDatastoreCertEnds  FindingCode = "datastore_certificate_expires"
 	FindingDatastoreCertEnded FindingCode = "datastore_certificate_expired"
 	FindingRestartWaits       FindingCode = "restart_waits"

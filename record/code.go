@@ -155,6 +155,8 @@ const (
 	// Stopping a node has a risk that the driver cannot rule out. For example, a standby may miss the log that it needs to catch up.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeRisk = "risk"
+	// CodeBadBoot is a warning that a node's server would not come back well from a reboot.
+	CodeBadBoot = "bad_boot"
 	// A primary has replicas, but cannot hand its role over to any of them. The built-in playbooks skip this primary. Data: node, why
 	// (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeNoHandOver = "no_hand_over"

@@ -40,6 +40,7 @@ const (
 	ObstacleDowntime      ObstacleKind = CodeDowntime
 	ObstacleOffline       ObstacleKind = "offline" // a downtime during which some data cannot even be read
 	ObstacleRisk          ObstacleKind = CodeRisk
+	ObstacleBadBoot       ObstacleKind = CodeBadBoot
 )
 
 // Obstacles returns the result of StopReasons in its released form.

@@ -67,6 +67,19 @@ const (
 	ReasonHandOverRefused ReasonKey = "hand_over_refused"  // The datastore has refused to begin a hand-over.
 )
 
+// What the next start needs.
+const (
+	ReasonUnmetNeed      ReasonKey = "unmet_need"        // The machine lacks something that the next start needs, and the start may fail.
+	ReasonNoStartAtBoot  ReasonKey = "no_start_at_boot"  // After a reboot, the server would not be started, or its start may fail.
+	ReasonDataGoneAtBoot ReasonKey = "data_gone_at_boot" // After a reboot, the server's data would be missing.
+)
+
+// OfNextStart reports whether a reason comes from the agent's check of what the next start needs.
+func (k ReasonKey) OfNextStart() bool { return k == ReasonUnmetNeed || k.OfBoot() }
+
+// OfBoot reports whether only a reboot or a power cut would show a reason's cause.
+func (k ReasonKey) OfBoot() bool { return k == ReasonNoStartAtBoot || k == ReasonDataGoneAtBoot }
+
 // The agent and its machine.
 const (
 	ReasonNoHandOver         ReasonKey = "no_hand_over"        // The agent cannot, or may not, hand the primary's role over.
@@ -74,7 +87,7 @@ const (
 	ReasonStopOrdered        ReasonKey = "stop_ordered"        // A restart, a reboot or a shutdown has been ordered.
 	ReasonUnfinished         ReasonKey = "unfinished"          // The agent has yet to finish a hand-over or a start.
 	ReasonWarmingUp          ReasonKey = "warming_up"          // The agent has just started, and has to watch the server first.
-	ReasonUnit               ReasonKey = "unit"                // The systemd unit is wrong, does not start at boot, or has too short a timeout.
+	ReasonUnit               ReasonKey = "unit"                // The systemd unit is wrong, is started by hand, or has too short a timeout.
 	ReasonSharedMachine      ReasonKey = "shared_machine"      // The machine also runs another server.
 	ReasonWarning            ReasonKey = "warning"             // The agent has a warning that does not affect the server's health.
 	ReasonProbe              ReasonKey = "probe"               // A user's probe or health reading gives the cause, in its own words.

@@ -14,6 +14,9 @@ type StartReport struct {
 	// MoreChanges counts the changes that were left out because the list is too long.
 	MoreChanges int    `json:"more_changes,omitempty"`
 	Harms       []Harm `json:"harms,omitempty"`
+	// Caveats is set only in a prediction. It has the current caveats for which ReasonKey.OfNextStart is true, whereas the node's own
+	// may be some seconds old.
+	Caveats []Caveat `json:"caveats,omitempty"`
 	// Limits is set only in a prediction. It includes the limits that do not change.
 	Limits []ReplicaLimit `json:"limits,omitempty"`
 	// Unpredicted is set only after a restart. It lists the settings that have other values than the agent had predicted.
@@ -56,7 +59,11 @@ const (
 	HarmWritableReplica HarmKind = "writable_replica" // The server is a read-only replica, and starts without that protection.
 
 	HarmExpiredCertificate HarmKind = "expired_certificate" // The server starts with an expired certificate, which its peers verify.
+	HarmUnmetNeed          HarmKind = "unmet_need"          // The server does not start, because the machine lacks something that it needs.
 )
+
+// PreventsStart reports whether the server stays down with this harm.
+func (k HarmKind) PreventsStart() bool { return k == HarmFileError || k == HarmUnmetNeed }
 
 // Harm is a reason why a server does not come back well from a restart.
 type Harm struct {
@@ -136,7 +143,7 @@ func (r *StartReport) Storable() *StartReport {
 	for _, name := range r.Unchanged[:min(len(r.Unchanged), MaxSettingChanges)] {
 		stored.Unchanged = append(stored.Unchanged, short(name))
 	}
-	stored.Harms = storableList(r.Harms, maxItems, storableHarm)
+	stored.Harms, stored.Caveats = storableList(r.Harms, maxItems, storableHarm), storableList(r.Caveats, maxCaveats, storableCaveat)
 	for _, limit := range r.Limits[:min(len(r.Limits), maxItems)] {
 		limit.Name = short(limit.Name)
 		stored.Limits = append(stored.Limits, limit)

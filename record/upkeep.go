@@ -209,7 +209,7 @@ func (u *Upkeep) AllMarks() []string {
 
 // Caveat is a risk of working on a node, such as data loss or downtime, that will not go away by waiting.
 type Caveat struct {
-	Code    string `json:"code"` // data_loss, shared_machine, lost_slot, unsupported, downtime, risk, no_hand_over or keeps_role
+	Code    string `json:"code"` // data_loss, shared_machine, lost_slot, unsupported, downtime, risk, bad_boot, no_hand_over or keeps_role
 	Message string `json:"message"`
 	// Reason has the parts of Message. It is nil if the agent sends none.
 	Reason *Reason `json:"reason,omitempty"`

@@ -103,14 +103,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.OtherWork, stored.Unpredicted = storableWork(u.OtherWork), StorableUnpredicted(u.Unpredicted)
 	stored.Individual, stored.Marks = storableList(u.Individual, maxIndividual, storableID), storableList(u.Marks, MaxMarks, storableID)
 	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })
-	stored.Caveats = storableList(u.Caveats, maxCaveats, func(c Caveat) Caveat {
-		c.Code, c.Message, c.Actions = storableName(c.Code), CleanCause(c.Message, MaxName), storableList(c.Actions, maxCaveats, storableName)
-		c.Key, c.Subject = ReasonKey(storableID(string(c.Key))), storableID(c.Subject)
-		if c.Reason != nil {
-			c.Reason = new(c.Reason.Within(MaxName))
-		}
-		return c
-	})
+	stored.Caveats = storableList(u.Caveats, maxCaveats, storableCaveat)
 	stored.Aliases = storableList(u.Aliases, maxAliases, storableID)
 	stored.Reasons = storableList(u.Reasons, maxReasons, func(r Reason) Reason { return r.Within(MaxReason) })
 	stored.Lasting = storableList(u.Lasting, maxFindings, func(o Obstacle) Obstacle {
@@ -144,4 +137,13 @@ func storableList[T any](list []T, most int, storable func(T) T) (stored []T) {
 		stored = append(stored, storable(item))
 	}
 	return stored
+}
+
+func storableCaveat(c Caveat) Caveat {
+	c.Code, c.Message, c.Actions = storableName(c.Code), CleanCause(c.Message, MaxName), storableList(c.Actions, maxCaveats, storableName)
+	c.Key, c.Subject = ReasonKey(storableID(string(c.Key))), storableID(c.Subject)
+	if c.Reason != nil {
+		c.Reason = new(c.Reason.Within(MaxName))
+	}
+	return c
 }

@@ -23,12 +23,10 @@ func BriefCondition(c record.Condition) *record.Condition {
 func BriefFinding(f record.ClusterFinding) record.ClusterFinding {
 	f.Nodes, f.MoreNodes = f.Nodes[:min(len(f.Nodes), maxListed)], f.MoreNodes+max(0, len(f.Nodes)-maxListed)
 	f.Summary = cmp.Or(clusterFindings[f.Code].summary, string(f.Code)) // a later version may have stored it
-	if f.Data["harm"] == string(record.HarmFileError) {
+	if record.HarmKind(values(f.Data).text("harm")).PreventsStart() {
 		f.Summary = "would not start again"
 	}
-	if f.Code == record.FindingNodeUnhealthy {
-		f.Summary = cmp.Or(reasonTexts[record.ReasonKey(values(f.Data).text("key"))].summary, f.Summary)
-	}
+	f.Summary = cmp.Or(textOfKey(&f).summary, f.Summary)
 	for _, c := range consequences {
 		if slices.Contains(f.Explains, c.code) {
 			f.Summary += ", so " + c.summary
@@ -93,7 +91,7 @@ func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
 	if f.Code == record.FindingShardSplit && f.Data != nil {
 		return explainSplit(v.with("cluster", cluster))
 	}
-	d := v.headline(when(f.Code == record.FindingNodeUnhealthy, reasonTexts[record.ReasonKey(v.text("key"))].headline), about.headline, "{Code}").
+	d := v.headline(textOfKey(f).headline, about.headline, "{Code}").
 		causeLines(causeOfFinding(f, v)...).
 		cause("Run {run} has left {Them} down.", "The other members get no answer from {Unseen}, and no agent reports from there.",
 			when(v["last_report"] == true, "That is the last report. The node is checked again when its agent and its server answer."))
@@ -111,7 +109,7 @@ func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
 	if own := v.text("advice"); own != "" && f.Code == record.FindingServerDown {
 		return d.causeLines(own).adviceText(advice)
 	}
-	return d.adviceText(v.or("advice", advice))
+	return d.adviceText(v.or("advice", advice) + when(v.text("advice") != "" && ofNeed(v.text("harm"), v.text("key")), " "+seeInspect))
 }
 
 // causeOfFinding returns the cause of a finding. If its nodes word the cause differently, the first few get a line each.
@@ -153,7 +151,7 @@ func findingValues(f *record.ClusterFinding, now time.Time) values {
 	v["Servers"] = "the " + v.text("Server") + " of " + v.text("Nodes")
 	v["Unseen"], v["AllUnseen"] = List(v.strings("seen_by_members")), len(v.strings("seen_by_members")) == count
 	v["Down"] = "down" + when(count > 0 && v["AllUnseen"] == true, " or cut off")
-	v["Start"] = cmp.Or(when(v["harm"] == string(record.HarmFileError), "start again"), "come back well from a restart")
+	v["Start"] = cmp.Or(when(record.HarmKind(v.text("harm")).PreventsStart(), "start again"), "come back well from a restart")
 	v["Settings"] = cmp.Or(when(v.number("changes") > 0, Plural(v.number("changes"), "setting")), "settings")
 	v["Status"], v["Machine"] = v.text("status")+optional(": ", v.text("cause")), v.or("machine", "another machine")
 	v["Certificate"], v["Soon"] = "the certificate"+optional(" of the ", v.text("name")), "soon"

@@ -19,6 +19,7 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmWritableReplica: {"would come back as a replica that takes writes", "has come back as a replica that takes writes"},
 
 	record.HarmExpiredCertificate: {"would be rejected by its peers after a restart", "has come back with an expired certificate"},
+	record.HarmUnmetNeed:          {"would not start again", "lacks something that it needs"},
 }
 
 func startExplainers() map[string]explainer {
@@ -26,7 +27,8 @@ func startExplainers() map[string]explainer {
 		record.CodeBadStart: func(v values) draft {
 			v = v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].predicted).with("Others", v.names("others", v.number("count")-1))
 			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not restart correctly (bad_start)").
-				cause("{cause}", "{message}", "This also concerns {Others}; replictl node get shows the repair for each.", when(v.text("step") != "", "The server was not stopped.")).advice("{advice}")
+				cause("{cause}", "{message}", "This also concerns {Others}; replictl node get shows the repair for each.", when(v.text("step") != "", "The server was not stopped.")).
+				advice("{advice}", when(v.text("node") != "" && ofNeed(v.text("harm"), ""), seeInspect))
 		},
 		record.CodeUnpredicted: explainUnpredicted,
 		record.CodeEarlierRevision: func(v values) draft {

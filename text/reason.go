@@ -6,8 +6,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// reasonText has the templates for what is said of a reason's key. The summary and the headline replace those of the finding node_unhealthy. The advice applies if the
-// agent gives none. Each may be empty: a key has its own advice, or none.
+// reasonText has the templates for what is said of a reason's key. The summary and the headline replace those of some findings; see
+// textOfKey. The advice applies if the agent gives none. Each may be empty: a key has its own advice, or none.
 type reasonText struct{ summary, headline, advice string }
 
 const checkLogin = "Run repliagent check on the node. It shows whether to repair the datastore or the agent's login."
@@ -25,6 +25,23 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonSentinelQuorum:     {"", "", "Start the Sentinels that are down, or repair their network."},
 	record.ReasonNoCandidate:        {"", "", "Repair a replica, or allow one to become the primary."},
 	record.ReasonNoLeader:           {"", "", "Check whether the node can reach the other members."},
+	record.ReasonUnmetNeed:          {"might not start again", "{Nodes} might not come back well from a restart", ""},
+	record.ReasonDataGoneAtBoot:     {"data would be missing after a reboot", "after a reboot, the data of {Nodes} would be missing", ""},
+}
+
+// textOfKey returns the texts of a finding's key, if they are more precise than those of its code.
+func textOfKey(f *record.ClusterFinding) reasonText {
+	if key := record.ReasonKey(values(f.Data).text("key")); f.Code == record.FindingNodeUnhealthy || key.OfNextStart() {
+		return reasonTexts[key]
+	}
+	return reasonText{}
+}
+
+// seeInspect follows the advice for a need, because the agent keeps the paths on its node.
+const seeInspect = "For the details, run repliagent inspect on the node."
+
+func ofNeed(harm, key string) bool {
+	return harm == string(record.HarmUnmetNeed) || record.ReasonKey(key).OfNextStart()
 }
 
 // findingAdvice returns the advice that belongs to the cause of a finding, or "".

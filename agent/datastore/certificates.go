@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -21,8 +21,8 @@ type port struct {
 	unread             bool // true if the last attempt to read the port has failed
 }
 
-// readCertificates asks the server for its certificates, and keeps them.
-func (d *Datastore) readCertificates(ctx context.Context) []port {
+// readCertificates asks the server for its certificates, and keeps them. The argument has the certificates of the next start.
+func (d *Datastore) readCertificates(ctx context.Context, next [][]*x509.Certificate) []port {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
 	began := time.Now()
@@ -34,6 +34,9 @@ func (d *Datastore) readCertificates(ctx context.Context) []port {
 	var onDisk []chain
 	if len(presented) > 0 {
 		onDisk = readChains(d.server.files.Paths())
+	}
+	for _, c := range next {
+		onDisk = append(onDisk, c)
 	}
 	return d.predictions.keepPorts(began, judgePorts(presented, onDisk, time.Now()))
 }
@@ -80,14 +83,8 @@ type chain []*x509.Certificate
 // readChains returns the certificates of each file that has some in PEM format.
 func readChains(paths []string) (chains []chain) {
 	for _, path := range paths {
-		var c chain
 		text, _, _ := machine.ReadFile(path) // status checks report a watched file that cannot be read
-		for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-			if parsed, err := x509.ParseCertificate(block.Bytes); err == nil {
-				c = append(c, parsed)
-			}
-		}
-		if len(c) > 0 {
+		if c := needs.ParseCertificates(text); len(c) > 0 {
 			chains = append(chains, c)
 		}
 	}

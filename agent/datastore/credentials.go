@@ -15,7 +15,8 @@ import (
 type credentials struct {
 	passwords map[string]func() (string, error) // keyed by their config key in the datastore section
 	tls       *config.DatastoreTLS
-	last      *credentialsState // nil until fill() first succeeds
+	borrow    func(*driver.Config) // adds a borrowed login; may be nil
+	last      *credentialsState    // nil until fill() first succeeds
 }
 
 // credentialsState is a snapshot of the credentials. fill() compares two snapshots to detect a change.
@@ -72,6 +73,9 @@ func (r *credentials) fill(c *driver.Config) (changed bool, err error) {
 		} else {
 			c.Keys[key] = password
 		}
+	}
+	if r.borrow != nil {
+		r.borrow(c)
 	}
 	r.last = &now
 	return true, nil

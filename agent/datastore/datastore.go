@@ -38,6 +38,8 @@ type Config struct {
 	DataDir string
 	Reaper  *agent.Reaper
 	Log     hclog.Logger
+	// Borrowed adds to the login in File. It is nil unless repliagent inspect has got no login.
+	Borrowed *Borrowed
 }
 
 // Datastore is the datastore of one node.
@@ -126,7 +128,7 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	case file.Unit != "":
 	case file.Allows("restart", "upgrade") && file.Replace.Restart == "" && !kind.Restarts:
 		problems = append(problems, errors.New("datastore.allow: the agent has no way to restart the datastore; set datastore.unit, or replace.restart to the name of an action"))
-	case file.Allows("reboot") && file.Replace.Reboot == "":
+	case file.Allows("reboot") && file.Replace.Reboot == "" && !file.Accepts(config.AcceptManualStart):
 		problems = append(problems, errors.New("datastore.allow: before a reboot, the agent must verify that the server starts at boot; set datastore.unit, or replace.reboot"))
 	}
 	return kind, errors.Join(problems...)

@@ -2,29 +2,26 @@ package datastore
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/redis"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
-	"github.com/replicante-io/playbooks/agent/internal/reason"
-	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/record"
 )
 
 // Found describes a server on this machine that one of the drivers supports.
 type Found struct {
 	Driver  string
-	Address string   // the address that the driver most likely needs
+	Address string   // the address that the driver most likely needs; a socket only if the server has no port
 	Ports   []uint16 // all ports that the server listens on
-	// Socket is the server's Unix socket, if the server listens at the usual one. A system user may have a login there without a password.
-	Socket string
+	PID     int
+	// Socket is the server's Unix socket, if a system user may have a login there without a password. For a manager, it is the socket of
+	// the managed server, whose process is SocketPID.
+	Socket    string
+	SocketPID int
 }
 
 // Find returns the servers on this machine that are visible to the current user. It also returns the addresses of helper processes,
@@ -34,168 +31,64 @@ func Find() (found []Found, companions []string, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("look for servers: %w", err)
 	}
-	kindOf := func(s machine.Server) driver.Kind {
-		if i := slices.IndexFunc(kinds, func(k driver.Kind) bool { return slices.Contains(k.Programs, s.Program) }); i >= 0 {
-			return kinds[i]
-		}
-		return driver.Kind{}
+	manages := func(manager, s machine.Server) bool {
+		return kindOfServer(manager).Manages == s.Program && machine.Service(manager.PID) == machine.Service(s.PID)
 	}
 	for _, s := range servers {
-		kind := kindOf(s)
-		managed := slices.ContainsFunc(servers, func(other machine.Server) bool {
-			return kindOf(other).Manages == s.Program && machine.Service(other.PID) == machine.Service(s.PID)
-		})
+		kind := kindOfServer(s)
+		managed := slices.ContainsFunc(servers, func(other machine.Server) bool { return manages(other, s) })
 		isCompanion := slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.IsCompanion != nil && k.IsCompanion(s.Program, s.Title) })
 		switch {
-		case isCompanion:
+		case isCompanion && len(s.Addresses) > 0:
 			companions = append(companions, s.Addresses[0].String())
-		case kind.Name != "" && !managed:
-			one, usual := Found{Driver: kind.Name, Address: s.Addresses[0].String()}, netip.MustParseAddrPort(kind.Address).Port()
-			for _, address := range s.Addresses {
-				one.Ports = append(one.Ports, address.Port())
-				if address.Port() == usual {
-					one.Address = address.String()
-				}
+		case !isCompanion && kind.Name != "" && !managed:
+			one, behind := describeServer(s, kind), s
+			if theirs := slices.DeleteFunc(slices.Clone(servers), func(other machine.Server) bool { return !manages(s, other) }); len(theirs) == 1 {
+				behind = theirs[0]
 			}
-			one.Socket = socketOf(kind, s.PID, one.Ports[0])
-			found = append(found, one)
+			if kindOfServer(behind).AdmitsSystemUsers {
+				one.Socket, one.SocketPID = socketOf(behind), behind.PID
+			}
+			if one.Address != "" {
+				found = append(found, one)
+			}
 		}
 	}
 	slices.SortFunc(found, func(a, b Found) int {
-		return cmp.Or(strings.Compare(a.Driver, b.Driver), cmp.Compare(a.Ports[0], b.Ports[0]))
+		return cmp.Or(strings.Compare(a.Driver, b.Driver), slices.Compare(a.Ports, b.Ports), strings.Compare(a.Address, b.Address))
 	})
 	return found, companions, nil
 }
 
-// AdmitsSystemUsers reports whether a driver's servers may let a system user log in at their Unix socket.
-func AdmitsSystemUsers(name string) bool {
-	return slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.Name == name && k.Socket != "" })
+func kindOfServer(s machine.Server) driver.Kind {
+	if i := slices.IndexFunc(kinds, func(k driver.Kind) bool { return slices.Contains(k.Programs, s.Program) }); i >= 0 {
+		return kinds[i]
+	}
+	return driver.Kind{}
 }
 
-func socketOf(kind driver.Kind, pid int, port uint16) string {
-	if kind.Socket == "" {
-		return ""
-	}
-	path := strings.ReplaceAll(kind.Socket, "PORT", fmt.Sprint(port))
-	if holder, _ := machine.SocketHolder(path); holder != pid {
-		return ""
-	}
-	return path
-}
-
-// Errors that Try can return with any driver. A rejected login matches neither of them.
-var (
-	ErrDown        = errors.New("the datastore is down")
-	ErrUnsupported = errors.New("the agent does not support this setup")
-)
-
-// ErrLoginDelayed means that the login is right, and that a delayed replica will accept it later.
-var ErrLoginDelayed = driver.ErrLoginDelayed
-
-// Trial is the result of Try. It describes the inspected datastore.
-type Trial struct {
-	Product string
-	Marks   []string
-	Status  record.Status
-	Reason  record.Reason // why the status is not HEALTHY
-	// Alone is true if the server is a primary without other members, and the config file does not set the "shard" option.
-	Alone bool
-	// Unit is the systemd service that has the server as its main process. Packages are the Debian packages that provide the server.
-	// Both are empty if unknown. If the machine has dpkg or rpm, but the server does not come from a package, Packages is an empty, non-nil
-	// slice.
-	Unit     string
-	Packages []string
-	// Restarts is true if the driver needs neither a unit nor a command for a restart.
-	Restarts bool
-	// InPlace is true if the server is a primary that cannot hand its role over, or would be one after a failover.
-	InPlace bool
-	// MissesMembers is true if another member cannot be queried.
-	MissesMembers bool
-	// Warnings describe other problems that would hinder a run.
-	Warnings []string
-}
-
-// Rights returns the commands that grant the driver's user the minimum rights. It returns "" if the driver needs no rights.
-func (d *Datastore) Rights() string { return strings.TrimSpace(d.kind.Rights(d.server.config)) }
-
-// Try inspects the datastore without changing anything. It fails if the built-in actions could not work. If another member is
-// unreachable, Try only adds a warning.
-func (d *Datastore) Try(ctx context.Context) (Trial, error) {
-	status, err := d.server.check(ctx)
-	switch {
-	case err != nil:
-		return Trial{}, err
-	case redis.LacksSentinel(status.Facts): // the operator can fix this on the spot
-		return Trial{}, ErrNoSentinel
-	case status.Has(driver.Unsupported):
-		return Trial{}, fmt.Errorf("%w: %w", ErrUnsupported, status.Why(driver.Unsupported))
-	case status.Status == wire.StatusUnavailable:
-		return Trial{}, fmt.Errorf("%w: %s", ErrDown, status.Reason)
-	case !status.answers():
-		return Trial{}, errors.New(status.Reason)
-	}
-	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts,
-		Status: record.Status(status.Status), Reason: status.WhyStatus().Value().Parts(),
-		InPlace: status.HandOverMode == driver.CannotHandOver || status.PlainReplication && status.HandOverMode == driver.NoHandOverNeeded,
-		Alone:   status.HandOverMode == driver.Alone && d.file.Options["shard"] == ""}
-	if t.Warnings, err = d.tryPeers(ctx); err != nil {
-		return t, err
-	}
-	t.MissesMembers = len(t.Warnings) > 0
-	for _, caveat := range d.caveats(ctx, &status) {
-		// A driver's caveat only warns, because its remedy may be a key in the file that the join has yet to write.
-		byDriver := slices.ContainsFunc(status.Caveats(), func(c record.NodeReason) bool { return c.CauseID() == caveat.CauseID() })
-		if caveat.Obstacle == record.ObstacleUnsupported && !byDriver {
-			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat)
-		}
-		t.Warnings = append(t.Warnings, caveat.String())
-	}
-	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
-	own, _ := machine.Listener(d.file.Address)
-	t.Unit, t.Packages = d.unitOf(ctx, own), d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
-	return t, nil
-}
-
-// Cause returns the message of an error of Try without its advice.
-func Cause(err error) string { return reason.Of(err).Value().Parts().Cause }
-
-// BlamesLogin reports whether an error of Try advises only to check the login in the config file.
-func BlamesLogin(err error) bool { return errors.As(err, new(*driver.LoginError)) }
-
-// tryPeers returns a warning for each unreachable member. It fails if the server itself or a required peer is unreachable.
-func (d *Datastore) tryPeers(ctx context.Context) (warnings []string, err error) {
-	peers, err := d.peers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, address := range slices.Sorted(maps.Keys(peers)) {
-		err := peers[address]
-		switch peer, required := errors.AsType[*driver.RequiredPeerError](err); {
-		case err == nil:
-		case required:
-			return nil, fmt.Errorf("%w: %s: %w", peer.Summary, address, peer.Err)
-		default:
-			warnings = append(warnings, fmt.Sprintf("member %s cannot be queried: %v", address, err))
+func describeServer(s machine.Server, kind driver.Kind) Found {
+	one, usual := Found{Driver: kind.Name, Address: socketOf(s), PID: s.PID}, netip.MustParseAddrPort(kind.Address).Port()
+	for i, address := range s.Addresses {
+		one.Ports = append(one.Ports, address.Port())
+		if i == 0 || address.Port() == usual {
+			one.Address = address.String()
 		}
 	}
-	return warnings, nil
+	return one
 }
 
-// unitOf returns the systemd service whose main process is pid, or "". A service with a different main process, such as cron or a
-// supervisor, does not count because it contains more than the server.
-func (d *Datastore) unitOf(ctx context.Context, pid int) string {
-	name := machine.Service(pid)
-	if name == "" {
-		return ""
+// socketOf returns a Unix socket at which a server's driver can log in, or "".
+func socketOf(s machine.Server) string {
+	name := kindOfServer(s).Socket
+	if at := slices.IndexFunc(s.Sockets, func(path string) bool { return name != nil && name.MatchString(filepath.Base(path)) }); at >= 0 {
+		return s.Sockets[at]
 	}
-	if unit, err := d.systemd.Unit(ctx, name); err != nil || unit.PID != pid {
-		return ""
-	}
-	return strings.TrimSuffix(name, ".service")
+	return ""
 }
 
-// programOf returns the path of a process's script or program, or "".
-func programOf(pid int) string {
-	program, _ := machine.Program(pid)
-	return cmp.Or(machine.Script(pid), program)
+// IsAt reports whether the server listens at an address.
+func (f Found) IsAt(address string) bool {
+	holder, _ := machine.SocketHolder(address) // after an error, the PID is 0
+	return f.Address == address || holder == f.PID
 }

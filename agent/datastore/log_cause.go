@@ -38,6 +38,7 @@ type logSearch struct {
 	mu       sync.Mutex // no other lock is taken while mu is held
 	process  start      // the server whose standard error is known
 	stderr   string
+	writer   machine.View // the user of that process, as whom the agent reads stderr
 	from     *logPosition // nil until the agent has seen the server healthy, or has restarted it
 	found    logcause.Finding
 	began    time.Time     // of the first search since logSearch.from has moved
@@ -69,11 +70,19 @@ func (l *logSearch) close() {
 func (l *logSearch) observe(status *serverStatus) {
 	l.mu.Lock()
 	if status.answers() && status.PID != 0 && status.last != l.process {
-		l.process, l.stderr = status.last, cmp.Or(machine.Stderr(status.PID), l.stderr)
+		l.process = status.last
+		l.noteStderr(status.PID)
 	}
 	l.mu.Unlock()
 	if status.Status == wire.StatusHealthy {
 		l.skip()
+	}
+}
+
+// noteStderr remembers the file that receives a process's standard error, if there is one. The caller holds mu.
+func (l *logSearch) noteStderr(pid int) {
+	if view, err := machine.ViewOf(pid); err == nil && machine.Stderr(pid) != "" {
+		l.stderr, l.writer = machine.Stderr(pid), view.Outside()
 	}
 }
 
@@ -226,7 +235,7 @@ func (l *logSearch) read(ctx context.Context, from *logPosition) (logs []string)
 	}
 	l.findStderr()
 	for _, path := range l.paths() {
-		text, _ := machine.ReadAppended(path, earlier[path], maxLogRead)
+		text, _ := l.reader(path)(path, earlier[path], maxLogRead)
 		logs = append(logs, string(text))
 	}
 	if l.file.Unit != "" {
@@ -234,6 +243,16 @@ func (l *logSearch) read(ctx context.Context, from *logPosition) (logs []string)
 		logs = append(logs, text)
 	}
 	return logs
+}
+
+// reader returns the function that reads a log. Only the file that the agent's own file names is read with the agent's rights.
+func (l *logSearch) reader(path string) func(string, fs.FileInfo, int64) ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if path == l.file.LogFile {
+		return machine.ReadAppended
+	}
+	return l.writer.ReadAppended
 }
 
 // findStderr looks for the standard error of a server that listens, but has never answered this agent.
@@ -244,9 +263,10 @@ func (l *logSearch) findStderr() {
 	if known || l.file.Address == "" {
 		return
 	}
-	pid, _ := machine.Listener(l.file.Address) // after an error pid is 0, for which Stderr returns ""
-	path := machine.Stderr(pid)
+	pid, _ := machine.Listener(l.file.Address) // after an error pid is 0, which has no standard error
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.stderr = cmp.Or(l.stderr, path)
+	if l.stderr == "" {
+		l.noteStderr(pid)
+	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -57,7 +58,7 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
 		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade)
 	}
-	reboots := s.file.Replace.Reboot == "" && s.file.Unit != "" && s.file.Allows("reboot")
+	reboots := s.rebootsByUnit()
 	if reboots {
 		byUnit = append(byUnit, record.ActionReboot)
 	}
@@ -66,9 +67,9 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, reason.From(record.ReasonUnit, why), byUnit...))
 		}
 	}
-	if reboots && len(caveats) == 0 {
+	if reboots && len(caveats) == 0 && !s.file.Accepts(config.AcceptManualStart) {
 		if why := s.staysDown(ctx); why != nil {
-			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, reason.From(record.ReasonUnit, why), record.ActionReboot))
+			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, why, record.ActionReboot))
 		}
 	}
 	if s.file.Allows("upgrade", "patch", "reboot") {
@@ -89,8 +90,12 @@ func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) erro
 	switch {
 	case err != nil:
 		return reason.Errorf("%w", err).Advise("without systemd, name commands in datastore.replace")
+	case unit.Masked:
+		return reason.Errorf("unit %s is masked", name).Advise("run systemctl unmask %s", name)
+	case !unit.Loaded && unit.PID != 0:
+		return reason.Errorf("the file of unit %s is gone, or has an error", name).Advise("see systemctl status %s", name)
 	case !unit.Loaded:
-		return reason.Errorf("there is no unit %s, or it is masked", name).Advise("correct datastore.unit")
+		return reason.Errorf("there is no unit %s", name).Advise("correct datastore.unit")
 	case status.remote:
 		return reason.Errorf("the server at %s is not on this machine", s.file.Address).Advise("correct datastore.address")
 	case status.PID == 0 || status.Status == wire.StatusUnavailable || machine.InGroup(status.PID, unit.Group) || machine.Started(status.PID) == nil:
@@ -109,14 +114,23 @@ func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) erro
 	return fmt.Errorf("unit %s does not contain the server (process %d), which was not started by a service", name, status.PID)
 }
 
+// rebootsByUnit reports whether the built-in reboot relies on datastore.unit to start the server.
+func (s *machineCheck) rebootsByUnit() bool {
+	return s.file.Replace.Reboot == "" && s.file.Unit != "" && s.file.Allows("reboot")
+}
+
+// covers reports whether an unmet need is one that fresh() judges too, and sooner.
+func (s *machineCheck) covers(unmet record.NodeReason) bool {
+	return s.rebootsByUnit() && unmet.CauseID() == reasonOf(needs.Finding{Verdict: needs.StaysDown, Setting: s.file.Unit}).Value().CauseID()
+}
+
 // staysDown returns why the server would not start at boot, or nil.
-func (s *machineCheck) staysDown(ctx context.Context) error {
-	starts, err := s.systemd.StartsAtBoot(ctx, s.file.Unit)
-	switch {
+func (s *machineCheck) staysDown(ctx context.Context) *reason.Reason {
+	switch cause, advice, err := needs.WhyStaysDown(ctx, s.systemd, s.file.Unit); {
 	case err != nil:
-		return err
-	case !starts:
-		return reason.Errorf("unit %s would not start at boot", s.file.Unit).Advise("run systemctl enable %s", s.file.Unit)
+		return reason.From(record.ReasonUnit, err)
+	case cause != "":
+		return reasonOf(needs.Finding{Verdict: needs.StaysDown, Setting: s.file.Unit, Cause: cause, Advice: advice})
 	}
 	return nil
 }

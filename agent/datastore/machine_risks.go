@@ -10,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -23,6 +24,10 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 	// MariaDB asks systemd for more time when it needs more.
 	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))
+	}
+	if s.file.Accepts(config.AcceptManualStart) {
+		why := reason.New(record.ReasonUnit, "its server is started by hand, so after the reboot the run waits until somebody has started it")
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(config.AcceptManualStart), record.ActionReboot))
 	}
 	if !s.file.Allows("patch", "reboot") {
 		return caveats

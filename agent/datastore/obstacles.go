@@ -36,6 +36,11 @@ var errNoHandOver = reason.New(record.ReasonNoHandOver, "it is a primary with re
 // caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
 func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.NodeReason {
 	f := driver.Facts{Obstacles: slices.Concat(d.machineCheck.caveats(ctx, status), status.Caveats())}
+	for _, unmet := range d.predictions.caveats(status) {
+		if !d.machineCheck.covers(unmet) {
+			f.Add(unmet)
+		}
+	}
 	notAllowed := func(cause string) *reason.Reason {
 		return reason.New(record.ReasonNoHandOver, "%s", cause).On("allow").Advise("add hand_over to datastore.allow")
 	}

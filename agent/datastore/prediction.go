@@ -36,30 +36,38 @@ type prediction struct {
 	driver.Prediction
 	byDriver bool  // false if the driver does not read its server's files
 	err      error // why the driver has not predicted; NotChecked or a harm says the same
+	machine  machineAnswer
 }
-
-func (p *prediction) addNotChecked(what string) { p.NotChecked = agent.JoinReasons(p.NotChecked, what) }
 
 // noteUnread reports each certificate that could not be read as not checked.
 func (p *prediction) noteUnread(ports []port) {
 	for _, port := range ports {
 		if port.unread {
-			p.addNotChecked("the agent cannot read the certificate of the " + port.Name)
+			p.AddNotChecked("the agent cannot read the certificate of the " + port.Name)
 		}
 	}
 }
 
-// predictWithCertificates makes the prediction for a plan or a stop. It adds the harms of certificates to the result of predictBoth.
+// predictWithCertificates makes the prediction for a plan or a stop. It adds the harms of certificates to the result of predictAll.
 func (d *Datastore) predictWithCertificates(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
-	predicted := d.predictBoth(ctx, status, handsOver, shown)
+	predicted := d.predictAll(ctx, status, handsOver, shown)
 	if !d.kind.PeersVerify || !status.answers() {
 		return predicted
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a plan does not wait for a port that drops packets
 	defer cancel()
-	ports := d.readCertificates(ctx)
+	ports := d.readCertificates(ctx, predicted.machine.Chains)
 	predicted.Harms = append(predicted.Harms, certificateHarms(ports)...)
 	predicted.noteUnread(ports)
+	return predicted
+}
+
+// predictAll adds the machine's answer to the driver's predictions. The needs come only from the prediction by the server's files.
+func (d *Datastore) predictAll(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
+	predicted := d.predictBoth(ctx, status, handsOver, shown)
+	if status.answers() {
+		d.checkNeeds(ctx, status, predicted)
+	}
 	return predicted
 }
 
@@ -87,7 +95,7 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		report.Prediction = driver.Prediction{StartReport: record.StartReport{NotChecked: report.err.Error()}}
 	}
 	if status.answers() {
-		report.addNotChecked(status.files.Unknown)
+		report.AddNotChecked(status.files.Unknown)
 	} else {
 		report.NotCheckedKey = noAnswerKey(status)
 	}

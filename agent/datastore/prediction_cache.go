@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"crypto/x509"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -15,7 +16,7 @@ import (
 const (
 	usualInterval    = time.Hour
 	expiringInterval = 5 * time.Minute  // while a certificate expires soon
-	harmInterval     = 30 * time.Second // while there is a harm or an expired certificate, which may be fixed without a change of any file
+	harmInterval     = 30 * time.Second // while there is a harm, an unmet need or an expired certificate, which may be fixed without a change of any file
 	firstRetry       = 5 * time.Second  // doubles with each failure
 	lastRetry        = 10 * time.Minute
 )
@@ -26,9 +27,10 @@ type predictionCache struct {
 
 	predicting schedule
 	predicted  bool             // true once a prediction has had a result
-	next       record.NextStart // lacks the harms of certificates
+	next       record.NextStart // lacks the harms of certificates and of needs
 	process    start            // the process for which next was predicted
 	files      []string         // see driver.Prediction
+	machine    machineAnswer
 
 	reading schedule
 	ports   []port
@@ -63,11 +65,12 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 	}
 	_, unable := errors.AsType[driver.UnableError](p.err)
 	failed := p.err != nil && !unable
+	o.machine = p.machine.after(o.machine, (failed || p.machine.Unfinished) && o.process == status.last)
 	if failed {
 		o.next.NotChecked = true
 	} else {
 		harms := slices.DeleteFunc(slices.Clone(p.Harms), func(h record.Harm) bool {
-			return h.Kind == record.HarmExpiredCertificate || status.Role == record.RolePrimary && raisesLimit(h, p.Limits)
+			return h.Kind == record.HarmExpiredCertificate || slices.Contains(p.machine.harms, h) || status.Role == record.RolePrimary && raisesLimit(h, p.Limits)
 		})
 		for _, known := range o.next.Harms {
 			repeated := slices.ContainsFunc(p.Harms, func(h record.Harm) bool { return h.Kind == known.Kind && h.Setting == known.Setting })
@@ -82,10 +85,10 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 		o.files = p.Files
 	}
 	interval := usualInterval
-	if len(o.next.Harms) > 0 {
+	if len(o.next.Harms)+len(o.machine.harms)+len(o.machine.caveats) > 0 {
 		interval = harmInterval
 	}
-	o.predicting.advance(began, interval, failed || len(p.Undecided) > 0)
+	o.predicting.advance(began, interval, failed || len(p.Undecided) > 0 || p.machine.Unfinished)
 }
 
 // raisesLimit reports whether a primary's harm comes from a limit that it raises. That is the ordinary state after the limit has been
@@ -122,11 +125,28 @@ func (o *predictionCache) keepPorts(began time.Time, ports []port) []port {
 	return ports
 }
 
-// dueTimes returns when the prediction and the certificates are due, and the files on which the prediction depends.
-func (o *predictionCache) dueTimes() (predict, read time.Time, files []string) {
+// dueTimes returns when the prediction and the certificates are due, and what the prediction depends on.
+func (o *predictionCache) dueTimes() (predict, read time.Time, depends dependencies) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.predicting.due, o.reading.due, o.files
+	return o.predicting.due, o.reading.due, dependencies{o.files, o.machine.Watch}
+}
+
+// chains returns the certificates of the next start.
+func (o *predictionCache) chains() [][]*x509.Certificate {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.machine.Chains
+}
+
+// caveats returns the unmet needs that are no harms. A server that is down has none, so that nothing keeps it from being started.
+func (o *predictionCache) caveats(status *serverStatus) []record.NodeReason {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !status.answers() {
+		return nil
+	}
+	return o.machine.caveats
 }
 
 // report returns the facts for a status check. The certificates are reported even if the server does not answer, because they may be
@@ -143,7 +163,7 @@ func (o *predictionCache) report(status *serverStatus) (_ *record.NextStart, cer
 		return nil, certificates
 	}
 	next := o.next
-	next.Harms = slices.Concat(next.Harms, certificateHarms(o.ports))
+	next.Harms = slices.Concat(next.Harms, o.machine.harms, certificateHarms(o.ports))
 	unread := o.reading.asked.IsZero() || len(certificates) < len(o.ports)
 	// An unreadable port must hide neither a harm nor the fact that it was fixed.
 	o.hasReported = o.hasReported || o.predicted && !unread || len(next.Harms) > 0

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/agent/internal/watched"
 	"github.com/replicante-io/playbooks/agent/wire"
 )
@@ -28,6 +30,18 @@ type inputs struct {
 	actions                      uint64
 	files                        uint64
 	watched                      string
+}
+
+// dependencies are the parts of the machine on which a prediction depends.
+type dependencies struct {
+	files []string // see driver.Prediction
+	needs needs.Watch
+}
+
+// stamp is 0 while a mount hangs.
+func (d dependencies) stamp() uint64 {
+	stamp, _ := machine.UnlessHung("stamps", func() (uint64, error) { return watched.Stamp(d.files) ^ d.needs.Stamp(), nil })
+	return stamp
 }
 
 // refresher decides when to refresh the predictionCache.
@@ -61,27 +75,27 @@ func (r *refresher) refresh(ctx context.Context) {
 	if status.Status == wire.StatusUnavailable || status.notListening {
 		return
 	}
-	predictAt, readAt, files := r.predictions.dueTimes()
-	before := r.inputs(status, files)
+	predictAt, readAt, depends := r.predictions.dueTimes()
+	before := r.inputs(status, depends)
 	changed, quiet := r.observe(before, now)
 	if !quiet || !r.idleSince(actions) {
 		return
 	}
-	if changed || !now.Before(readAt) {
-		r.readCertificates(ctx)
-	}
 	if (changed || !now.Before(predictAt)) && status.answers() && !r.inTransition(status) {
 		began := time.Now()
-		p := r.predictBoth(ctx, status, r.handsOver(status), nil)
-		if r.inputs(r.server.latest.Load(), files) == before {
+		p := r.predictAll(ctx, status, r.handsOver(status), nil)
+		if r.inputs(r.server.latest.Load(), depends) == before {
 			r.predictions.keepPrediction(began, status, p)
 		}
 	}
+	if changed || !now.Before(readAt) {
+		r.readCertificates(ctx, r.predictions.chains())
+	}
 }
 
-func (r *refresher) inputs(status *serverStatus, files []string) inputs {
+func (r *refresher) inputs(status *serverStatus, depends dependencies) inputs {
 	return inputs{process: status.last, predictable: status.answers() && !r.inTransition(status), handOverMode: status.HandOverMode, role: status.Role,
-		needsRestart: status.NeedsRestart, revision: status.Revision, actions: r.actions.Load(), files: watched.Stamp(files), watched: r.server.files.Stamp()}
+		needsRestart: status.NeedsRestart, revision: status.Revision, actions: r.actions.Load(), files: depends.stamp(), watched: r.server.files.Stamp()}
 }
 
 // observe reports whether a change has to be judged now, and whether the inputs are quiet enough to judge anything. The first

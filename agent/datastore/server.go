@@ -121,6 +121,7 @@ func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendin
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
 		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir}
+	s.credentials.borrow = func(config *driver.Config) { c.Borrowed.fill(config, kind, systemd) }
 	s.restoreHistory(notes.peek().History)
 	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
 		s.driver = probed{}

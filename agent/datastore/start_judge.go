@@ -13,6 +13,7 @@ type observation struct {
 	status   *serverStatus
 	managed  bool // true if a manager such as Patroni starts and stops the server
 	ordering bool // see startWatch
+	byHand   bool // true if a person starts the server, and nothing shows that anybody has tried yet
 
 	oldRuns, oldAnswers bool           // about the process from before the restart
 	waitsFor            *reason.Reason // what keeps that process from stopping
@@ -61,6 +62,8 @@ func (o *observation) line(why *reason.Reason, logCommand string) *reason.Reason
 		return reason.Then("the server has started, but is not healthy yet", why)
 	case status.answers():
 		return reason.Text("the agent is checking the role and the settings of the restarted server")
+	case o.byHand:
+		return reason.Text("waiting until somebody starts the server, because it is started by hand after a boot")
 	case o.unit.AwaitsRestart():
 		state = "the server has exited, and systemd will start it again"
 	case status.Status == wire.StatusUnknown:
@@ -78,6 +81,8 @@ func (o *observation) line(why *reason.Reason, logCommand string) *reason.Reason
 // last process that answered is gone.
 func (o *observation) failure(exited bool) *reason.Reason {
 	switch {
+	case o.byHand:
+		return nil
 	case o.unit.Stopped() && !o.status.answers():
 		return reason.Of(&units.NotStartedError{Name: o.unitName, Unit: o.unit})
 	case !o.nothingRuns() || o.unitName != "" || o.managed: // systemd or the manager will try again

@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -28,6 +29,7 @@ type startWatch struct {
 	before        start
 	old           machine.Process
 	oldInvocation string   // of the unit
+	byHand        bool     // true after a reboot, if the agent's file accepts a manual start
 	programs      []string // the names that the server's process may have
 	log           serverLog
 
@@ -52,6 +54,8 @@ func (a *attempt) watchStart(ctx context.Context, before start) {
 	}
 	if a.kind != record.ActionCheckStart {
 		s.oldInvocation = s.unit(ctx).InvocationID
+	} else {
+		s.byHand = a.file.Accepts(config.AcceptManualStart)
 	}
 	a.watch = s
 	a.progress.show(s.describe)
@@ -77,6 +81,7 @@ func (s *startWatch) observe(ctx context.Context, status *serverStatus) *observa
 	if unit.Loaded && (s.d.restartsByUnit() || startedAgain) {
 		o.unitName, o.unit = s.d.file.Unit, unit
 	}
+	o.byHand = s.byHand && status.Status == wire.StatusUnavailable && (!unit.Loaded || unit.Active == "inactive" && !unit.Busy)
 	if status.answers() || s.d.file.Replace.Restart == "" {
 		return o
 	}

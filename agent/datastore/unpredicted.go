@@ -182,7 +182,7 @@ func (d *Datastore) predictBoth(ctx context.Context, status *serverStatus, hands
 	for i := range withSeen.Harms {
 		withSeen.Harms[i].Advice = unpredictedAdvice(withSeen.Harms[i].Setting, shown)
 	}
-	withSeen.Harms, withSeen.Covered = append(byFiles.Harms, withSeen.Harms...), byFiles.Covered
+	withSeen.Harms, withSeen.Covered, withSeen.Needs = append(byFiles.Harms, withSeen.Harms...), byFiles.Covered, byFiles.Needs
 	withSeen.err = cmp.Or(withSeen.err, byFiles.err)
 	return withSeen
 }

@@ -19,16 +19,18 @@ func inspectCommand() *cobra.Command {
 	cannotTell := func(err error) error { return &exitError{inspect.Unknown.ExitCode(), err} }
 	cmd := &cobra.Command{Use: "inspect", Short: "Report a server's health, and what a restart would do; needs no installation",
 		Long: `Find the database server on this machine, and report its health, its role, what a restart in place would change, and whether
-it would lose data or not come back. The command needs no config file and no control plane. It changes nothing, and writes no file.
+it would lose data or not come back, also after a reboot. The command needs no config file and no control plane. It changes nothing,
+and writes no file.
 
-Run it as root or as the server's user, so that it can read the server's files. If the server needs a login, the command prompts
-for one at a terminal. The driver may send that login to the other members of the cluster, and the report lists them.
+Run it as root or as the server's user. It logs in as the server's own user at the Unix socket, or with the password in Redis's file.
+If the server needs another login, the command prompts for one at a terminal. The driver may send a login that you give to the other
+members of the cluster, and the report lists them.
 
 The report is no permission to restart. It says what was not checked.
 
 Exit: 0 no problem found, 1 a warning, 2 a harm or an unhealthy server, 3 cannot tell.`,
 		Example: `  sudo repliagent inspect
-  sudo -u postgres repliagent inspect
+  sudo repliagent inspect --accept manual_start
   repliagent inspect --address 127.0.0.1:6380 --user monitor --password-file pw -o json`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 { // do not repeat them, because one may be a password
@@ -61,6 +63,7 @@ Exit: 0 no problem found, 1 a warning, 2 a harm or an unhealthy server, 3 cannot
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVar(&o.Driver, "driver", "", "the datastore's `driver` (default: found)")
 	addLoginFlags(cmd.Flags(), &o, "")
+	cmd.Flags().StringSliceVar(&o.Accept, "accept", nil, "`what` is intended, and causes no warning: manual_start, volatile_data")
 	cmd.Flags().StringVarP(&format, "output", "o", "text", "the `format` of the report: text or json")
 	return cmd
 }

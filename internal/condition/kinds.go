@@ -61,6 +61,7 @@ var kinds = []kind{
 	{record.FindingRestartRefused, aWarning, restart, nil},
 	{record.FindingRestartWaits, aWarning, restart, nil},
 	{record.FindingRestartRisky, aWarning, restart, nil},
+	{record.FindingBadBoot, aWarning, restart, nil},
 	{record.FindingNodeWarns, aWarning, restart, nil},
 	{record.FindingUnfinishedPackages, aWarning, restart, nil},
 	{record.FindingRestartChanges, aNote, restart, nil},

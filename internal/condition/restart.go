@@ -30,11 +30,14 @@ func (j *judge) judgeRestart(n *record.Node) {
 		}
 	}
 	if silent {
-		j.keep(n, record.FindingRestartWaits, record.FindingRestartRefused, record.FindingRestartRisky, record.FindingRestartCaveat)
+		j.keep(n, record.FindingRestartWaits, record.FindingRestartRefused, record.FindingRestartRisky, record.FindingBadBoot, record.FindingRestartCaveat)
 	} else {
 		j.judgeObstacles(n)
 	}
 
+	if !silent && next != nil && next.Pending {
+		j.keepNeeds(n)
+	}
 	unsure := silent || next != nil && next.Pending
 	if unsure {
 		j.keep(n, record.FindingBadStart, record.FindingRestartChanges)
@@ -47,6 +50,20 @@ func (j *judge) judgeRestart(n *record.Node) {
 		}
 	} else if unsure {
 		j.keep(n, record.FindingDatastoreCertEnds, record.FindingDatastoreCertEnded)
+	}
+}
+
+// keepNeeds repeats the warnings about the needs of the next start, which a new agent has not checked yet.
+func (j *judge) keepNeeds(n *record.Node) {
+	for _, code := range []record.FindingCode{record.FindingBadBoot, record.FindingRestartRisky} {
+		if about := (subject{code, n.NodeID}); j.wasFound(about) {
+			for _, f := range j.before[about].findings {
+				p := lastReport(f, n)
+				if p.key().OfNextStart() && !slices.ContainsFunc(n.StopReasons(), func(r record.NodeReason) bool { return r.CauseID() == p.data["cause_id"] }) {
+					j.add(p)
+				}
+			}
+		}
 	}
 }
 
@@ -75,6 +92,8 @@ func (j *judge) judgeObstacles(n *record.Node) {
 			return l.Obstacle == r.Obstacle && (makesWait(l) || l.CauseID() == r.CauseID())
 		}):
 			// The lasting reason says it better.
+		case hasHarm(n, r.CauseID()):
+			// So does the harm.
 		case r.Obstacle == record.ObstacleWork:
 			if age := j.At.Sub(r.Since); !r.Since.IsZero() && (age > workAfter || age > consumerAfter && r.Work == record.WorkConsumer) {
 				p := because(record.FindingRestartWaits, n, r)
@@ -97,6 +116,10 @@ func (j *judge) judgeObstacles(n *record.Node) {
 	}
 }
 
+func hasHarm(n *record.Node, causeID string) bool {
+	return n.Upkeep != nil && n.Upkeep.NextStart != nil && slices.ContainsFunc(n.Upkeep.NextStart.Harms, func(h record.Harm) bool { return h.CauseID() == causeID })
+}
+
 func makesWait(r record.NodeReason) bool {
 	return r.Obstacle == record.ObstacleUnsafe || r.Obstacle == record.ObstacleWork
 }
@@ -105,6 +128,10 @@ func makesWait(r record.NodeReason) bool {
 // note. What follows from the topology, such as the downtime of a single server, is left to plans.
 func caveatFinding(o record.NodeReason) record.FindingCode {
 	switch restart := o.Concerns(record.ActionRestart); {
+	case o.Key.OfBoot():
+		return record.FindingBadBoot
+	case o.Key == record.ReasonUnmetNeed:
+		return record.FindingRestartRisky
 	case restart && (o.Obstacle == record.ObstacleUnsupported || o.Obstacle == record.ObstacleLostSlot):
 		return record.FindingRestartRefused
 	case restart && (o.Obstacle == record.ObstacleDataLoss || o.Obstacle == record.ObstacleRisk), o.Obstacle == record.ObstacleUnsupported && o.Concerns(record.ActionReboot):

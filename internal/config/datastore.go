@@ -36,6 +36,7 @@ type Datastore struct {
 	LogFile    string   `key:"log_file" usage:"the absolute path of the server's log. If the server does not start or is not healthy, the agent searches this file for a known cause, and reports only that cause"`
 	ShowLog    bool     `key:"show_log" usage:"if the server does not start, adds the last lines of log_file and of the unit's journal to the action's output. Logs can contain passwords and data (default: false)"`
 	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
+	Accept     []string `key:"accept" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no reboot. Write manual_start if the server is started by hand after a boot, and volatile_data if its data may lie in memory or under /tmp (default: none)"`
 	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
 	AfterStart string   `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
@@ -44,6 +45,15 @@ type Datastore struct {
 // PrimaryElected is a value of datastore.primary. It declares that the other members elect a new primary without losing
 // acknowledged writes.
 const PrimaryElected = "elected"
+
+// The values of datastore.accept.
+const (
+	AcceptManualStart  = "manual_start"
+	AcceptVolatileData = "volatile_data"
+)
+
+// Accepts reports whether datastore.accept has a value.
+func (d *Datastore) Accepts(value string) bool { return slices.Contains(d.Accept, value) }
 
 // Sentinel configures the connection to a Redis Sentinel.
 type Sentinel struct {
@@ -128,6 +138,11 @@ func (d *Datastore) check(s *source, a *Agent) {
 	for _, word := range d.Allow {
 		if !slices.Contains(allowable, word) {
 			s.invalid("datastore.allow", "may contain only %s, not %q", strings.Join(allowable, ", "), word)
+		}
+	}
+	for _, word := range d.Accept {
+		if word != AcceptManualStart && word != AcceptVolatileData {
+			s.invalid("datastore.accept", "may contain only %s and %s, not %q", AcceptManualStart, AcceptVolatileData, word)
 		}
 	}
 	if d.Unit != "" && !unitName.MatchString(d.Unit) {

@@ -203,6 +203,9 @@ func supersedes(plan *record.Plan, f *record.ClusterFinding) bool {
 	if f.Code == record.FindingNodeDisabled {
 		return len(plan.Disabled) > 0
 	}
+	if key := record.ReasonKey(word(f.Data, "key")); f.Code == record.FindingBadBoot || key.OfNextStart() && plan.RunID == "" {
+		return true // the plan has a warning for each such cause that concerns its steps
+	}
 	if f.Code != record.FindingBadStart || plan.RunID != "" || plan.Forecast == nil || f.MoreNodes > 0 {
 		return false
 	}

@@ -10,11 +10,14 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -228,8 +231,12 @@ type Kind struct {
 	Name string
 	// Address is an example value of datastore.address. It is empty if the driver needs no address.
 	Address string
-	// Socket is the usual path of the server's Unix socket, if system users can log in there. PORT stands for the server's port.
-	Socket string
+	// Socket matches the base name of the server's Unix socket. It is nil if the driver cannot use one.
+	Socket *regexp.Regexp
+	// AdmitsSystemUsers is true if a system user may have a login at that socket without a password.
+	AdmitsSystemUsers bool
+	// OwnLogin returns what the files of a server or a companion offer for a login. It may be nil. See Borrowed.
+	OwnLogin func(*needs.Process) OwnLogin
 	// LocalLogin is true if the driver sends its password only to the node's own server.
 	LocalLogin bool
 	// Programs are the process, script or class names by which repliagent join finds the server.
@@ -264,6 +271,13 @@ type Kind struct {
 	Open func(c Config) (Driver, error)
 }
 
+// OwnLogin is what the files of a process offer for a login to that process. Each field may be empty.
+type OwnLogin struct {
+	Password         string
+	Certificate, Key string // the paths of the server's own files, for a server that demands a client's certificate
+	Keys             map[string]string
+}
+
 // Login is an address with the credentials for it.
 type Login struct{ Address, User, Password string }
 
@@ -275,7 +289,7 @@ type Config struct {
 	MaxLag  time.Duration
 	// Keys holds the values of the driver's own section of the config file, by "SECTION.KEY". Passwords have already been read.
 	Keys map[string]string
-	// Unit and Systemd are used by the generic driver "service".
+	// Unit is the unit in the agent's file, or "". Systemd may be nil in tests.
 	Unit    string
 	Systemd *units.Manager
 	// Notes lets Status see a hand-over that has not finished. Status must only read the notes. They may be nil in tests.
@@ -288,6 +302,16 @@ type Config struct {
 	LagGrace *LagGrace
 	// DataDir is the agent's own directory.
 	DataDir string
+	// Borrowed is set if nobody has given a login, so that repliagent inspect uses what the server itself has.
+	Borrowed *Borrowed
+}
+
+// Borrowed is a login that comes from the server's process and its files. Any local user can start a process that looks like a server,
+// so nothing of it may reach another process. Config.Password and the certificate in Config.TLS are then only for Config.Address, and the
+// passwords in Config.Keys only for the address in their section.
+type Borrowed struct {
+	// As connects to the Unix socket, so that the server sees its user as the peer.
+	As machine.View
 }
 
 // Network returns "unix" for the path of a socket, and otherwise "tcp".
@@ -305,6 +329,9 @@ func (c Config) TLSFor(address string) *tls.Config {
 	}
 	config := c.TLS.Clone()
 	config.ServerName, _, _ = net.SplitHostPort(address)
+	if c.Borrowed != nil && address != c.Address {
+		config.Certificates = nil
+	}
 	return config
 }
 
@@ -312,6 +339,14 @@ func (c Config) TLSFor(address string) *tls.Config {
 func (c Config) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if config := c.TLSFor(address); config != nil {
 		return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+	}
+	return c.DialPlain(ctx, address)
+}
+
+// DialPlain is Dial for a protocol that turns TLS on by itself.
+func (c Config) DialPlain(ctx context.Context, address string) (net.Conn, error) {
+	if c.Borrowed != nil && Network(address) == "unix" {
+		return c.Borrowed.As.Dial(address)
 	}
 	return (&net.Dialer{}).DialContext(ctx, Network(address), address)
 }

@@ -36,7 +36,7 @@ type Restarter interface {
 type Predictor interface {
 	Driver
 	// Predict compares the running server with the configuration that it would start with. It changes nothing, and starts no
-	// server. The agent calls it for plans and stops, and in the background, but only for a server that answers. Calls may overlap.
+	// server. It reads each file through the View of the server's process. The agent calls it for plans and stops, and in the background, but only for a server that answers. Calls may overlap.
 	//
 	// Predict reports a harm only if the harm is certain. If a part is in doubt, Predict says so in NotChecked and reports the
 	// rest. An error means that nothing was checked. Neither the report nor the error may quote a file or a free-text value.

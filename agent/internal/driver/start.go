@@ -7,12 +7,16 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // Prediction is what a restart would do to a server.
 type Prediction struct {
 	record.StartReport
+	// Compared is true if the driver has compared the server's files with the running server.
+	Compared bool
 	// Covered has the values that the server will certainly start with, spelled as in a Snapshot. A run pauses if the server comes back
 	// with another value. So Covered leaves out what is in doubt, what follows from the role, and what the server computes. A value has
 	// a File and a Line only if a line of a file sets it.
@@ -20,12 +24,20 @@ type Prediction struct {
 	// Files has the paths and glob patterns that the next start depends on, including missing files. The agent predicts again when
 	// one of them changes. They stay on the node.
 	Files []string
+	// Needs has what the next start needs from the machine: a List for the server, and one for each other process of its node. Without
+	// a List, the agent checks only what the server's unit needs.
+	Needs []needs.List
+	// Details adds sentences to harms, by their CauseID. They may quote a file, and so stay on the node.
+	Details map[string]string
 	// Undecided lists the harms that could not be judged, because a server did not answer. The agent keeps reporting such a harm if it
 	// knew of it, and soon tries again.
 	Undecided []record.HarmKind
 	// ReplicationLoginSentTo lists the members at which the driver has tried a password from the server's files.
 	ReplicationLoginSentTo []string
 }
+
+// AddNotChecked adds a reason why the prediction is incomplete.
+func (p *Prediction) AddNotChecked(what string) { p.NotChecked = agent.JoinReasons(p.NotChecked, what) }
 
 // UnableError is an error of Predict that follows from the set-up, such as a missing right. The agent does not retry soon.
 type UnableError string

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 
@@ -40,7 +39,7 @@ func behindProxy(proxy int) int {
 		}
 		seen[network] = true
 		fs, err := procfs.NewFS(dir)
-		if err != nil || !hasAddress(dir, target.Addr()) {
+		if err != nil || target.Addr().IsLoopback() || !HasAddress(p.PID, target.Addr()) {
 			continue
 		}
 		listeners, _ := tcpListeners(fs)
@@ -66,14 +65,4 @@ func proxyTarget(args []string) netip.AddrPort {
 	ip, _ := netip.ParseAddr(value("-container-ip"))
 	port, _ := strconv.ParseUint(value("-container-port"), 10, 16)
 	return netip.AddrPortFrom(ip, uint16(port))
-}
-
-// hasAddress reports whether the network namespace of a process has an IP address. dir is the process's directory in /proc.
-func hasAddress(dir string, ip netip.Addr) bool {
-	file, pattern := "fib_trie", `-- `+regexp.QuoteMeta(ip.String())+`\s+/32 host LOCAL`
-	if ip.Is6() {
-		file, pattern = "if_inet6", fmt.Sprintf("%x ", ip.As16())
-	}
-	table, _ := os.ReadFile(dir + "/net/" + file)
-	return regexp.MustCompile(pattern).Match(table)
 }

@@ -3,10 +3,8 @@ package machine
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -24,6 +22,24 @@ func CommandLine(pid int) (args []string, size int) {
 		size = int(end - start)
 	}
 	return strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00"), size
+}
+
+// Environment returns the variables with which a process was started. Some servers overwrite them.
+func Environment(pid int) (map[string]string, error) {
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+	variables := map[string]string{}
+	for entry := range strings.SplitSeq(string(text), "\x00") {
+		if name, value, found := strings.Cut(entry, "="); found {
+			variables[name] = value
+		}
+	}
+	return variables, err
+}
+
+// WorkingDirectory returns the current directory of a process, or "" if it is unknown. The directory may have been deleted.
+func WorkingDirectory(pid int) string {
+	link, _ := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
+	return strings.TrimSuffix(link, deleted)
 }
 
 // HasOtherRoot reports whether a process is known to have another root directory than the agent, as in a container.
@@ -54,25 +70,4 @@ func ACL(path string) []byte {
 		return nil
 	}
 	return list[:size]
-}
-
-// CannotRead reports whether the owner and mode of a file certainly keep a process from reading the file.
-func CannotRead(pid int, path string) bool {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	status := map[string][]string{}
-	for line := range strings.Lines(string(text)) {
-		name, values, _ := strings.Cut(line, ":")
-		status[name] = strings.Fields(values)
-	}
-	info, err := os.Stat(path)
-	if err != nil || !slices.Equal(status["CapEff"], []string{"0000000000000000"}) || ACL(path) != nil {
-		return false
-	}
-	switch owner := info.Sys().(*syscall.Stat_t); {
-	case slices.Contains(status["Uid"], fmt.Sprint(owner.Uid)):
-		return info.Mode()&0o400 == 0
-	case slices.Contains(append(status["Gid"], status["Groups"]...), fmt.Sprint(owner.Gid)):
-		return info.Mode()&0o040 == 0
-	}
-	return info.Mode()&0o004 == 0
 }

@@ -201,12 +201,8 @@ func Service(pid int) (unit string) {
 
 // MayInspect reports whether this process runs as root, or as the user of the process with the given PID.
 func MayInspect(pid int) bool {
-	process, err := procfs.NewProc(pid)
-	if err != nil {
-		return os.Geteuid() == 0
-	}
-	status, err := process.NewStatus()
-	return os.Geteuid() == 0 || err == nil && status.UIDs[1] == uint64(os.Geteuid())
+	u, err := UserOf(pid)
+	return os.Geteuid() == 0 || err == nil && u.UID == os.Geteuid()
 }
 
 // ErrNoListener means that nothing on this machine listens at an address.
@@ -247,6 +243,15 @@ func oldestHolder(all procfs.Procs, sockets []string) int {
 		}
 	}
 	return oldest.PID
+}
+
+// AnyRuns reports whether a process has one of the names.
+func AnyRuns(names ...string) bool {
+	all, _ := procfs.AllProcs()
+	return slices.ContainsFunc(all, func(p procfs.Proc) bool {
+		name, _ := p.Comm()
+		return slices.Contains(names, name)
+	})
 }
 
 // Instances returns the other processes that run the same program as pid. It skips workers, whose parent runs that program too.

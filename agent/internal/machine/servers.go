@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// Server is a process that listens on TCP ports.
+// Server is a process that listens on TCP ports or Unix sockets.
 type Server struct {
 	PID int
 	// Program is the name by which the process was started. For an interpreter, it is the name of the script or class.
@@ -20,6 +20,7 @@ type Server struct {
 	Title string
 	// Addresses has one local address for each listening port, sorted by port.
 	Addresses []netip.AddrPort
+	Sockets   []string // the paths of its Unix sockets
 }
 
 // Servers returns the servers that this user may inspect, oldest first. It omits processes that only inherited their sockets.
@@ -36,6 +37,7 @@ func Servers() ([]Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	paths := unixListeners(fs)
 	started := map[int]uint64{}
 	for _, p := range all {
 		// Ignore the error, because a process that has just ended has no sockets.
@@ -49,15 +51,19 @@ func Servers() ([]Server, error) {
 			continue
 		}
 		var addresses []netip.AddrPort
+		var own []string
 		for _, target := range openFiles(p.PID) {
 			if address, listens := sockets[target]; listens {
 				addresses = append(addresses, address)
 				delete(sockets, target)
+			} else if path, listens := paths[target]; listens {
+				own = append(own, path)
+				delete(paths, target)
 			}
 		}
-		if len(addresses) > 0 {
+		if len(addresses)+len(own) > 0 {
 			args, _ := p.CmdLine()
-			servers = append(servers, Server{p.PID, filepath.Base(cmp.Or(Script(p.PID), Name(p.PID))), strings.Join(args, " "), nearest(addresses)})
+			servers = append(servers, Server{p.PID, filepath.Base(cmp.Or(Script(p.PID), Name(p.PID))), strings.Join(args, " "), nearest(addresses), own})
 		}
 	}
 	return servers, nil
@@ -101,4 +107,17 @@ func tcpListeners(fs procfs.FS) (map[string]netip.AddrPort, error) {
 		}
 	}
 	return sockets, nil
+}
+
+// unixListeners is like tcpListeners, for the sockets that have a path.
+func unixListeners(fs procfs.FS) map[string]string {
+	sockets := map[string]string{}
+	if table, err := fs.NetUNIX(); err == nil {
+		for _, socket := range table.Rows {
+			if socket.Flags != 0 && filepath.IsAbs(socket.Path) {
+				sockets[fmt.Sprintf("socket:[%d]", socket.Inode)] = socket.Path
+			}
+		}
+	}
+	return sockets
 }

@@ -1,7 +1,7 @@
 package machine
 
 import (
-	"fmt"
+	"cmp"
 	"net"
 	"path/filepath"
 	"slices"
@@ -17,7 +17,7 @@ func listening(address string) (sockets []string, err error) {
 		return nil, err
 	}
 	if filepath.IsAbs(address) {
-		return listeningAtPath(fs, address)
+		return listeningAtPath(fs, address), nil
 	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -41,21 +41,18 @@ func listening(address string) (sockets []string, err error) {
 	return sockets, nil
 }
 
-func listeningAtPath(fs procfs.FS, path string) (sockets []string, err error) {
-	table, err := fs.NetUNIX()
-	if err != nil {
-		return nil, err
+func listeningAtPath(fs procfs.FS, path string) (sockets []string) {
+	resolve := func(path string) string { // for example, /var/run is a symlink to /run; a socket in a private /tmp keeps its path
+		resolved, _ := filepath.EvalSymlinks(path)
+		return cmp.Or(resolved, path)
 	}
-	resolved, _ := filepath.EvalSymlinks(path) // for example, /var/run is a symlink to /run
-	for _, socket := range table.Rows {
-		if socket.Flags == 0 || filepath.Base(socket.Path) != filepath.Base(resolved) {
-			continue
-		}
-		if bound, _ := filepath.EvalSymlinks(socket.Path); bound == resolved {
-			sockets = append(sockets, fmt.Sprintf("socket:[%d]", socket.Inode))
+	path = resolve(path)
+	for socket, bound := range unixListeners(fs) {
+		if filepath.Base(bound) == filepath.Base(path) && resolve(bound) == path {
+			sockets = append(sockets, socket)
 		}
 	}
-	return sockets, nil
+	return sockets
 }
 
 // isOwn reports whether an IP address belongs to this machine.

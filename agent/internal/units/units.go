@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -63,15 +61,15 @@ func (m *Manager) Close() {
 
 // Unit is the state of a service.
 type Unit struct {
-	Loaded       bool
-	Active, Sub  string // the unit's state and substate, such as "active" and "running"
-	Busy         bool   // true if the unit has a pending job, such as a restart
-	InvocationID string // changes with each start
-	Group        string // the unit's cgroup, or ""
-	PID          int    // the main process, or 0
-	Result       string // "success", or the kind of failure
-	ExitStatus   int    // the exit status of the main process, or the signal that killed it
-	Restarts     int    // how often systemd has restarted the service by itself, because of Restart=
+	Loaded, Masked bool
+	Active, Sub    string // the unit's state and substate, such as "active" and "running"
+	Busy           bool   // true if the unit has a pending job, such as a restart
+	InvocationID   string // changes with each start
+	Group          string // the unit's cgroup, or ""
+	PID            int    // the main process, or 0
+	Result         string // "success", or the kind of failure
+	ExitStatus     int    // the exit status of the main process, or the signal that killed it
+	Restarts       int    // how often systemd has restarted the service by itself, because of Restart=
 	// Died is true if the unit is still "active", but the processes that it had are gone. A unit made from an init script stays so.
 	Died bool
 	Type string // such as "notify"
@@ -142,7 +140,8 @@ func (m *Manager) Unit(ctx context.Context, name string) (u Unit, err error) {
 
 func readUnit(all map[string]any) Unit {
 	job := property[[]any](all, "Job")
-	u := Unit{Loaded: property[string](all, "LoadState") == "loaded", Active: property[string](all, "ActiveState"), Sub: property[string](all, "SubState"),
+	u := Unit{Loaded: property[string](all, "LoadState") == "loaded", Masked: property[string](all, "LoadState") == "masked",
+		Active: property[string](all, "ActiveState"), Sub: property[string](all, "SubState"),
 		Busy: len(job) > 0 && job[0] != uint32(0), InvocationID: fmt.Sprintf("%x", property[[]byte](all, "InvocationID")),
 		Group: property[string](all, "ControlGroup"), PID: int(property[uint32](all, "MainPID")),
 		Result: property[string](all, "Result"), ExitStatus: int(property[int32](all, "ExecMainStatus")),
@@ -166,35 +165,6 @@ func readUnit(all map[string]any) Unit {
 func property[T any](all map[string]any, name string) T {
 	value, _ := all[name].(T)
 	return value
-}
-
-// StartsAtBoot reports whether the default target depends on a unit, directly or indirectly. For example, Debian starts
-// postgresql@15-main through postgresql.service.
-func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, err error) {
-	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
-		target, err := conn.GetUnitPropertiesContext(ctx, "default.target")
-		if err != nil {
-			return fmt.Errorf("read the default target: %w", err)
-		}
-		seen := []string{name}
-		for i := 0; i < len(seen) && !starts; i++ {
-			all, err := conn.GetUnitPropertiesContext(ctx, seen[i])
-			if err != nil {
-				return fmt.Errorf("read unit %s: %w", seen[i], err)
-			}
-			if property[string](all, "LoadState") != "loaded" {
-				continue
-			}
-			starts = all["Id"] == target["Id"]
-			for _, by := range slices.Concat(property[[]string](all, "WantedBy"), property[[]string](all, "RequiredBy"), property[[]string](all, "BoundBy")) {
-				if untilBoot, _ := filepath.Glob("/run/systemd/system/" + by + ".*/" + seen[i]); len(untilBoot) == 0 && !slices.Contains(seen, by) {
-					seen = append(seen, by)
-				}
-			}
-		}
-		return nil
-	})
-	return starts, err
 }
 
 // Restart restarts a service, or starts it if it is stopped. It waits until systemd has finished the job, or is trying

@@ -70,6 +70,20 @@ type Result struct {
 	// Refusal is the first harm that blocks the run, or nil. Warnings lists the other kinds of harm.
 	Refusal  *record.Error
 	Warnings []record.Error
+
+	reports map[string]*record.StartReport
+}
+
+// WithCaveats returns a copy of the nodes in which the caveats of the predictions replace the older ones about the next start.
+func (r *Result) WithCaveats(known []record.Node) []record.Node {
+	known = slices.Clone(known)
+	for i := range known {
+		if n, report := &known[i], r.reports[known[i].NodeID]; report != nil && report.NotCheckedKey == "" && n.Upkeep != nil {
+			n.Upkeep = new(*n.Upkeep) // the inventory shares it
+			n.Upkeep.Caveats = append(slices.DeleteFunc(slices.Clone(n.Upkeep.Caveats), func(c record.Caveat) bool { return c.Key.OfNextStart() }), report.Caveats...)
+		}
+	}
+	return known
 }
 
 // Refusals returns all harms that block a run with the given start check. An override accepts them all.
@@ -103,7 +117,7 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	// The other nodes show whether the run leaves a change unapplied, and they must match a new limit too.
 	others = others[:min(len(others), maxOthers)]
 	reports := Ask(ctx, a, slices.Concat(targets, others))
-	result := Result{Forecast: combine(reports, others), Announced: map[string][]int{}}
+	result := Result{Forecast: combine(reports, others), Announced: map[string][]int{}, reports: reports}
 	found, judged := judgeLimits(known, reports, restarted, run.Params[record.ParamPrimaryFirst] == true)
 	unknown := slices.ContainsFunc(targets, func(n record.Node) bool { return len(reports[n.NodeID].Limits) == 0 })
 	for _, n := range targets {

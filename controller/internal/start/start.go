@@ -136,8 +136,8 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	if err := s.checkArguments(ctx, create, spec, known, selected); err != nil {
 		return err
 	}
-	forbidding := s.checkCaveats(create, spec, known)
 	predicted := s.fleet.Forecast(ctx, create, spec, known)
+	forbidding := s.checkCaveats(create, spec, predicted.WithCaveats(known))
 	if len(forbidding) > 0 || predicted.Refusal != nil && !req.dryRun {
 		return refuse(append(forbidding, predicted.Refusals(create.Run.StartCheck())...), known)
 	}

@@ -17,7 +17,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []string{"etcd"},
-	Options: []string{"voters"}, Elects: true, Rights: rights, Open: open, PeersVerify: true,
+	Options: []string{"voters"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin, PeersVerify: true,
 	Individual: []string{"db_bytes", "member"}}
 
 func rights(c driver.Config) string {
@@ -47,9 +47,13 @@ type etcd struct {
 
 	// lastCluster is from the last status check that found this member in the member list.
 	lastCluster atomic.Pointer[cluster]
+	started     atomic.Pointer[startOptions]
 }
 
-var _ driver.Switcher = (*etcd)(nil)
+var (
+	_ driver.Switcher  = (*etcd)(nil)
+	_ driver.Predictor = (*etcd)(nil)
+)
 
 func open(c driver.Config) (driver.Driver, error) {
 	if c.User == "" && c.Password != "" {

@@ -87,7 +87,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 
 	a.Offline, err = readOffline(ctx, k.own(), a.Node.ID, a.Partitions)
 	for i, directory := range a.Offline {
-		a.Offline[i].Fault = k.inspect(ctx, a.Node.PID, directory.Path)
+		a.Offline[i].Fault = findFault(a.Node.PID, directory.Path)
 	}
 	return a, err
 }

@@ -119,12 +119,10 @@ func TestTheSettingsOfManyTopicsAreReadInTurns(t *testing.T) {
 }
 
 func TestADirectoryThatIsStillBrokenHasAFault(t *testing.T) {
-	k, path := new(kafka), t.TempDir()+"/log"
+	path := t.TempDir() + "/log"
 	check := func(err error, want string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		if got := k.inspect(ctx, os.Getpid(), path); got != want || err != nil {
+		if got := findFault(os.Getpid(), path); got != want || err != nil {
 			t.Errorf("want the fault %q; got %q, %v", want, got, err)
 		}
 	}
@@ -132,8 +130,6 @@ func TestADirectoryThatIsStillBrokenHasAFault(t *testing.T) {
 	check(os.Mkdir(path, 0o500), "the directory's permissions keep Kafka out")
 	check(os.Chmod(path, 0o700), "its meta.properties is missing or unreadable")
 	check(os.WriteFile(path+"/meta.properties", nil, 0o600), "")
-	k.inspecting.Store(path, true)
-	check(nil, "the disk does not answer")
 }
 
 func FuzzParseVoters(f *testing.F) {

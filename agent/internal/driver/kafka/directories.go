@@ -2,17 +2,17 @@ package kafka
 
 import (
 	"context"
-	"fmt"
-	"os"
+	"errors"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
@@ -52,45 +52,29 @@ func readOffline(ctx context.Context, from kmsg.Requestor, id int32, held []part
 	return offline, refusal("DescribeLogDirs", answer.ErrorCode)
 }
 
-// inspect calls findFault with a timeout. A broken disk can block a system call for ever, so nothing waits for the goroutine.
-// At most one such goroutine exists per directory.
-func (k *kafka) inspect(ctx context.Context, pid int, path string) string {
-	const hangs = "the disk does not answer"
-	if _, busy := k.inspecting.LoadOrStore(path, true); busy {
-		return hangs
-	}
-	ctx, cancel := driver.PeerContext(ctx)
-	defer cancel()
-	found := make(chan string, 1)
-	go func() {
-		fault := findFault(pid, path)
-		k.inspecting.Delete(path)
-		found <- fault
-	}()
-	select {
-	case fault := <-found:
-		return fault
-	case <-ctx.Done():
-		return hangs
-	}
-}
-
 // findFault says why the Kafka process could not use a directory, or returns "" if it sees no reason. It writes nothing.
 func findFault(pid int, path string) string {
-	path = fmt.Sprintf("/proc/%d/root/%s", pid, path)
-	var disk syscall.Statfs_t
-	info, err := os.Stat(path)
-	switch {
-	case err != nil || !info.IsDir() || syscall.Statfs(path, &disk) != nil:
+	view, err := machine.ViewOf(pid)
+	if err != nil {
 		return "the directory is missing or unreadable"
-	case info.Mode()&0o700 != 0o700 || machine.CannotRead(pid, path):
-		return "the directory's permissions keep Kafka out"
-	case disk.Flags&syscall.MS_RDONLY != 0:
+	}
+	path = needs.Launch{Dir: machine.WorkingDirectory(pid)}.Path(path)
+	disk, err := view.Volume(path)
+	if errors.Is(err, machine.ErrHangs) {
+		return "the disk does not answer"
+	}
+	info, _ := view.Stat(path)
+	switch {
+	case err != nil || info == nil || !info.IsDir():
+		return "the directory is missing or unreadable"
+	case disk.Flags&unix.ST_RDONLY != 0:
 		return "the file system is read-only"
+	case info.Mode()&0o700 != 0o700 || view.Exact && view.Access(path, unix.R_OK|unix.W_OK|unix.X_OK) != nil:
+		return "the directory's permissions keep Kafka out"
 	case disk.Bavail*uint64(disk.Bsize) < minFreeBytes || disk.Files > 0 && disk.Ffree == 0:
 		return "the disk is full"
 	}
-	if _, _, err := machine.ReadFile(path + "/meta.properties"); err != nil {
+	if _, _, err := view.ReadFile(path + "/meta.properties"); err != nil {
 		return "its meta.properties is missing or unreadable"
 	}
 	return ""

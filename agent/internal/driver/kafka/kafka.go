@@ -11,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -41,7 +40,6 @@ type kafka struct {
 	known   atomic.Pointer[node]
 
 	minISRCache minISRCache
-	inspecting  sync.Map // the paths for which findFault is running
 }
 
 var _ driver.Snapshotter = (*kafka)(nil)

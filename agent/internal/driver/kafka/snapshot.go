@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -16,6 +14,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -82,13 +81,13 @@ func settingsOf(configs []kmsg.DescribeConfigsResponseResourceConfig, broker boo
 
 // readDirectoryIDs returns the value of factDirectories. It resolves the paths as the Kafka process does.
 func readDirectoryIDs(pid int, directories []string) string {
+	view, err := machine.ViewOf(pid)
+	if err != nil {
+		return ""
+	}
 	var ids []string
 	for _, directory := range directories {
-		directory, base := strings.TrimSpace(directory), "cwd"
-		if filepath.IsAbs(directory) {
-			base = "root"
-		}
-		content, _, err := machine.ReadFile(fmt.Sprintf("/proc/%d/%s/%s/meta.properties", pid, base, directory))
+		content, _, err := view.ReadFile(needs.Launch{Dir: machine.WorkingDirectory(pid)}.Path(strings.TrimSpace(directory) + "/meta.properties"))
 		found := directoryID.FindStringSubmatch(string(content))
 		if err != nil || found == nil {
 			return ""

@@ -15,7 +15,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"},
-	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open,
+	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin,
 	Individual: []string{"net.port", "net.bindIp"}}
 
 const actions = `["replSetGetStatus", "replSetGetConfig", "replSetStateChange", "getCmdLineOpts", "getDefaultRWConcern"]`

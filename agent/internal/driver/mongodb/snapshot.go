@@ -44,12 +44,6 @@ type database struct {
 
 var errStarting = errors.New("the member has not rejoined its replica set yet")
 
-// Predict implements driver.Predictor. MongoDB does not say which parameters a restart resets, so unchanged files are no proof.
-func (*mongodb) Predict(context.Context, driver.Restart) (driver.Prediction, error) {
-	const unseen = "the driver sees neither parameters that were set at run time, nor files outside datastore.watch_files"
-	return driver.Prediction{StartReport: record.StartReport{NotChecked: unseen}}, nil
-}
-
 // Snapshot implements driver.Snapshotter. It never returns ErrLoading, because MongoDB recovers its data before it listens.
 func (m *mongodb) Snapshot(ctx context.Context) (none driver.Snapshot, err error) {
 	var a startAnswers
@@ -99,8 +93,8 @@ var (
 
 func (a *startAnswers) snapshot() driver.Snapshot {
 	s := driver.Snapshot{Options: driver.Settings{}, Settings: driver.Settings{}, Facts: map[string]string{}}
-	flatten(s.Options, "", a.options.Parsed)
-	flatten(s.Settings, "", a.parameters)
+	flatten(s.Options, a.options.Parsed)
+	flatten(s.Settings, a.parameters)
 	switch {
 	case len(a.refused) > 0 && a.own.Arbiter:
 		s.NotChecked = "the arbiter refuses " + strings.Join(a.refused, " and ")
@@ -124,27 +118,33 @@ func (a *startAnswers) snapshot() driver.Snapshot {
 	return s
 }
 
-// flatten adds the fields of a document under dotted names, such as net.port. MongoDB gives each field the BSON type of its setting,
+// flatten adds the fields of a document as settings.
+func flatten(into driver.Settings, document bson.D) {
+	eachField("", document, func(name string, value any, public bool) {
+		if into[name] = driver.Private(fmt.Sprint(value)); public {
+			into[name] = driver.Public(fmt.Sprint(value))
+		}
+	})
+}
+
+// eachField visits the fields of a document under dotted names, such as net.port. MongoDB gives each field the BSON type of its setting,
 // so a password is a string even if it looks like a number.
-func flatten(into driver.Settings, prefix string, document bson.D) {
+func eachField(prefix string, document bson.D, visit func(name string, value any, public bool)) {
 	for _, field := range document {
 		name := prefix + field.Key
 		if notSettings.MatchString(name) {
 			continue
 		}
-		export := driver.Private
 		switch value := field.Value.(type) {
 		case bson.D:
-			flatten(into, name+".", value)
-			continue
+			eachField(name+".", value, visit)
 		case bool, int32, int64, float64:
-			export = driver.Public
+			visit(name, value, true)
 		case string:
-			if enumerations.MatchString(name) {
-				export = driver.Public
-			}
+			visit(name, value, enumerations.MatchString(name))
+		default:
+			visit(name, value, false)
 		}
-		into[name] = export(fmt.Sprint(field.Value))
 	}
 }
 

@@ -59,7 +59,7 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	}
 	switch {
 	case a.Own.isGalera():
-		m.adoptNextAddress(a.Own)
+		m.adoptNextAddress(ctx, a.Own)
 		err = m.askGalera(ctx, &a)
 		a.Absent = m.askAbsent(ctx, a.Own)
 	case a.Own.link() == nil:

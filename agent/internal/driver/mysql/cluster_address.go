@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"context"
 	"errors"
 	"regexp"
 	"strings"
@@ -39,7 +40,7 @@ func readGaleraOptions(p process, release string) (galeraOptions, error) {
 // otherGaleraSpelling matches rare spellings of the two options, such as an abbreviation or the prefix "skip".
 var otherGaleraSpelling = regexp.MustCompile(`(?i)wsrep_(cluster_a|ne)`)
 
-func (g *galeraOptions) set(name string, o option) (used bool, err error) {
+func (g *galeraOptions) set(name string, o option) error {
 	switch on, known := o.flagValue(); {
 	case name == clusterAddress && !strings.ContainsAny(o.value, `"'\`):
 		g.address = &o
@@ -50,11 +51,9 @@ func (g *galeraOptions) set(name string, o option) (used bool, err error) {
 	case name == newCluster && known:
 		g.newCluster = nil
 	case otherGaleraSpelling.MatchString(name):
-		return false, o.unclear()
-	default:
-		return false, nil
+		return o.unclear()
 	}
-	return true, nil
+	return nil
 }
 
 // listener caches the process that listens at the server's address, because finding it is slow.
@@ -65,18 +64,18 @@ type listener struct {
 
 // adoptNextAddress is for the node that has bootstrapped a Galera cluster, which runs with an empty gcomm:// until its next start. If
 // its options list nodes by now, that list replaces the running value, because the list decides what the next start does.
-func (m *mysql) adoptNextAddress(own *server) {
+func (m *mysql) adoptNextAddress(ctx context.Context, own *server) {
 	if !own.isGalera() || own.listedNodes() > 0 {
 		return
 	}
 	known := m.listener.Load()
 	if known == nil || known.startID != own.startID() {
-		pid, _ := machine.Listener(m.config.Address) // after an error the PID is 0, which readProcess rejects
+		pid, _ := machine.Listener(m.config.Address) // after an error the PID is 0, which is no process
 		known = &listener{own.startID(), pid}
 		m.listener.Store(known)
 	}
 	var next galeraOptions
-	p, err := readProcess(known.pid)
+	_, p, err := m.findProcess(ctx, known.pid)
 	if err == nil {
 		next, err = readGaleraOptions(p, driver.Release(own.version()))
 	}

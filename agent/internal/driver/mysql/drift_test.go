@@ -138,7 +138,7 @@ func TestARestartOfReplicationHoldsNoSurprise(t *testing.T) {
 	}
 	for i := range drifts {
 		d := &drifts[i]
-		d.PartlyChecked, d.Names, d.Then = true, append(d.Names, editsUnseen), drivertest.AllCompared
+		d.PartlyChecked, d.Then = strings.Contains(d.Name, "MySQL with variables"), drivertest.AllCompared
 	}
 	drivertest.RunDrifts(t, drifts...)
 }

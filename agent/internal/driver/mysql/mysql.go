@@ -7,6 +7,8 @@ import (
 	"crypto/x509"
 	"database/sql"
 	"fmt"
+	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,11 +22,14 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: "/run/mysqld/mysqld.sock", Programs: []string{"mysqld", "mariadbd"},
+var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketName, AdmitsSystemUsers: true, Programs: []string{"mysqld", "mariadbd"},
 	Options: []string{"shard", "size"}, Rights: rights, Open: open,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
 		"admin_port", "extra_port", "mysqlx_port", "report_port"}}
+
+// socketName leaves out mysqlx.sock, which speaks another protocol.
+var socketName = regexp.MustCompile(`^(.*[^x]|x?)\.sock$|^[^.]*$|\.sock[^/]+$`)
 
 // The grants that the driver's user needs. ACCOUNT is a placeholder for that user.
 const (
@@ -100,6 +105,11 @@ func (m *mysql) settingsFor(address string) *gomysql.Config {
 	settings := gomysql.NewConfig()
 	settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, m.config.TLSFor(address)
 	settings.User, settings.Passwd = cmp.Or(m.config.User, defaultUser), m.config.Password
+	if m.config.Borrowed != nil {
+		settings.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
+			return m.config.DialPlain(ctx, address)
+		}
+	}
 	settings.InterpolateParams, settings.Logger = true, &gomysql.NopLogger{}
 	return settings
 }

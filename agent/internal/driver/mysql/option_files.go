@@ -5,29 +5,35 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 )
 
 const (
 	maxIncludeDepth = 10 // MariaDB has the same limit
 	maxOptionFiles  = 200
+	maxFolderNames  = 10_000
 	maxOptionLine   = 4000 // MariaDB splits a line that is slightly longer
 )
 
-// process describes how a server was started.
+// process describes how a server will be started.
 type process struct {
-	args       []string // without the program
-	env        map[string]string
-	etc        string // the folder of the global option files
-	cannotRead func(path string) bool
-	visit      func(pattern string) // is called for each file that the server would read; may be nil
+	args []string // without the program
+	env  map[string]string
+	etc  string // the folder of the global option files
+	view machine.View
+	// asUser is true if the server is known to read its files as its own user, and not as root.
+	asUser bool
+	// edited reports whether the place of an option has changed since the server started.
+	edited func(option) bool
+
+	// visit is called for each file that the server would read, and skipped for each that it may not read. Both may be nil.
+	visit, skipped func(pattern string)
 }
 
 func (p process) note(pattern string) {
@@ -36,19 +42,20 @@ func (p process) note(pattern string) {
 	}
 }
 
-func readProcess(pid int) (process, error) {
-	args, _ := machine.CommandLine(pid)
-	env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+func describeProcess(found *needs.Process) (process, error) {
 	switch {
-	case err != nil || len(args) == 0 || !slices.Contains(Kind.Programs, machine.Name(pid)):
+	case found.View.Foreign || !slices.Contains(Kind.Programs, machine.Name(found.PID)):
 		return process{}, errors.New("the agent cannot inspect the server's process")
-	case machine.HasOtherRoot(pid):
+	case machine.HasOtherRoot(found.PID):
 		return process{}, errors.New("the server and the agent have different root directories")
 	}
-	p := process{args: args[1:], env: map[string]string{}, etc: "/etc", cannotRead: func(path string) bool { return machine.CannotRead(pid, path) }}
-	for entry := range strings.SplitSeq(string(env), "\x00") {
-		name, value, _ := strings.Cut(entry, "=")
-		p.env[name] = value
+	p := process{args: found.Next.Args, env: found.Now.Env, etc: "/etc", view: found.View, asUser: found.Unit != nil && found.Unit.User != "" && found.View.Exact}
+	const wrapperArgs = "MYSQLD_OPTS" // the units of the packages pass this variable on
+	if next := found.Next.Env[wrapperArgs]; !found.FromUnit && next != found.Now.Env[wrapperArgs] {
+		p.args = needs.SplitWords(next)
+	}
+	p.edited = func(o option) bool {
+		return o.file == "" && !slices.Equal(p.args, found.Now.Args) || found.Edited(o.file)
 	}
 	return p, nil
 }
@@ -102,6 +109,7 @@ type option struct {
 	value string
 	file  string // empty for the command line
 	line  int
+	loose bool // true if the server ignores the option unless it knows it
 }
 
 func (o option) place() string {
@@ -129,9 +137,8 @@ func (o option) flagValue() (on, known bool) {
 	return on, on || slices.Contains([]string{"0", "off", "false"}, value)
 }
 
-// optionSetter receives the options of a server in order, so the last value wins. It reports whether it uses the option.
-// The name has underscores, and lacks the prefix "loose".
-type optionSetter func(name string, o option) (used bool, err error)
+// optionSetter receives the options of a server in order, so the last value wins. The name has underscores, and lacks the prefix "loose".
+type optionSetter func(name string, o option) error
 
 // optionReader reads option files and a command line.
 type optionReader struct {
@@ -139,7 +146,6 @@ type optionReader struct {
 	groups  []string
 	setter  optionSetter
 	files   int
-	used    int // counts the options that the setter has used
 }
 
 // readOptions returns an error wherever the server might read its options differently. The error never quotes a file.
@@ -176,9 +182,16 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 		return errors.New(from.place() + " has a relative path")
 	}
 	r.process.note(path)
-	content, info, err := machine.ReadFile(path)
+	content, info, err := r.process.view.ReadFile(path)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+	case machine.IsAbsent(err), errors.Is(err, fs.ErrPermission) && filepath.Base(path) == ".my.cnf": // root's own file is for its clients
+		return nil
+	case errors.Is(err, fs.ErrPermission) && !r.process.asUser: // the server reads the file only if root starts it
+		return errors.New("the server's user may not read " + path)
+	case errors.Is(err, fs.ErrPermission):
+		if r.process.skipped != nil {
+			r.process.skipped(path)
+		}
 		return nil
 	case err != nil && depth > 0:
 		return errors.New("the agent cannot read a file that " + from.place() + " includes")
@@ -187,12 +200,7 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 	case info.Mode()&0o002 != 0: // the server ignores a world-writable file
 		return nil
 	}
-	before := r.used
-	err = r.parse(path, string(content), depth)
-	if err == nil && r.used != before && r.process.cannotRead(path) { // the server reads the file only if root starts it
-		return errors.New("the server's user may not read " + path)
-	}
-	return err
+	return r.parse(path, string(content), depth)
 }
 
 func (r *optionReader) parse(path, content string, depth int) (err error) {
@@ -207,12 +215,14 @@ func (r *optionReader) parse(path, content string, depth int) (err error) {
 			err = r.include(line, at, depth)
 		case text[0] == '[' && strings.Contains(text, "]"):
 			group = strings.ToLower(strings.TrimRight(text[1:strings.Index(text, "]")], " \t"))
-		case text[0] == '[' || group == "":
-			err = at.unclear()
+		case text[0] == '[':
+			err = &rejectedLine{at, "has a group without its closing bracket"}
+		case group == "":
+			err = &rejectedLine{at, "has an option before the first group"}
 		case slices.Contains(r.groups, group):
 			text, _, _ = strings.Cut(text, "#") // if this cuts a quoted value, the setter rejects the remaining quote
 			name, value, _ := strings.Cut(text, "=")
-			err = r.set(strings.TrimSpace(name), option{unquote(strings.TrimSpace(value)), at.file, at.line})
+			err = r.set(strings.TrimSpace(name), option{value: unquote(strings.TrimSpace(value)), file: at.file, line: at.line})
 		}
 		if err != nil {
 			return err
@@ -241,16 +251,18 @@ func (r *optionReader) include(line string, at option, depth int) error {
 		return r.readFile(path, at, depth+1)
 	}
 	r.process.note(filepath.Join(path, "*.cnf"))
-	entries, err := os.ReadDir(path)
+	names, err := r.process.view.Names(path, maxFolderNames)
 	r.files++
-	if err != nil || r.files > maxOptionFiles {
+	if machine.IsAbsent(err) {
+		return &rejectedLine{at, "includes a folder that does not exist"}
+	} else if err != nil || r.files > maxOptionFiles || len(names) == maxFolderNames {
 		return errors.New("the agent cannot read the folder that " + at.place() + " includes")
 	}
-	for _, entry := range entries {
-		if filepath.Ext(entry.Name()) != ".cnf" {
+	for _, name := range names {
+		if filepath.Ext(name) != ".cnf" {
 			continue
 		}
-		if err := r.readFile(filepath.Join(path, entry.Name()), at, depth+1); err != nil {
+		if err := r.readFile(filepath.Join(path, name), at, depth+1); err != nil {
 			return err
 		}
 	}
@@ -258,9 +270,14 @@ func (r *optionReader) include(line string, at option, depth int) error {
 }
 
 func (r *optionReader) set(name string, o option) error {
-	used, err := r.setter(strings.TrimPrefix(strings.ReplaceAll(name, "-", "_"), "loose_"), o)
-	if used {
-		r.used++
-	}
-	return err
+	name, o.loose = strings.CutPrefix(strings.ReplaceAll(name, "-", "_"), "loose_")
+	return r.setter(name, o)
 }
+
+// rejectedLine is the error of a line with which the server does not start.
+type rejectedLine struct {
+	option
+	what string
+}
+
+func (e *rejectedLine) Error() string { return e.place() + " " + e.what }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // optionCase is a main option file and a command line. DIR stands for the folder of the files, and ADDR for the start of an address.
@@ -40,13 +42,19 @@ var optionCases = []optionCase{
 	{name: "a long line", file: "ADDR" + strings.Repeat("secret", 700), doubt: "main:2"},
 	{name: "an include without a newline", file: "ADDR\n!include DIR/d/1.cnf", doubt: "main:3"},
 	{name: "a relative include", file: "ADDR\n!includedir secret\n", doubt: "relative path"},
-	{name: "a missing folder", file: "ADDR\n!includedir DIR/secret\n", doubt: "cannot read the folder"},
+	{name: "a missing folder", file: "ADDR\n!includedir DIR/secret\n", doubt: "a folder that does not exist"},
 	{name: "a loop", file: "ADDR\n!include DIR/main\n", doubt: "too many includes"},
 	{name: "a FIFO", file: "ADDR\n!include DIR/fifo\n", doubt: "cannot read a file"},
 	{name: "a file of another user", file: "ADDRa\n!include DIR/closed\n", doubt: "may not read"},
 }
 
-func isClosed(path string) bool { return filepath.Base(path) == "closed" }
+// unprivileged returns the View of a user who may not read a file with the mode 0.
+func unprivileged(t *testing.T) machine.View {
+	if err := os.Chmod(filepath.Dir(t.TempDir()), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return machine.View{}.As(machine.User{UID: 65534, GID: 65534})
+}
 
 func writeOptions(t *testing.T, path, lines string, mode os.FileMode) {
 	content := "[mysqld]\n" + strings.ReplaceAll(lines, "ADDR", "wsrep_cluster_address=gcomm://")
@@ -63,7 +71,7 @@ func (c optionCase) write(t *testing.T, release string) []string {
 		writeOptions(t, dir+"/"+name, lines, 0o644)
 	}
 	writeOptions(t, dir+"/open", "ADDR", 0o666)
-	writeOptions(t, dir+"/closed", "ADDR", 0o600)
+	writeOptions(t, dir+"/closed", "ADDR", 0)
 	if err := syscall.Mkfifo(dir+"/fifo", 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +80,7 @@ func (c optionCase) write(t *testing.T, release string) []string {
 
 func TestTheClusterAddressIsReadFromOptionFiles(t *testing.T) {
 	for _, c := range optionCases {
-		switch got, err := readGaleraOptions(process{cannotRead: isClosed, args: c.write(t, "10.11")}, "10.11"); {
+		switch got, err := readGaleraOptions(process{view: unprivileged(t), args: c.write(t, "10.11")}, "10.11"); {
 		case c.doubt != "":
 			if text := fmt.Sprint(err); !strings.Contains(text, c.doubt) || strings.Contains(text, "secret") || got.address != nil {
 				t.Errorf("%s: want only the doubt %q; got %+v, %v", c.name, c.doubt, got, err)
@@ -85,7 +93,7 @@ func TestTheClusterAddressIsReadFromOptionFiles(t *testing.T) {
 
 func TestEachDefaultFileOverridesTheEarlierFiles(t *testing.T) {
 	dir := t.TempDir()
-	p := process{cannotRead: isClosed, etc: dir, args: []string{"--defaults-extra-file=" + dir + "/extra"}, env: map[string]string{"HOME": dir, "MYSQL_HOME": dir + "/base"}}
+	p := process{view: unprivileged(t), etc: dir, args: []string{"--defaults-extra-file=" + dir + "/extra"}, env: map[string]string{"HOME": dir, "MYSQL_HOME": dir + "/base"}}
 	for _, name := range []string{"/my.cnf", "/mysql/my.cnf", "/base/my.cnf", "/extra", "/.my.cnf"} {
 		writeOptions(t, dir+name, "ADDR", 0o644)
 		if got, err := readGaleraOptions(p, "10.11"); err != nil || got.address.file != dir+name {
@@ -97,7 +105,7 @@ func TestEachDefaultFileOverridesTheEarlierFiles(t *testing.T) {
 func TestAFoundersFlagIsNotTakenForPermanent(t *testing.T) {
 	args := optionCase{file: "ADDRa", args: "--wsrep-new-cluster"}.write(t, "10.11")
 	for byHand, env := range map[bool]map[string]string{true: nil, false: {"_WSREP_NEW_CLUSTER": "--wsrep-new-cluster"}} {
-		if got, err := readGaleraOptions(process{cannotRead: isClosed, args: args, env: env}, "10.11"); err != nil || got.newCluster != nil || got.bootstrappedByHand != byHand {
+		if got, err := readGaleraOptions(process{view: unprivileged(t), args: args, env: env}, "10.11"); err != nil || got.newCluster != nil || got.bootstrappedByHand != byHand {
 			t.Errorf("with %v: want no bootstrap, and doubt %t; got %+v, %v", env, byHand, got, err)
 		}
 	}

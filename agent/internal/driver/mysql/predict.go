@@ -2,18 +2,21 @@ package mysql
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	gomysql "github.com/go-sql-driver/mysql"
+
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/record"
 )
-
-const editsUnseen = "edits of option files show only after the restart"
 
 // nextStart holds what the driver knows about a server's next start.
 type nextStart struct {
@@ -23,6 +26,7 @@ type nextStart struct {
 	galera    galeraOptions // empty unless the server is a Galera node
 	galeraErr error         // why the Galera options are unknown
 	readOnly  readOnlyOptions
+	options   *startOptions
 	handsOver bool
 }
 
@@ -32,7 +36,9 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 	if next.own, err = m.read(ctx, m.config.Address); err != nil {
 		return none, err
 	}
-	if next.variables, err = next.own.readVariables(ctx); err != nil {
+	if next.variables, err = next.own.readVariables(ctx); errors.As(err, new(*gomysql.MySQLError)) {
+		return m.predictNeeds(ctx, &next, restart.Facts.PID)
+	} else if err != nil {
 		return none, err
 	}
 	if next.variables["persisted_globals_load"].value == "ON" {
@@ -45,8 +51,19 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 	if dir := next.variables["datadir"].value; dir != "" && !next.own.isMaria() {
 		files = append(files, filepath.Join(dir, "mysqld-auto.cnf"))
 	}
-	p, err := readProcess(restart.Facts.PID)
-	p.visit = func(pattern string) { files = append(files, pattern) }
+	plugins, err := next.own.readPlugins(ctx)
+	if err != nil {
+		return none, err
+	}
+	found, p, err := m.findProcess(ctx, restart.Facts.PID)
+	if next.options = (&startOptions{err: err}); err == nil {
+		visiting := p
+		visiting.visit = func(pattern string) { files = append(files, pattern) }
+		next.options = readAllOptions(visiting, next.own, next.variables, plugins)
+		next.options.anyEdited = slices.ContainsFunc(files, func(pattern string) bool {
+			return !found.View.Missing(strings.TrimSuffix(pattern, "*.cnf")) && found.Edited(pattern)
+		})
+	}
 	switch {
 	case err != nil && next.own.isGalera():
 		next.galeraErr = err
@@ -57,7 +74,44 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 	default:
 		next.readOnly = readReadOnlyOptions(p, next.own)
 	}
-	return driver.Prediction{StartReport: next.judge(), Covered: next.covered(), Files: files}, nil
+	predicted := driver.Prediction{StartReport: next.judge(), Compared: next.options.err == nil, Covered: next.covered(), Files: files}
+	if found != nil {
+		l := next.listNeeds(found, files)
+		var doubt string
+		l.Faults, doubt = next.options.faults(next.variables, plugins)
+		predicted.Needs = []needs.List{l}
+		predicted.AddNotChecked(doubt)
+	}
+	return predicted, nil
+}
+
+// predictNeeds lists only the needs of a server that does not tell where its values come from. That query needs a temporary table, so it
+// fails if tmpdir is gone.
+func (m *mysql) predictNeeds(ctx context.Context, next *nextStart, pid int) (p driver.Prediction, _ error) {
+	rows, err := next.own.query(ctx, "SHOW GLOBAL VARIABLES")
+	found, options, unread := m.findProcess(ctx, pid)
+	if err != nil || unread != nil {
+		return p, errors.New("the server does not list its variables")
+	}
+	next.variables = variables{}
+	for _, row := range rows {
+		next.variables[strings.ToLower(row["variable_name"])] = variable{value: row["value"]}
+	}
+	options.visit = func(pattern string) { p.Files = append(p.Files, pattern) }
+	next.options = readAllOptions(options, next.own, next.variables, nil)
+	p.NotChecked, p.Undecided = "the server does not tell where its values come from", []record.HarmKind{record.HarmOwnCluster, record.HarmWritableReplica}
+	p.Needs = []needs.List{next.listNeeds(found, p.Files)}
+	return p, nil
+}
+
+// findProcess returns the first result even if the driver cannot read the process's options.
+func (m *mysql) findProcess(ctx context.Context, pid int) (*needs.Process, process, error) {
+	found, err := m.config.Process(ctx, pid)
+	if err != nil {
+		return nil, process{}, err
+	}
+	p, err := describeProcess(found)
+	return found, p, err
 }
 
 // covered returns the persisted variables that are in effect already. The server may round or respell any other value.
@@ -71,26 +125,60 @@ func (n *nextStart) covered() driver.Settings {
 }
 
 func (n *nextStart) judge() record.StartReport {
-	report := record.StartReport{NotChecked: editsUnseen, Harms: n.galeraHarms()}
+	report := record.StartReport{Harms: n.galeraHarms()}
+	if n.options.err != nil {
+		report.NotChecked = "edits of option files show only after the restart, because " + n.options.err.Error()
+	}
 	n.judgeReadOnly(&report)
 	now := n.variables.settings()
-	var unclear []string
+	var unclear, respelled []string
 	for _, name := range slices.Sorted(maps.Keys(now)) {
 		after, known := n.valueOf(name)
+		byOption, spelled := n.compareOption(name)
 		switch source := n.variables[name].origin; {
 		case n.restores(name):
 		case known:
 			report.Changes = append(report.Changes, driver.Diff(now, driver.Settings{name: after})...)
+		case byOption == matches:
+		case byOption == differs:
+			o := n.options.values[name]
+			report.Changes = append(report.Changes, driver.Diff(now, driver.Settings{name: n.variables.export(name, spelled).At(o.file, o.line)})...)
+		case byOption == inDoubt && source == fromStart:
+			respelled = append(respelled, name)
 		case source == fromUnknown:
 			report.NotChecked = agent.JoinReasons(report.NotChecked, "the restart drops the filter "+name+" unless an option file sets it")
 		case source == fromAnyScope:
 			unclear = append(unclear, name)
-		case source != fromStart: // this includes a value that RESET PERSIST has removed
+		default: // a value from SET GLOBAL, or one that an edit or RESET PERSIST has removed
 			report.Changes = append(report.Changes, record.SettingChange{Name: name, Before: now[name].Text, Hidden: now[name].Hash != "", AfterUnknown: true})
 		}
 	}
+	if len(respelled) > 0 {
+		report.NotChecked = agent.JoinReasons(report.NotChecked, "the server adjusts "+machine.Some(respelled)+", so the agent cannot tell whether an edit has changed that")
+	}
 	report.NotChecked = agent.JoinReasons(report.NotChecked, n.notChecked(unclear))
 	return report
+}
+
+// compareOption says what the option files do to a variable. A value from the server's start matches as long as its file is unchanged.
+func (n *nextStart) compareOption(name string) (_ match, spelled string) {
+	v := n.variables[name]
+	o, set := n.options.values[name]
+	switch {
+	case n.options.err != nil && v.origin != fromStart:
+		return unset, ""
+	case n.options.err != nil, v.origin == fromStart && (!n.options.anyEdited && !n.options.process.edited(o) || !set && !v.fromFile):
+		return matches, ""
+	case set:
+		result, spelled := v.compare(name, o)
+		if result == inDoubt && v.origin == fromStart && !n.options.process.edited(o) {
+			return matches, ""
+		}
+		return result, spelled
+	case v.initial != nil && spelling(*v.initial) == spelling(v.value):
+		return matches, ""
+	}
+	return unset, ""
 }
 
 // valueOf returns the value with which a variable will start, if that value is known.

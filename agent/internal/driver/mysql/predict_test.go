@@ -18,6 +18,8 @@ func harmOf(harms []record.Harm) (kinds record.HarmKind) {
 	return kinds
 }
 
+var unknownOptions = &startOptions{err: errors.New("of a test")}
+
 func TestVariablesThatARestartForgetsArePredicted(t *testing.T) {
 	type change = record.SettingChange
 	for _, c := range []struct {
@@ -27,23 +29,23 @@ func TestVariablesThatARestartForgetsArePredicted(t *testing.T) {
 		replica   bool
 		want      *change
 	}{
-		{name: "max_connections", now: variable{"9", true, fromStart}},
-		{name: "max_connections", now: variable{"9", true, fromSQL}, want: &change{Before: "9", AfterUnknown: true}},
-		{name: "max_connections", now: variable{"9", true, fromSQL}, persisted: "9"},
-		{name: "max_connections", now: variable{"9", true, fromStart}, persisted: "7", want: &change{Before: "9", After: "7"}},
-		{name: "max_connections", now: variable{"9", true, fromPersisted}, want: &change{Before: "9", AfterUnknown: true}},
-		{name: "innodb_flush_method", now: variable{"O_DIRECT", false, fromPersisted}, persisted: "o_direct"},
-		{name: "autocommit", now: variable{"ON", true, fromAnyScope}},
-		{name: "wsrep_sst_auth", now: variable{"1234", false, fromSQL}, want: &change{Hidden: true, AfterUnknown: true}},
-		{name: "report_password", now: variable{"1234", false, fromStart}, persisted: "ON", want: &change{Hidden: true}},
-		{name: "gtid_slave_pos", now: variable{"0-1-2", false, fromSQL}},
-		{name: "rpl_semi_sync_master_enabled", now: variable{"ON", true, fromSQL}},
-		{name: "rpl_semi_sync_master_enabled", now: variable{"OFF", true, fromSQL}, want: &change{Before: "OFF", AfterUnknown: true}},
-		{name: "read_only", now: variable{"OFF", true, fromSQL}, persisted: "ON"},
-		{name: "read_only", now: variable{"ON", true, fromSQL}, replica: true},
-		{name: "read_only", now: variable{"OFF", true, fromSQL}, replica: true, want: &change{Before: "OFF", AfterUnknown: true}},
+		{name: "max_connections", now: variable{value: "9", public: true, origin: fromStart}},
+		{name: "max_connections", now: variable{value: "9", public: true, origin: fromSQL}, want: &change{Before: "9", AfterUnknown: true}},
+		{name: "max_connections", now: variable{value: "9", public: true, origin: fromSQL}, persisted: "9"},
+		{name: "max_connections", now: variable{value: "9", public: true, origin: fromStart}, persisted: "7", want: &change{Before: "9", After: "7"}},
+		{name: "max_connections", now: variable{value: "9", public: true, origin: fromPersisted}, want: &change{Before: "9", AfterUnknown: true}},
+		{name: "innodb_flush_method", now: variable{value: "O_DIRECT", public: false, origin: fromPersisted}, persisted: "o_direct"},
+		{name: "autocommit", now: variable{value: "ON", public: true, origin: fromAnyScope}},
+		{name: "wsrep_sst_auth", now: variable{value: "1234", public: false, origin: fromSQL}, want: &change{Hidden: true, AfterUnknown: true}},
+		{name: "report_password", now: variable{value: "1234", public: false, origin: fromStart}, persisted: "ON", want: &change{Hidden: true}},
+		{name: "gtid_slave_pos", now: variable{value: "0-1-2", public: false, origin: fromSQL}},
+		{name: "rpl_semi_sync_master_enabled", now: variable{value: "ON", public: true, origin: fromSQL}},
+		{name: "rpl_semi_sync_master_enabled", now: variable{value: "OFF", public: true, origin: fromSQL}, want: &change{Before: "OFF", AfterUnknown: true}},
+		{name: "read_only", now: variable{value: "OFF", public: true, origin: fromSQL}, persisted: "ON"},
+		{name: "read_only", now: variable{value: "ON", public: true, origin: fromSQL}, replica: true},
+		{name: "read_only", now: variable{value: "OFF", public: true, origin: fromSQL}, replica: true, want: &change{Before: "OFF", AfterUnknown: true}},
 	} {
-		next := nextStart{own: &server{Variables: fields{}}, variables: variables{c.name: c.now}}
+		next := nextStart{own: &server{Variables: fields{}}, variables: variables{c.name: c.now}, options: unknownOptions}
 		next.own.Variables.set(c.name, c.now.value)
 		if c.replica {
 			next.own.Links = []fields{{}}
@@ -58,7 +60,7 @@ func TestVariablesThatARestartForgetsArePredicted(t *testing.T) {
 		}
 		next.readOnly.found = map[string]option{superReadOnly: {}} // read_only_test.go covers the warnings
 		got := next.judge()
-		if !slices.Equal(got.Changes, want) || !strings.HasPrefix(got.NotChecked, editsUnseen) || strings.Contains(got.NotChecked, c.name) != (c.now.origin == fromAnyScope) {
+		if !slices.Equal(got.Changes, want) || !strings.HasPrefix(got.NotChecked, "edits of option files") || strings.Contains(got.NotChecked, c.name) != (c.now.origin == fromAnyScope) {
 			t.Errorf("%+v: want %+v; got %+v", c, want, got)
 		}
 	}
@@ -83,6 +85,7 @@ func TestABootstrapIsAHarmOnlyIfTheClusterHasOtherMembers(t *testing.T) {
 	} {
 		c.next.own = &server{Variables: fields{"wsrep_cluster_size": c.size, "wsrep_cluster_status": c.component, clusterAddress: full.value}}
 		c.next.variables = variables{clusterAddress: {value: full.value, origin: fromSQL}}
+		c.next.options = unknownOptions
 		got := c.next.judge()
 		if text := fmt.Sprintf("%+v", got); harmOf(got.Harms) != c.harm || !strings.Contains(text, c.says) || strings.Contains(text, "secret") {
 			t.Errorf("want the harm %q and %q, without the secret; got %s", c.harm, c.says, text)

@@ -42,17 +42,16 @@ func readReadOnlyOptions(p process, own *server) readOnlyOptions {
 // otherReadOnlySpelling matches rare spellings of the options, such as an abbreviation or the prefix "skip".
 var otherReadOnlySpelling = regexp.MustCompile(`(?i)^((skip|disable|enable|maximum|loose)_)*(read_o|super_r|init_f)`)
 
-func (r *readOnlyOptions) set(name string, o option) (used bool, err error) {
+func (r *readOnlyOptions) set(name string, o option) error {
 	_, known := o.flagValue()
 	isFlag := (name == readOnly || name == superReadOnly) && (known || slices.Contains(readOnlyModes, strings.ToUpper(o.value)))
 	switch {
 	case isFlag, name == "server_id", name == "init_file":
 		r.found[name] = o
-		return true, nil
 	case otherReadOnlySpelling.MatchString(name):
-		return false, o.unclear()
+		return o.unclear()
 	}
-	return false, nil
+	return nil
 }
 
 // startsWith reports whether a saved value or an option is known to turn readOnly or superReadOnly on.

@@ -53,8 +53,8 @@ func TestAReplicaIsRefusedOnlyIfItsOptionsAreKnownToLackReadOnly(t *testing.T) {
 			own.Links = []fields{{}}
 		}
 		args := optionCase{file: c.file, args: c.args}.write(t, "")
-		writeOptions(t, strings.TrimSuffix(strings.TrimPrefix(args[0], "--defaults-file="), "main")+"closed-id", id, 0o600)
-		p := process{args: args, cannotRead: func(path string) bool { return strings.HasSuffix(path, "closed-id") }}
+		writeOptions(t, strings.TrimSuffix(strings.TrimPrefix(args[0], "--defaults-file="), "main")+"closed-id", id, 0)
+		p := process{args: args, view: unprivileged(t)}
 		next := nextStart{own: own, persisted: c.saved, handsOver: c.handsOver, readOnly: readReadOnlyOptions(p, own)}
 		if !c.sinceStart {
 			next.variables = variables{readOnly: {origin: fromSQL}}

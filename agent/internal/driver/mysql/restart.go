@@ -49,7 +49,7 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	asking, cancel := context.WithTimeout(ctx, 4*time.Second)
 	defer cancel()
 	if own.isGalera() {
-		m.adoptNextAddress(own)
+		m.adoptNextAddress(ctx, own)
 		if own.isLastNode() && findOtherComponent(own, m.askAbsent(asking, own)) == nil {
 			return reason.New(record.ReasonLastCopy, lastNode)
 		}

@@ -18,6 +18,14 @@ type variable struct {
 	value  string
 	public bool // true if the variable's type rules out free text
 	origin origin
+
+	// The remaining fields are empty as far as the server does not tell.
+	fromFile    bool    // true if an option file has given the value
+	adjusted    bool    // true if the server has chosen or corrected the value at its start
+	initial     *string // the default
+	numeric     bool
+	least, most float64
+	choices     string // separated by commas
 }
 
 // origin says where the current value of a variable comes from.
@@ -90,13 +98,23 @@ func (s *server) readVariables(ctx context.Context) (variables, error) {
 }
 
 func (s *server) readMariaVariables(ctx context.Context) (variables, error) {
-	rows, err := s.query(ctx, s.withoutWait("SELECT variable_name, global_value, global_value_origin, variable_type "+
+	rows, err := s.query(ctx, s.withoutWait("SELECT variable_name, global_value, global_value_origin, variable_type, "+
+		"default_value, default_value IS NULL AS no_default, numeric_min_value, numeric_max_value, enum_value_list "+
 		"FROM information_schema.system_variables WHERE variable_scope <> 'SESSION ONLY'"))
 	all := variables{}
 	for _, row := range rows {
 		v := variable{value: row["global_value"], public: publicTypes.MatchString(row["variable_type"])}
 		if row["global_value_origin"] == "SQL" {
 			v.origin = fromSQL
+		}
+		v.fromFile, v.adjusted, v.numeric = row["global_value_origin"] == "CONFIG", row["global_value_origin"] == "AUTO", strings.Contains(row["variable_type"], "INT")
+		v.least, _ = parseNumber(row["numeric_min_value"])
+		v.most, _ = parseNumber(row["numeric_max_value"])
+		if row["variable_type"] != "BOOLEAN" {
+			v.choices = row["enum_value_list"]
+		}
+		if row["no_default"] == "0" {
+			v.initial = new(row["default_value"])
 		}
 		all[strings.ToLower(row["variable_name"])] = v
 	}
@@ -111,7 +129,7 @@ func (s *server) readMariaVariables(ctx context.Context) (variables, error) {
 }
 
 func (s *server) readMySQLVariables(ctx context.Context) (variables, error) {
-	rows, err := s.query(ctx, "SELECT variable_name, variable_value, variable_source, set_user "+
+	rows, err := s.query(ctx, "SELECT variable_name, variable_value, variable_source, set_user, min_value, max_value "+
 		"FROM performance_schema.global_variables LEFT JOIN performance_schema.variables_info USING (variable_name)")
 	if err != nil {
 		return nil, err
@@ -119,6 +137,9 @@ func (s *server) readMySQLVariables(ctx context.Context) (variables, error) {
 	all := variables{}
 	for _, row := range rows {
 		name, v := strings.ToLower(row["variable_name"]), variable{value: row["variable_value"]}
+		v.fromFile = slices.Contains([]string{"GLOBAL", "SERVER", "EXPLICIT", "EXTRA", "USER"}, row["variable_source"])
+		v.least, _ = parseNumber(row["min_value"])
+		v.most, _ = parseNumber(row["max_value"])
 		switch {
 		case !identifier.MatchString(name):
 			continue

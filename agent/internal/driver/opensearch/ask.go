@@ -152,6 +152,7 @@ func (o *opensearch) ask(ctx context.Context) (a answers, err error) {
 	if a.ID, a.Own, err = o.readOwn(ctx); err != nil || !a.Own.supported() {
 		return a, err
 	}
+	o.ownID.Store(new(a.ID))
 	var now revision
 	if err := o.get(ctx, "/_cluster/state/version,master_node?local", &now); err != nil {
 		return a, err

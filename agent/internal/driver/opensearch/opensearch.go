@@ -22,7 +22,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "opensearch", Address: "127.0.0.1:9200", LocalLogin: true, Programs: []string{"org.opensearch.bootstrap.OpenSearch"},
-	Options: []string{"allocation_timeout"}, Elects: true, Rights: rights, Open: open,
+	Options: []string{"allocation_timeout"}, Elects: true, PeersVerify: true, Rights: rights, Open: open,
 	Individual: []string{"shards", "network.host", "network.bind_host", "network.publish_host", "http.port", "transport.port", "discovery.seed_hosts"}}
 
 // permissions are the rights that the driver needs from the security plugin.
@@ -40,6 +40,8 @@ type opensearch struct {
 	client            http.Client
 	allocationTimeout time.Duration
 	cached            atomic.Pointer[state]
+	ownID             atomic.Pointer[string]
+	secureTransport   atomic.Bool             // set by Predict
 	explained         map[shardID]explanation // for the cached state; only Status uses it
 	disk              diskVerdict             // only Status uses it
 }
@@ -58,10 +60,6 @@ func open(c driver.Config) (driver.Driver, error) {
 		Transport:     &http.Transport{TLSClientConfig: c.TLSFor(c.Address), TLSHandshakeTimeout: callTimeout, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
-}
-
-func (o *opensearch) Certificates(ctx context.Context) []driver.Presented {
-	return o.config.Presented(ctx, driver.ClientPort, nil)
 }
 
 func (o *opensearch) Close() { o.client.CloseIdleConnections() }

@@ -46,6 +46,7 @@ type patroni struct {
 	reported   atomic.Value           // the []record.NodeReason of the last status check
 	sqlAddress atomic.Pointer[string] // a copy of listens; nil until it is known
 	watch      workWatch
+	lines      pg.FirstLines
 
 	// Only Status uses the fields below.
 	edits    edits

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -34,6 +33,9 @@ func (p *patroni) newSQL(address string) (_ *pg.Client, err error) {
 		return nil, errNoLogin
 	}
 	login := sqlConfig(p.config)
+	if login.Borrowed = p.config.Borrowed; login.Borrowed != nil && driver.Network(address) != "unix" {
+		return nil, errNoLogin
+	}
 	if login.TLS, err = config.SQLTLS(p.config.Keys).Load(); err != nil {
 		return nil, err
 	}
@@ -98,6 +100,7 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.P
 		return driver.Prediction{}, err
 	}
 	next := p.predictOwn(ctx, c, restart.Seen)
+	next.Needs = p.listNeeds(ctx, next, restart.Facts.PID, !c.self.status.isPrimary())
 	switch {
 	case !slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After }):
 	case c.self.status.isPrimary():
@@ -124,18 +127,20 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	own, wanted := c.self.status, c.settings.limits()
+	pid, _ := machine.Listener(p.addressOf(c, c.self)) // after an error pid is 0, which has no files
 	err := p.withSQL(c, c.self, func(client *pg.Client) error {
-		s, err := client.Inspect(ctx)
+		s, err := client.Inspect(ctx, pid)
 		if err == nil {
-			next = s.PredictAfter(pg.Manager{Name: "Patroni", Limits: wanted, Owned: owned, MayReplaceRules: !c.settings.keepsRules(readFile(s.Running("hba_file")))}, seen)
+			p.lines.Mark(s)
+			next = s.PredictAfter(pg.Manager{Name: "Patroni", Limits: wanted, Owned: owned, MayReplaceRules: !c.settings.keepsRules(pg.ReadFile(pid, s.Running("hba_file")))}, seen)
 		}
 		return err
 	})
 	if err == nil {
 		return next
 	}
-	pid, _ := machine.Listener(p.addressOf(c, c.self)) // after an error pid is 0, and the read below finds no file
-	running := commandLimits(strings.Split(readFile(fmt.Sprintf("/proc/%d/cmdline", pid)), "\x00"), own.Patroni.Scope)
+	args, _ := machine.CommandLine(pid)
+	running := commandLimits(args, own.Patroni.Scope)
 	if running == nil {
 		running = p.reportedLimits(c, c.self)
 	}
@@ -145,12 +150,6 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 		next.Undecided = pg.FileHarms()
 	}
 	return next
-}
-
-// readFile returns the content of a file, or "" if the file cannot be read.
-func readFile(path string) string {
-	text, _, _ := machine.ReadFile(path)
-	return string(text)
 }
 
 // reportedLimits returns the running limits of a member that the API proves.

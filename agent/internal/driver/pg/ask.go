@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // FileGrants returns the statements that let the driver's user see the server's files.
@@ -63,8 +63,11 @@ type Server struct {
 	lines    []line
 	rules    []rule
 	slots    []SavedSlot
+	started  time.Time
 	edited   map[string]time.Time // when each file was last written, if that was after the server's start
+	oldLines map[string]bool      // see FirstLines
 	paths    []string             // see files()
+	view     *machine.View        // of the server's process; nil if the agent does not see that
 	failed   bool                 // true if the query of a view has failed
 	// noLines and noRules say why a view was not read.
 	noLines, noRules string
@@ -79,8 +82,18 @@ func (s *Server) Running(name string) string {
 	return ""
 }
 
-// Inspect reads the server's settings, and its files as far as the user may.
-func (c *Client) Inspect(ctx context.Context) (*Server, error) { return c.inspect(ctx, true) }
+// Inspect reads the server's settings, and its files as far as the user may. The PID of its postmaster may be 0.
+func (c *Client) Inspect(ctx context.Context, postmaster int) (*Server, error) {
+	s, err := c.inspect(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	if view, err := machine.ViewOf(postmaster); err == nil {
+		s.view, s.edited = &view, editedSince(view, s.lines, s.started)
+	}
+	s.paths = s.files()
+	return s, nil
+}
 
 // inspect uses a session of its own, because reading pg_file_settings sets pending_restart in the reading session.
 func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
@@ -122,7 +135,7 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 		if err := cmp.Or(read(slotsQuery, &s.slots), read(startQuery, &started)); err != nil {
 			return nil, errors.New(whyUnread("pg_replication_slots", err))
 		}
-		s.edited = editedSince(s.lines, time.UnixMicro(int64(started*1e6)))
+		s.started = time.UnixMicro(int64(started * 1e6))
 	}
 	var all []setting // read last, so that pending_restart covers the files as they are now
 	if err := read(settingsQuery, &all); err != nil {
@@ -131,21 +144,18 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 	for i := range all {
 		s.settings[strings.ToLower(all[i].Name)] = &all[i]
 	}
-	if files {
-		s.paths = s.files()
-	}
 	return s, nil
 }
 
 // editedSince returns the files of the lines that were written after a time. It omits a file that the agent cannot see.
-func editedSince(lines []line, since time.Time) map[string]time.Time {
+func editedSince(view machine.View, lines []line, since time.Time) map[string]time.Time {
 	edited, seen := map[string]time.Time{}, map[string]bool{}
 	for _, l := range lines {
 		if seen[l.File] {
 			continue
 		}
 		seen[l.File] = true
-		if info, err := os.Stat(l.File); err == nil && info.ModTime().After(since) {
+		if info, err := view.Stat(l.File); err == nil && info.ModTime().After(since) {
 			edited[l.File] = info.ModTime()
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,9 @@ import (
 
 // SocketPrefix, followed by the port number, is the file name of a server's Unix socket.
 const SocketPrefix = ".s.PGSQL."
+
+// SocketName matches the base name of that socket.
+var SocketName = regexp.MustCompile(`^\.s\.PGSQL\.\d+$`)
 
 // blank is a connection string that overrides every setting that pgconn would read from the environment or the home directory.
 const blank = "host=localhost port=5432 user=none dbname=none password=none passfile='' connect_timeout=0 target_session_attrs=any " +
@@ -116,6 +120,11 @@ func (c *Client) connect(ctx context.Context, session map[string]string) (*pgcon
 	}
 	config.User, config.Password, config.TLSConfig = User(c.config), c.config.Password, c.config.TLSFor(c.Address)
 	config.Database = Database(c.config)
+	if c.config.Borrowed != nil {
+		config.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
+			return c.config.DialPlain(ctx, address)
+		}
+	}
 	config.RuntimeParams = map[string]string{"application_name": "repliagent", "client_encoding": "UTF8"}
 	maps.Copy(config.RuntimeParams, session)
 	conn, err := pgconn.ConnectConfig(ctx, config)

@@ -25,8 +25,7 @@ func DelayOnDisk(postmaster int) string {
 	args, _ := machine.CommandLine(postmaster)
 	for _, arg := range args {
 		if path, found := strings.CutPrefix(arg, "--config-file="); found {
-			text, _, _ := machine.ReadFile(path)
-			if parts := delayLine.FindStringSubmatch(string(text)); parts != nil {
+			if parts := delayLine.FindStringSubmatch(ReadFile(postmaster, path)); parts != nil {
 				return parts[1] + cmp.Or(parts[2], "ms")
 			}
 		}

@@ -57,7 +57,10 @@ func (p *Prediction) readLines() (complete bool) {
 			} else if l.File == "" {
 				what = "gone, or the server cannot read it"
 			}
-			p.fault(l, "", what, !p.rewritten(l) && (l.File != "" || p.manager.Name == ""))
+			certain := !p.rewritten(l) && (l.File != "" || p.manager.Name == "")
+			if p.fault(l, "", what, certain); certain && name != "" {
+				p.Details[p.Harms[len(p.Harms)-1].CauseID()] = fmt.Sprintf("The setting is %.80q.", l.Name)
+			}
 		case s == nil:
 			p.fault(l, "", "a setting that the server rejects", false)
 		case s.rejects(l):
@@ -94,11 +97,14 @@ func (p *Prediction) judgeConflicts() {
 	if most := p.next.number("max_connections"); most > 0 && most <= reserved {
 		conflict("max_connections", fmt.Sprintf("%d connections are reserved", reserved))
 	}
-	if value, changes := p.Next("huge_pages"); changes && value == "on" {
+	if value, changes := p.Next("huge_pages"); changes && value == "on" { // the needs have only a lower bound
 		p.AddNotChecked("only a start shows whether the machine has enough huge pages for huge_pages on")
 	}
-	untested := []string{"shared_preload_libraries", "data_directory"}
-	if p.next["ssl"] == "on" {
+	untested := []string{"shared_preload_libraries"}
+	if p.server.view == nil {
+		untested = append(untested, "data_directory")
+	}
+	if p.server.view == nil && p.next["ssl"] == "on" {
 		untested = append(untested, "ssl", "ssl_cert_file", "ssl_key_file", "ssl_ca_file")
 	}
 	for _, name := range untested {
@@ -142,7 +148,8 @@ func (p *Prediction) JudgeSenders(standbys int) {
 }
 
 // nameOverrides names the lines that may be edits without an effect, because a later line or the command line wins. Many servers have
-// overridden lines on purpose. So a line counts only if its file was written after the server's start, and not before the winning file.
+// overridden lines on purpose. So a line counts only if it is new, and its file was written after the server's start and not before the
+// winning file.
 func (p *Prediction) nameOverrides() {
 	const maxNamed = 3
 	named := 0
@@ -151,7 +158,7 @@ func (p *Prediction) nameOverrides() {
 		s, winner := p.server.settings[name], p.lines[name]
 		written, edited := p.server.edited[l.File]
 		next, known := p.next[name]
-		if _, changes := p.Next(name); !edited || !known || changes || l == winner || written.Before(p.server.edited[winner.File]) {
+		if _, changes := p.Next(name); !edited || !known || changes || l == winner || p.server.oldLines[l.content()] || written.Before(p.server.edited[winner.File]) {
 			continue
 		}
 		if value, fits := s.parse(l.Value); !fits || s.show(value) == s.show(next) || slices.Contains(p.manager.Owned, name) {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -31,12 +32,11 @@ func (s *Server) files() (found []string) {
 	for _, l := range s.lines {
 		add(data, l.File)
 	}
-	for i := 0; i < len(found); i++ { // the list grows
-		matches, _ := filepath.Glob(found[i])
-		for _, path := range matches {
+	for i := 0; i < len(found) && s.view != nil; i++ { // the list grows
+		for _, path := range s.view.Glob(found[i]) {
 			add(data, path)
 		}
-		text, _, _ := machine.ReadFile(found[i]) // the server validates its own files, so the agent need not be able to read them
+		text, _, _ := s.view.ReadFile(found[i]) // the server validates its own files, so the agent need not be able to read them
 		for _, include := range includeLine.FindAllStringSubmatch(string(text), maxFiles) {
 			path := cmp.Or(include[2:]...)
 			if strings.EqualFold(include[1], "_dir") {
@@ -45,8 +45,37 @@ func (s *Server) files() (found []string) {
 			add(filepath.Dir(found[i]), path)
 		}
 	}
-	if s.Running("ssl") == "on" {
-		add(data, s.Running("ssl_cert_file"))
-	}
 	return found
 }
+
+// ReadFile returns a file as a server's process would read it, or "".
+func ReadFile(pid int, path string) string {
+	view, err := machine.ViewOf(pid)
+	if err != nil {
+		return ""
+	}
+	text, _, _ := view.ReadFile(path)
+	return string(text)
+}
+
+// FirstLines remembers the lines that a server's files had when a driver first read them after the server's start. The time of a file
+// does not tell which of its lines is an edit. It is safe for concurrent use.
+type FirstLines struct{ first atomic.Pointer[Server] }
+
+// Mark tells a server's answers which of their lines are not new.
+func (f *FirstLines) Mark(s *Server) {
+	if first := f.first.Load(); first != nil && first.started.Equal(s.started) {
+		s.oldLines = first.oldLines
+		return
+	}
+	s.oldLines = map[string]bool{}
+	for _, l := range s.lines {
+		s.oldLines[l.content()] = true
+	}
+	if s.noLines == "" {
+		f.first.Store(&Server{started: s.started, oldLines: s.oldLines})
+	}
+}
+
+// content identifies a line, wherever it stands in its file.
+func (l line) content() string { return l.File + "\x00" + l.Name + "\x00" + l.Value }

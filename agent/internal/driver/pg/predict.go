@@ -20,6 +20,7 @@ type Prediction struct {
 	server  *Server
 	manager Manager
 	next    values          // the values after a restart; lacks those that are in doubt
+	byFiles values          // like next, without the values that other servers had
 	lines   map[string]line // the line that decides each setting
 	doubts  []string        // the parts of NotChecked
 }
@@ -76,7 +77,7 @@ func (s *Server) Predict(m Manager) *Prediction { return s.PredictAfter(m, nil) 
 // PredictAfter is Predict for a server that starts with the values that other servers had after their restarts. See driver.Restart.Seen.
 func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 	p := &Prediction{server: s, manager: m, next: values{}, lines: map[string]line{}}
-	p.Files = s.paths
+	p.Files, p.Details = s.paths, map[string]string{}
 	if s.failed {
 		p.Undecided = FileHarms()
 	}
@@ -93,7 +94,9 @@ func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 			p.next[name] = strconv.FormatInt(limit, 10)
 		}
 	}
+	p.Compared = s.noLines == ""
 	p.cover()
+	p.byFiles = maps.Clone(p.next)
 	p.applySeen(seen)
 	p.tune()
 	p.listChanges()

@@ -3,7 +3,6 @@ package pg
 import (
 	"encoding/binary"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strconv"
 
@@ -72,12 +71,17 @@ type slotFile struct {
 }
 
 func readSlots(postmaster int) (slots []slotFile) {
-	folder := fmt.Sprintf("/proc/%d/cwd/pg_replslot/", postmaster)
-	entries, _ := os.ReadDir(folder)
-	for _, entry := range entries {
-		state, _, _ := machine.ReadFile(folder + entry.Name() + "/state")
-		if slot, valid := parseSlot(state); valid && filepath.Ext(entry.Name()) == "" { // NAME.tmp is being created or dropped
-			slot.Name = entry.Name()
+	const maxSlots = 10_000
+	view, err := machine.ViewOf(postmaster)
+	if err != nil {
+		return nil
+	}
+	folder := machine.WorkingDirectory(postmaster) + "/pg_replslot/"
+	names, _ := view.Names(folder, maxSlots)
+	for _, name := range names {
+		state, _, _ := view.ReadFile(folder + name + "/state")
+		if slot, valid := parseSlot(state); valid && filepath.Ext(name) == "" { // NAME.tmp is being created or dropped
+			slot.Name = name
 			slots = append(slots, slot)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // other error unchanged. The line belongs at the top of the file, because the first matching rule decides.
 func (p *postgresql) adviseRule(ctx context.Context, address string, err error) error {
 	rejected := pg.WithCode(err, pg.NotAuthorized)
-	if rejected == nil {
+	if rejected == nil || p.config.Borrowed != nil { // a borrowed login is that of a superuser, whom no rule should admit from the network
 		return err
 	}
 	rule := ruleFor(p.config, address, rejected.Message)

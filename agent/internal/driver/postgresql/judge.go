@@ -172,6 +172,9 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	if len(chain) == 0 {
 		f.Degrade(wire.StatusUnhealthy, a.chainError())
+		if own.Receiver == nil && own.Waits != waitsForDelay && slices.ContainsFunc(a.ChainFault.Members, isMerelyNamed) && a.ChainFault.Key == record.ReasonPrimaryLost {
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from its primary"))
+		}
 		f.Mark(driver.Unsafe, a.chainError().Consequence("the primary cannot be queried, so this replica may have writes that no other server has"))
 		return
 	}
@@ -213,6 +216,9 @@ func judgeStandby(a *answers, f *driver.Facts) {
 		judgeSpare(a, f)
 	}
 }
+
+// isMerelyNamed reports whether a member may be sound, as if it only rejects the driver's login.
+func isMerelyNamed(m record.NamedMember) bool { return m.State == "" }
 
 // explainPause says how a paused replay can end. See pg.Pause.Explain.
 func explainPause(a *answers, f *driver.Facts) {

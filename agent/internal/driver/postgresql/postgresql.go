@@ -20,8 +20,9 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: "/var/run/postgresql/.s.PGSQL.PORT", Programs: []string{"postgres", "postmaster"},
-	Options: []string{"database", "peers", "shard"}, Rights: rights, Open: open,
+var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: pg.SocketName, AdmitsSystemUsers: true,
+	Programs: []string{"postgres", "postmaster"},
+	Options:  []string{"database", "peers", "shard"}, Rights: rights, Open: open,
 	Rewrites:   []string{"postgresql.auto.conf"},
 	Individual: []string{"replicas", "wal_bytes", "primary", "upstream", "port", "listen_addresses"}}
 
@@ -39,6 +40,7 @@ type postgresql struct {
 	config  driver.Config
 	peers   []string // the addresses in datastore.options.peers
 	servers driver.Pool[*pg.Client]
+	lines   pg.FirstLines
 
 	// Only Status uses the fields below.
 	lag        driver.LagTracker[int64]

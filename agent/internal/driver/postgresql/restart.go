@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -20,11 +21,17 @@ func (p *postgresql) Predict(ctx context.Context, restart driver.Restart) (drive
 	if err != nil {
 		return driver.Prediction{}, err
 	}
-	files, err := p.own().Inspect(ctx)
+	files, err := p.own().Inspect(ctx, restart.Facts.PID)
 	if err != nil {
 		return driver.Prediction{}, err
 	}
+	p.lines.Mark(files)
 	next := files.PredictAfter(pg.Manager{}, restart.Seen)
+	if process, err := p.config.Process(ctx, restart.Facts.PID); err == nil {
+		next.Needs = []needs.List{next.ListNeeds(process, own.Standby)}
+	} else {
+		next.AddNotChecked(err.Error())
+	}
 	slots, _ := next.Slots()
 	next.JudgeSlots(slots, next.SlotSettings())
 	if !restart.HandsOver {
@@ -120,7 +127,7 @@ func judgeSource(next *pg.Prediction, own *server, primary pg.Peer, s source) {
 func (p *postgresql) awaitLoweredLimits(ctx context.Context, own *server) error {
 	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if files, _ := p.own().Inspect(asking); files == nil || !files.Predict(pg.Manager{}).LowersLimit() {
+	if files, _ := p.own().Inspect(asking, 0); files == nil || !files.Predict(pg.Manager{}).LowersLimit() {
 		return nil
 	}
 	chain, _ := p.chainAbove(asking, own)

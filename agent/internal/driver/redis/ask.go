@@ -58,7 +58,11 @@ func (r *redis) readFiles(ctx context.Context, a *answers) *conf.Files {
 	ctx, cancel := briefContext(ctx)
 	defer cancel()
 	statistics, err := r.own().Info(ctx, "commandstats").Result()
-	files := conf.Read(conf.Start{Version: a.Own.version(), File: a.Own.Info.text("config_file")})
+	start := conf.Start{Version: a.Own.version()}
+	if known := r.process(a.Own); known.process.PID != 0 {
+		start.File, start.View = a.Own.Info.text("config_file"), known.view
+	}
+	files := conf.Read(start)
 	if err == nil {
 		own := &server{Info: parseFields(statistics, "\n", ":")}
 		maps.Copy(own.Info, a.Own.Info)

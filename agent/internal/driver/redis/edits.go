@@ -51,10 +51,17 @@ type savedFile struct {
 	Rewrites  int64
 	Digest    [sha256.Size]byte
 	Rewritten bool // true once the driver has saved the new role in the file
+
+	// Reader is the server's user, as whom the driver reads the file. It is root in the notes of an older agent.
+	Reader machine.User
+}
+
+func (f *savedFile) content() ([]byte, fs.FileInfo, error) {
+	return machine.View{}.Outside().As(f.Reader).ReadFile(f.Path)
 }
 
 func (f *savedFile) read() error {
-	text, info, err := machine.ReadFile(f.Path)
+	text, info, err := f.content()
 	if err != nil {
 		return err
 	}
@@ -66,7 +73,7 @@ func (f *savedFile) read() error {
 
 // note stores f in the notes, together with the current state of the server and the file.
 func (f *savedFile) note(notes driver.Notes, own *server) error {
-	text, _, _ := machine.ReadFile(f.Path) // putBack reports a file that cannot be read
+	text, _, _ := f.content() // putBack reports a file that cannot be read
 	f.RunID, f.Rewrites, f.Digest = own.Info.text("run_id"), own.calls("config|rewrite"), sha256.Sum256(text)
 	return noteJSON(notes, noteFile, f)
 }
@@ -115,7 +122,7 @@ func (s *server) countsRewrites() bool { return s.calls("config") == 0 }
 
 // putBack undoes the rewrites of the file in one step. It is safe to repeat, and never overwrites a later edit.
 func (f *savedFile) putBack(own *server) error {
-	current, _, err := machine.ReadFile(f.Path)
+	current, _, err := f.content()
 	restored := conf.Restore(f.Text, current, f.Logins)
 	switch {
 	case err != nil || bytes.Equal(current, f.Text) || bytes.Equal(current, restored):
@@ -192,8 +199,9 @@ func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 	}
 	delete(p.next, "replicaof")
 	f := savedFile{Path: p.own.Info.text("config_file"), Logins: p.files.UnsavedLogins(r.config.User, p.now["masteruser"].Text), Edited: changedNames(p.changes()),
-		Running: settingsDigest(p.own)}
-	if f.read() != nil {
+		Running: settingsDigest(p.own), Reader: p.launch.View.User}
+	// The driver writes that file as root, so it must be one that the server has taken settings from.
+	if f.read() != nil || !conf.HasSettings(p.own.version(), f.Text) {
 		return nil
 	}
 	return errors.Join(f.note(notes, p.own), r.warnOfReplicas(ctx, notes, p), p.warnOfRepeats(notes))
@@ -254,7 +262,7 @@ func (r *redis) rewriteFile(ctx context.Context, successor string, notes driver.
 		if err != nil {
 			return err
 		}
-		switch current, _, unread := machine.ReadFile(f.Path); {
+		switch current, _, unread := f.content(); {
 		case unread != nil || sha256.Sum256(current) != f.Digest && !f.changedSince(own, current):
 		case f.changedSince(own, current) && (f.rewrittenSince(own) || !own.countsRewrites()): // the saved text may have other edits
 			return errEditedSince

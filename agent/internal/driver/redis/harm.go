@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -246,7 +245,7 @@ func eviction(s driver.Settings, as role) string {
 // judgeIdentity checks that a member of a Redis Cluster would still know its cluster.
 func (p *prediction) judgeIdentity() {
 	for _, name := range []string{"cluster-enabled", "cluster-config-file", "dir"} {
-		if p.own.Info.is("cluster_enabled") && p.differs(name) && (name == "cluster-enabled" || conf.Missing(p.next.Path("cluster-config-file"))) {
+		if p.own.Info.is("cluster_enabled") && p.differs(name) && (name == "cluster-enabled" || p.launch.View.Missing(p.next.Path("cluster-config-file"))) {
 			p.harm(record.HarmCannotFollow, name, "It would start with another value of "+name+", and would no longer know its cluster.", p.keep(name))
 			return
 		}

@@ -140,6 +140,9 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	case a.Primary == nil:
 		why := a.PrimaryDetails.Reason(a.PrimaryError)
 		f.Degrade(wire.StatusUnhealthy, why)
+		if why.Value().Key == record.ReasonQueryFailed && !own.streams() { // the primary may be sound, so this is a fault of its own
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from its primary"))
+		}
 		f.Mark(driver.Unsafe, why.Consequence("its primary cannot be queried, so it may have writes that no other server has"))
 	case own.Info.is("master_sync_in_progress"):
 		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "this replica is doing a full sync from %s", reason.Named(own.upstream())))

@@ -3,6 +3,7 @@ package redis
 import (
 	"cmp"
 	"context"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,11 +11,13 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 )
 
 // launch says how the server will be started the next time.
 type launch struct {
 	conf.Start
+	process *needs.Process
 	// hidden says why the command line may have more options than Start lists. It is empty if the options are known.
 	hidden string
 	// inferred is true if only the size of the command line shows that it has no options.
@@ -30,27 +33,53 @@ func (s *server) pid() int { return int(s.Info.number("process_id")) }
 
 var errOtherFiles error = driver.UnableError("the agent does not see the server's process or files; the server may run in a container")
 
-// findLaunch takes the command line from the server's unit, or else from its process. It fails unless the server sees the same files
-// as the agent.
-func (r *redis) findLaunch(ctx context.Context, own *server) (launch, error) {
-	pid, program := own.pid(), filepath.Base(own.Info.text("executable"))
-	if name := machine.Name(pid); name == "" || !strings.HasPrefix(program, name) || machine.HasOtherRoot(pid) {
-		return launch{}, errOtherFiles
+// knownProcess is the process behind one run of a server.
+type knownProcess struct {
+	runID   string
+	process machine.Process
+	view    machine.View
+}
+
+// process returns the process that serves the server's address, or the zero value. It does not simply trust the PID in INFO, because
+// a process that only looks like a server could name one of root. That PID counts only behind a proxy of root or of the same user.
+func (r *redis) process(own *server) knownProcess {
+	if known := r.known.Load(); known != nil && known.runID == own.Info.text("run_id") && (known.process.PID == 0 || known.process.Runs()) {
+		return *known
 	}
-	if unit := cmp.Or(r.config.Unit, machine.Service(pid)); unit != "" && r.config.Systemd != nil {
-		command, err := r.config.Systemd.Command(ctx, unit)
-		if err == nil && command.PID == pid && len(command.Args) > 0 && filepath.Base(command.Args[0]) == program {
-			l := launchWith(own, command.Args[1:], command.Dir)
-			if command.Stale {
-				l.hidden = "the files of unit " + unit + " have changed; run systemctl daemon-reload"
-			}
-			if !strings.Contains(strings.Join(command.Args, " "), "$") {
-				return l, nil
-			}
+	pid, _ := machine.Listener(r.config.Address) // after an error the PID is 0
+	if name := machine.Name(own.pid()); pid != own.pid() && name != "" && strings.HasPrefix(filepath.Base(own.Info.text("executable")), name) {
+		holder, unseen := machine.UserOf(pid)
+		named, _ := machine.UserOf(own.pid())
+		if os.Geteuid() != 0 || unseen == nil && !machine.InContainer(pid) && (holder.UID == 0 || holder.UID == named.UID) {
+			pid = own.pid()
 		}
 	}
-	args, size := machine.CommandLine(pid)
-	return launchOfProcess(own, args, size), nil
+	known := knownProcess{runID: own.Info.text("run_id")}
+	if view, err := machine.ViewOf(pid); err == nil {
+		known.process, known.view = machine.Find(pid), view
+	}
+	r.known.Store(&known)
+	return known
+}
+
+// findLaunch takes the command line from the server's unit, or else from its process. It fails unless the server sees the same files
+// as the agent.
+func (r *redis) findLaunch(ctx context.Context, own *server) (l launch, err error) {
+	p, err := r.config.Process(ctx, r.process(own).process.PID)
+	if err != nil || p.PID != own.pid() || machine.HasOtherRoot(p.PID) {
+		return l, errOtherFiles
+	}
+	if p.FromUnit {
+		l = launchWith(own, p.Next.Args, p.Next.Dir)
+		if p.Unit.Stale {
+			l.hidden = "the files of unit " + p.Unit.Name + " have changed; run systemctl daemon-reload"
+		}
+	} else {
+		args, size := machine.CommandLine(p.PID)
+		l = launchOfProcess(own, args, size)
+	}
+	l.process, l.View = p, p.View
+	return l, nil
 }
 
 func launchWith(own *server, args []string, dir string) launch {

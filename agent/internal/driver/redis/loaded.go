@@ -2,9 +2,12 @@ package redis
 
 import (
 	"cmp"
+	"context"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // A server does not tell the driver its ACL rules, its renamed commands or the arguments of its modules. So the driver remembers which
@@ -70,5 +73,22 @@ func (p *prediction) reportOpaque(l loaded, started *time.Time) {
 		if l.lacks(part) {
 			p.addNotChecked("the %s in %s may have changed since the server started, and the agent cannot validate them", opaqueNames[part.Directive], cmp.Or(part.File, p.launch.File))
 		}
+	}
+}
+
+// reportUnsavedUsers reports the users that ACL SETUSER has made or changed only at run time.
+func (r *redis) reportUnsavedUsers(ctx context.Context, p *prediction) {
+	commands := p.own.successes("acl|setuser", "acl|deluser")
+	saved, complete := p.files.Users()
+	if !complete || commands == 0 && p.own.calls("acl") == 0 { // before Redis 7, all ACL commands have one counter
+		return
+	}
+	running, err := r.own().ACLUsers(ctx).Result() // the driver's usual rights lack this command
+	unsaved := slices.ContainsFunc(running, func(name string) bool { return saved[name] == nil && name != "default" })
+	switch written := p.own.successes("config|rewrite", "acl|save", "acl|load") > 0; {
+	case unsaved, err != nil && commands > 0 && len(saved) == 0 && !written:
+		p.report.Changes = append(p.report.Changes, record.SettingChange{Name: "ACL users", Hidden: true, AfterUnknown: true})
+	case commands > 0 && !written:
+		p.addNotChecked("whether the files have the rules that ACL SETUSER has set; run ACL SAVE or CONFIG REWRITE if they lack them")
 	}
 }

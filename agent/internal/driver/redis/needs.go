@@ -4,193 +4,181 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
+	"maps"
+	"os"
+	"path/filepath"
 	"strings"
-	"sync"
-	"time"
-
-	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/reason"
-	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/agent/internal/driver/redis/conf"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 )
 
-// This file checks that the servers have the version and the commands that a hand-over needs. No check changes a server.
-
-// need is a command that a hand-over sends.
-type requiredCommand struct {
-	command string
-	args    string // arguments with which ACL DRYRUN accepts the command
-	// invalid are arguments that the server rejects after it has checked the user's rights. If the command takes no arguments, the
-	// server rejects them before that check, and so only shows that it has the command.
-	invalid string
-	// bySentinel is true if Sentinel sends the command, so that the driver's rights do not matter.
-	bySentinel bool
-}
-
-var (
-	needInfo = requiredCommand{command: "INFO", invalid: "no-section"}
-
-	primaryNeeds = []requiredCommand{
-		{command: "CLIENT PAUSE", args: "1 WRITE", invalid: "no-timeout WRITE"},
-		{command: "CLIENT UNPAUSE", invalid: "no-argument"},
-		{command: "REPLICAOF", args: "localhost 1", invalid: "localhost no-port"},
-		{command: "CONFIG REWRITE", invalid: "no-argument"},
+// listNeeds returns what the next starts of the server and of its Sentinel need.
+func (r *redis) listNeeds(ctx context.Context, p *prediction, as role) []needs.List {
+	next := conf.Values{}
+	maps.Copy(next, p.agreed)
+	maps.Copy(next, p.next)
+	l := commonNeeds(p.launch.process, p.files, next)
+	if _, at := p.files.Last("dir"); at.File != "" && p.own.persistence() != "none" && l.Now.Dir == p.files.Dir && l.View.Missing(p.files.Dir) {
+		l.Data = append(l.Data, needs.Data{Place: placeOf("dir", at), Dir: p.files.Dir}) // next has no values then
+	} else if dir, known := next["dir"]; known {
+		p.addDataNeeds(&l, next, as)
+		if other := r.sharesDump(ctx, p, next); other != 0 {
+			l.Faults = append(l.Faults, needs.Fault{Place: placeOf("dbfilename", next["dbfilename"].Place), Proven: true,
+				Cause:  "another server on its machine writes the same dump file, so after a crash it may load the keys of that server",
+				Advice: "give each server its own dir or dbfilename",
+				Detail: fmt.Sprintf("The file is %s, and the other server is process %d.", filepath.Join(dir.Text, next["dbfilename"].Text), other)})
+		}
 	}
-	// Sentinel promotes a replica in a transaction, which fails as a whole if one command is unknown.
-	successorNeeds = []requiredCommand{
-		needInfo,
-		{command: "SLAVEOF", args: "localhost 1", bySentinel: true},
-		{command: "CONFIG REWRITE", invalid: "no-argument", bySentinel: true},
-		{command: "CLIENT KILL", args: "TYPE normal", bySentinel: true},
+	if sentinel := r.sentinelNeeds(ctx, p.own.version()); sentinel != nil {
+		return []needs.List{l, *sentinel}
 	}
-	clusterSuccessorNeeds = []requiredCommand{needInfo, {command: "CLUSTER FAILOVER", invalid: "no-option"}}
-	sentinelNeeds         = []requiredCommand{
-		{command: "SENTINEL FAILOVER", args: "name", invalid: noSuchName},
-		{command: "SENTINEL GET-MASTER-ADDR-BY-NAME", args: "name", invalid: noSuchName},
+	return []needs.List{l}
+}
+
+func placeOf(setting string, at conf.Place) needs.Place {
+	return needs.Place{Setting: setting, File: at.File, Line: at.Line}
+}
+
+// commonNeeds returns what a server and a Sentinel both need.
+func commonNeeds(process *needs.Process, files *conf.Files, next conf.Values) needs.List {
+	const reservedFiles = 32
+	l := needs.List{Process: process, Files: files.Sought(), OpenFiles: reservedFiles + 1}
+	at := func(name string) needs.Place { return placeOf(name, next[name].Place) }
+	l.Need(at("logfile"), next.Path("logfile"), needs.Write)
+	l.Need(at("unixsocket"), next.Path("unixsocket"), needs.Create)
+	l.Need(at("aclfile"), next.Path("aclfile"), needs.Read)
+	files.Each("loadmodule", func(args []string, place conf.Place) {
+		if filepath.IsAbs(args[0]) {
+			l.Need(placeOf("loadmodule", place), args[0], needs.Read)
+		}
+	})
+	if next.UsesTLS() {
+		for _, name := range conf.TLSFiles {
+			l.Need(at(name), next.Path(name), needs.Read)
+		}
+		l.Keys = append(l.Keys, needs.KeyPair{Place: at("tls-key-file"), Key: next.Path("tls-key-file"), Certificate: next.Path("tls-cert-file"), Fatal: true})
 	}
-)
-
-const noSuchName = "replicante-only-checks-its-rights"
-
-// judge returns why the server would refuse the command, or nil. The answer is from ACL DRYRUN, or from the command itself.
-func (n requiredCommand) judge(answer string) error {
-	switch name, _, _ := strings.Cut(n.command, " "); {
-	case strings.HasPrefix(answer, "ERR unknown command"), strings.HasPrefix(answer, "ERR Command '"):
-		return reason.New(record.ReasonUnsupported, "has no command %s, which a hand-over needs", name).On(name).
-			Advise("write its new name into datastore.renamed_commands, or enable the command")
-	case strings.Contains(answer, "no permissions") && !n.bySentinel:
-		return reason.New(record.ReasonMissingRight, "refuses %s (NOPERM), which a hand-over needs", n.command).On(n.command).
-			Advise("give the driver's user the right +%s", strings.ToLower(strings.ReplaceAll(n.command, " ", "|")))
-	}
-	return nil
-}
-
-// requirement lists the commands that a hand-over needs from one process.
-type requirement struct {
-	who    *reason.Reason
-	client *goredis.Client
-	names  renames
-	needs  []requiredCommand
-}
-
-// id tells the requirements apart, even those of one process in two roles.
-func (d requirement) id() string { return fmt.Sprint(d.client.Options().Addr, d.needs) }
-
-func (r *redis) ofReplica(address string, needs []requiredCommand) requirement {
-	return requirement{reason.Errorf("replica %s", reason.Named(address)), r.servers.Get(address), r.names, needs}
-}
-
-// finding is the result of checking a requirement.
-type finding struct {
-	unmet error // nil if nothing is known to be missing
-	until time.Time
-}
-
-// check prefers ACL DRYRUN. Without the right to that command, it sends invalid commands, which the server counts as errors.
-func (d requirement) check(ctx context.Context) finding {
-	const whileLacking, usually, withoutDryRun = 2 * time.Second, 10 * time.Second, time.Minute
-	validFor := usually
-	for _, n := range d.needs {
-		var answer string
-		var err error
-		if validFor == usually {
-			command := arguments(n.command + " " + n.args)
-			command[0] = d.names.name(command[0].(string))
-			answer, err = d.client.Do(ctx, append([]any{"ACL", "DRYRUN", cmp.Or(d.client.Options().Username, "default")}, command...)...).Text()
-			if isRefusal(err) && !goredis.HasErrorPrefix(err, "Command '") {
-				validFor = withoutDryRun
+	for _, name := range []string{"port", "tls-port"} {
+		port := int(number(next[name].Text))
+		for host := range strings.FieldsSeq(next["bind"].Text) {
+			host, optional := strings.CutPrefix(host, "-")
+			if host = cmp.Or(map[string]string{"*": "0.0.0.0", "::*": "::"}[host], host); port != 0 {
+				l.Addresses = append(l.Addresses, needs.Address{Place: at("bind"), PortPlace: at(name), Host: host, Port: port, Fatal: true, Optional: optional})
 			}
 		}
-		if validFor == withoutDryRun {
-			err = d.client.Do(ctx, arguments(n.command+" "+n.invalid)...).Err()
+	}
+	return l
+}
+
+// addDataNeeds adds the files that the server keeps in dir. judgeData judges a change of their place, so only a loss counts here.
+func (p *prediction) addDataNeeds(l *needs.List, next conf.Values, as role) {
+	dir, at, d := next["dir"].Text, placeOf("dir", next["dir"].Place), dataOf(p.own)
+	appends, clustered := next["appendonly"].Text == "yes", next["cluster-enabled"].Text == "yes"
+	if !appends && !clustered && next["save"].Text == "" {
+		l.Need(at, dir, needs.Read)
+		return
+	}
+	data := needs.Data{Place: at, Dir: dir, CopiesBack: as != asPrimary && !clustered}
+	journal := next.Path("appendfilename")
+	if name := next["appenddirname"].Text; name != "" {
+		journal = filepath.Join(dir, name, next["appendfilename"].Text+".manifest")
+	}
+	stays := d.AOF && appends && !p.differs("dir") && !p.differs("appenddirname") && !p.differs("appendfilename") && p.own.refusesToExit() == nil
+	if stays && as == asPrimary {
+		data.Marker, _ = filepath.Rel(dir, journal)
+	}
+	l.Data, l.Memory = append(l.Data, data), needs.Memory{Place: needs.Place{Setting: "its data"}, Bytes: d.Bytes}
+	l.Paths = append(l.Paths, needs.Path{Place: at, Path: dir, Access: needs.Directory})
+	if stays && !l.View.Missing(journal) {
+		l.Paths = append(l.Paths, needs.Path{Place: at, Path: journal, Access: needs.Read, Fatal: true, What: "its append-only file"})
+	} else if dump := next.Path("dbfilename"); !appends && !l.View.Missing(dump) && dump != "" {
+		l.Paths = append(l.Paths, needs.Path{Place: at, Path: dump, Access: needs.Read, Fatal: !d.SavesAtStop, What: "its dump file"}) // a save replaces the file
+	}
+	if clustered {
+		l.Need(placeOf("cluster-config-file", next["cluster-config-file"].Place), next.Path("cluster-config-file"), needs.Write)
+	}
+}
+
+// sharesDump returns another server's process that saves to the file from which this server would load its data, or 0.
+func (r *redis) sharesDump(ctx context.Context, p *prediction, next conf.Values) int {
+	own, err := p.launch.View.Stat(next["dir"].Text)
+	if err != nil || next["appendonly"].Text != "no" {
+		return 0
+	}
+	for _, pid := range machine.Instances(p.launch.process.PID) {
+		if machine.WorkingDirectory(pid) != next["dir"].Text {
+			continue
 		}
-		if isRefusal(err) {
-			answer = err.Error()
-		} else if err != nil {
-			break
+		other, err := needs.Find(ctx, r.config.Systemd, "", pid)
+		if err != nil {
+			continue
 		}
-		if unmet := n.judge(answer); unmet != nil {
-			return finding{reason.Errorf("%s %w", d.who, unmet), time.Now().Add(whileLacking)}
-		}
-	}
-	return finding{until: time.Now().Add(validFor)}
-}
-
-func arguments(command string) (args []any) {
-	for word := range strings.FieldsSeq(command) {
-		args = append(args, word)
-	}
-	return args
-}
-
-// findings caches the latest finding about each process.
-type findings struct {
-	mu     sync.Mutex         // no other lock is taken while mu is held
-	latest map[string]finding // by requirement.id
-}
-
-// unmet returns the first unmet requirement, or nil.
-func (f *findings) unmet(ctx context.Context, requirements []requirement) error {
-	f.mu.Lock()
-	cached := f.latest
-	f.mu.Unlock()
-	latest, unmet := map[string]finding{}, error(nil)
-	for i, found := range driver.Each(requirements, func(d requirement) finding {
-		if known := cached[d.id()]; time.Now().Before(known.until) {
-			return known
-		}
-		return d.check(ctx)
-	}) {
-		latest[requirements[i].id()], unmet = found, cmp.Or(unmet, found.unmet)
-	}
-	f.replace(latest)
-	return unmet
-}
-
-func (f *findings) replace(latest map[string]finding) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.latest = latest
-}
-
-// unmetUnderSentinel returns what this primary, its Sentinel or a possible successor lacks for a hand-over, or nil.
-func (r *redis) unmetUnderSentinel(ctx context.Context, own *server, g *group) error {
-	if v := own.version(); v.Major > 0 && v.Major < 7 {
-		return reason.New(record.ReasonUnsupported, "a hand-over under Sentinel needs Redis 7.0 or newer, and this server has %d.%d", v.Major, v.Minor).
-			On("version").Advise("name an action in replace.hand_over")
-	}
-	requirements := []requirement{
-		{reason.Text("this server"), r.own(), r.names, primaryNeeds},
-		{reason.Errorf("the Sentinel at %s", r.sentinel.address), r.sentinel.client, nil, sentinelNeeds},
-	}
-	for _, replica := range slices.DeleteFunc(g.promotable(), isDown) {
-		requirements = append(requirements, r.ofReplica(replica.address(), successorNeeds))
-	}
-	return r.findings.unmet(ctx, requirements)
-}
-
-// unmetInCluster returns what a possible successor of this primary lacks for a hand-over, or nil.
-func (r *redis) unmetInCluster(ctx context.Context, c *cluster) error {
-	var requirements []requirement
-	for _, m := range c.promotable() {
-		if !m.down() && c.Priorities[m.address] != "0" {
-			requirements = append(requirements, r.ofReplica(m.address, clusterSuccessorNeeds))
+		if theirs, err := other.View.Stat(next["dir"].Text); err == nil && os.SameFile(own, theirs) {
+			if settings := r.settingsOfNeighbour(ctx, other); settings["save"] != "" && settings["dbfilename"] == next["dbfilename"].Text {
+				return pid
+			}
 		}
 	}
-	return r.findings.unmet(ctx, requirements)
+	return 0
 }
 
-// unmet returns what is missing for the hand-over of the primary that gave these answers, or nil.
-func (r *redis) unmet(ctx context.Context, a *answers) error {
+// settingsOfNeighbour asks another server on this machine without a password, or else reads its files. The result is empty for a Sentinel.
+func (r *redis) settingsOfNeighbour(ctx context.Context, other *needs.Process) map[string]string {
+	if runsSentinel(other.PID) {
+		return nil
+	}
 	ctx, cancel := briefContext(ctx)
 	defer cancel()
-	switch {
-	case a.Cluster != nil:
-		return r.unmetInCluster(ctx, a.Cluster)
-	case a.Sentinel != nil && a.Sentinel.Group != nil:
-		return r.unmetUnderSentinel(ctx, a.Own, a.Sentinel.Group)
+	if address := machine.NearestAddress(other.PID); address.IsValid() {
+		client := newClient(driver.Config{}, driver.Login{Address: address.String()}, nil)
+		defer client.Close()
+		if settings, err := client.ConfigGet(ctx, "*").Result(); err == nil {
+			return settings
+		}
 	}
-	return nil
+	values := findFiles(other).Settings()
+	return map[string]string{"save": values["save"].Text, "dbfilename": values["dbfilename"].Text}
+}
+
+// sentinelNeeds returns nil unless the node's Sentinel runs on this machine.
+func (r *redis) sentinelNeeds(ctx context.Context, version conf.Version) *needs.List {
+	if r.sentinel == nil {
+		return nil
+	}
+	pid, _ := machine.Listener(r.sentinel.address) // after an error the PID is 0, which is no process
+	process, err := needs.Find(ctx, r.config.Systemd, "", pid)
+	if err != nil || !runsSentinel(pid) {
+		return nil
+	}
+	ctx, cancel := briefContext(ctx)
+	defer cancel()
+	start := conf.Start{Version: version, View: process.View, Dir: process.Next.Dir}
+	if process.FromUnit && len(process.Next.Args) > 0 && !strings.HasPrefix(process.Next.Args[0], "-") {
+		start.File = process.Next.Path(process.Next.Args[0])
+	} else if info, err := r.sentinel.client.Info(ctx, "server").Result(); err == nil {
+		start.File = parseFields(info, "\n", ":").text("config_file")
+	}
+	files := conf.Read(start)
+	next := files.Settings()
+	if port, known := next["port"]; known && !port.Set {
+		next["port"] = conf.Value{Text: "26379"}
+	}
+	l := commonNeeds(process, files, next)
+	l.Companion = "its Sentinel"
+	l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "sentinel"}, Path: start.File, Access: needs.Update, What: "the configuration file"})
+	if dir, at := files.Last("dir"); dir != "" {
+		l.Need(placeOf("dir", at), files.Dir, needs.Read)
+	}
+	if problem := files.SentinelProblem(); problem != nil {
+		l.Faults = append(l.Faults, needs.Fault{Place: placeOf("sentinel", problem.Place), Cause: problem.Place.String() + " " + problem.What, Advice: "correct that line"})
+	}
+	return &l
+}
+
+func runsSentinel(pid int) bool {
+	args, _ := machine.CommandLine(pid)
+	return isSentinel(machine.Name(pid), strings.Join(args, " "))
 }

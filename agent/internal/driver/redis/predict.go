@@ -31,7 +31,9 @@ type prediction struct {
 	exact  bool // true if the agent knows the settings of this very release
 	report record.StartReport
 
-	undecided []record.HarmKind // see driver.Prediction
+	// See driver.Prediction.
+	undecided []record.HarmKind
+	details   map[string]string
 }
 
 func (p *prediction) addNotChecked(format string, args ...any) {
@@ -64,10 +66,11 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	if restart.HandsOver && r.sentinel != nil {
 		p.expectRewrite()
 	}
-	covered := p.covered()
+	inPlace := p.own.isPrimary() && !restart.HandsOver
+	covered, lists := p.covered(), r.listNeeds(ctx, p, r.returningRole(p.own, inPlace)) // before the values from the control plane
 	p.applySeen(restart.Seen)
 	p.report.Changes = p.changes()
-	inPlace := p.own.isPrimary() && !restart.HandsOver
+	r.reportUnsavedUsers(ctx, p)
 	p.judgeData(dataOf(p.own), r.returningRole(p.own, inPlace))
 	p.judgeIdentity()
 	p.judgeOwnPassword(r.returningRole(p.own, inPlace))
@@ -82,7 +85,8 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	} else if p.differs("replicaof") {
 		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
 	}
-	return driver.Prediction{StartReport: p.report, Covered: covered, Files: p.files.Inputs(), Undecided: p.undecided, ReplicationLoginSentTo: sentTo}, nil
+	return driver.Prediction{StartReport: p.report, Compared: len(p.next) > 0, Covered: covered, Files: p.files.Sought(), Needs: lists, Details: p.details,
+		Undecided: p.undecided, ReplicationLoginSentTo: sentTo}, nil
 }
 
 // revision returns driver.Facts.Revision. It covers only the inputs of a prediction that a status check reads anyway.
@@ -120,11 +124,6 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 	}
 	outcome := p.files.Evaluate(conf.Server{Settings: known, Modules: own.modules,
 		Lenient: replaced || unedited && len(p.launch.Options) == 0 && p.launch.File == own.Info.text("config_file")})
-	for _, path := range p.files.Paths {
-		if machine.CannotRead(own.pid(), path) {
-			outcome.Problems = append(outcome.Problems, conf.Problem{Place: conf.Place{File: path}, What: "is not readable for the server's user", Fatal: true})
-		}
-	}
 	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(own.pid()))
 	p.reportOpaque(recall(r.config).Loaded, machine.StartedExactly(own.pid()))
 	if r.sentinel != nil {
@@ -212,6 +211,9 @@ func (p *prediction) addProblems(problems []conf.Problem) {
 			advice = "Add a line end to " + first.File + "."
 		}
 		p.harm(record.HarmFileError, first.Setting, fmt.Sprintf("The start would fail, because %s %s.", first.Place, first.What), advice)
+		if first.Word != "" {
+			p.details = map[string]string{p.report.Harms[len(p.report.Harms)-1].CauseID(): fmt.Sprintf("The directive is %.80q.", first.Word)}
+		}
 	}
 	if at := slices.IndexFunc(problems, func(problem conf.Problem) bool { return !problem.Fatal }); at >= 0 {
 		p.addNotChecked("%s %s", problems[at].Place, problems[at].What)

@@ -10,6 +10,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -26,7 +27,7 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms,
+var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms, Socket: regexp.MustCompile(``), OwnLogin: ownLogin,
 	IsCompanion: isSentinel, Options: []string{"shard"}, Section: "sentinel", Rights: rights, Open: open,
 	Rewrites: []string{"nodes*.conf", "sentinel.conf"},
 	Individual: []string{"primary", "replicaof", "bind", "bind-source-addr", "port", "tls-port", "cluster-port", "cluster-announce-ip", "cluster-announce-port",
@@ -66,6 +67,7 @@ type redis struct {
 	rivalSince time.Time             // only Status uses it; see detectStray
 	promoted   map[string]time.Time  // when a former replica last answered as a primary; only Finish uses it
 	stall      atomic.Pointer[stall] // the latest reason to keep writes paused
+	known      atomic.Pointer[knownProcess]
 
 	// The remaining fields are used only under Sentinel.
 	otherSentinels driver.Pool[*goredis.Client]
@@ -83,13 +85,20 @@ func open(c driver.Config) (driver.Driver, error) {
 	logging.Disable() // go-redis would log each refused connection
 	r := &redis{config: c, names: renamesOf(c), rivalSince: recall(c).RivalSince, promoted: map[string]time.Time{}}
 	r.servers.Open = func(address string) *goredis.Client {
+		if c.Borrowed != nil && address != c.Address { // the new names of commands are secrets too
+			return newClient(c, driver.Login{Address: address}, nil)
+		}
 		return newClient(c, driver.Login{Address: address, User: c.User, Password: c.Password}, r.names)
 	}
 	r.servers.Close = func(client *goredis.Client) { _ = client.Close() }
 	if login := sentinelLogin(c); login.Address != "" {
 		r.sentinel = &sentinel{client: newClient(c, login, nil), address: login.Address, name: c.Keys["sentinel.name"]}
 		r.otherSentinels.Open = func(address string) *goredis.Client {
-			return newClient(c, driver.Login{Address: address, User: login.User, Password: login.Password}, nil)
+			other := driver.Login{Address: address, User: login.User, Password: login.Password}
+			if c.Borrowed != nil {
+				other.Password = ""
+			}
+			return newClient(c, other, nil)
 		}
 		r.otherSentinels.Close = r.servers.Close
 	}

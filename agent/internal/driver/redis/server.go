@@ -145,12 +145,17 @@ func (s *server) refusesToExit() error {
 	return nil
 }
 
+var errNoPersistence = reason.New(record.ReasonLosesData, "it is a primary without persistence, and would come back empty or with old data").On("persistence").
+	Advise("turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them")
+
+// NoPersistence is the CauseID of a primary that keeps its data only in memory.
+var NoPersistence = errNoPersistence.Value().CauseID()
+
 // loss returns why a primary would lose data in a restart, or nil. The argument holds the settings from the server's redis.conf.
 func (s *server) loss(stored fields) error {
 	switch kept := s.persistence(); {
 	case kept == "none":
-		return reason.New(record.ReasonLosesData, "it is a primary without persistence, and would come back empty or with old data").On("persistence").
-			Advise("turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them")
+		return errNoPersistence
 	case kept == "unknown":
 		return reason.New(record.ReasonMissingRight, "the agent cannot tell whether this primary has persistence").On("CONFIG GET").
 			Advise("allow CONFIG GET for the driver")

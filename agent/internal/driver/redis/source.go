@@ -101,6 +101,10 @@ func (r *redis) predictLogin(ctx context.Context, p *prediction) (sentTo []strin
 	if p.own.isPrimary() {
 		sources = p.own.replicaAddresses()
 	}
+	if p.next["masterauth"].Text != "" && r.config.Borrowed != nil {
+		p.addNotChecked("whether its primary accepts its masterauth; to try that, give the command a login")
+		return nil
+	}
 	if p.next["masterauth"].Text != "" {
 		sentTo = sources
 	}
@@ -139,6 +143,9 @@ func (r *redis) tryLogin(ctx context.Context, address string, settings conf.Valu
 
 // currentLogin tries the login that a running replica uses at its primary.
 func (r *redis) currentLogin(ctx context.Context, own *server) login {
+	if r.config.Borrowed != nil {
+		return loginUnknown
+	}
 	settings := conf.Values{}
 	for _, name := range []string{"masterauth", "masteruser", "tls-auth-clients-user"} {
 		found, err := r.own().ConfigGet(ctx, name).Result()

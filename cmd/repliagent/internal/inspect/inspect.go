@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/user"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -46,13 +44,22 @@ func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, 
 	if err := dialog.TakeFlags(flags); err != nil {
 		return nil, err
 	}
-	socket, err := dialog.FindServer(func(found []datastore.Found) (int, error) {
+	server, err := dialog.FindServer(func(found []datastore.Found) (int, error) {
+		for i, f := range found {
+			if f.Socket != "" && f.SocketPID == f.PID { // the socket may be the only way in
+				found[i].Address = f.Socket
+			}
+		}
 		return 0, fmt.Errorf("this machine has %d datastores:%s\nChoose a server by adding its flags to the command", len(found), login.List(found))
 	})
 	if err != nil {
 		return nil, err
 	}
-	trial, admitted := trySocket(ctx, dialog, socket)
+	var trial datastore.Trial
+	admitted := false
+	if server != nil && server.IsAt(block.Address) && block.User == "" && block.Password == nil {
+		trial, admitted = dialog.Borrow(ctx, *server)
+	}
 	if !admitted {
 		if block.Password != nil {
 			announce()
@@ -69,30 +76,5 @@ func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, 
 	if err != nil {
 		return nil, err
 	}
-	return login.Open(complete, passwords.Secret)
-}
-
-// trySocket logs in at the server's Unix socket as the current system user, unless a flag gives a login. It changes the block only if
-// that login is enough, which it is not if other members need a password. If --address names a socket, it only sets the user.
-func trySocket(ctx context.Context, dialog *login.Dialog, socket string) (datastore.Trial, bool) {
-	store := dialog.Block
-	current, err := user.Current()
-	named := filepath.IsAbs(store.Address)
-	if err != nil || socket == "" && !named || store.User != "" || store.Password != nil || store.TLS != nil {
-		return datastore.Trial{}, false
-	}
-	if named {
-		if datastore.AdmitsSystemUsers(store.Driver) {
-			store.User = current.Username
-		}
-		return datastore.Trial{}, false
-	}
-	before := *store
-	store.Address, store.User = socket, current.Username
-	trial, _, err := dialog.Try(ctx)
-	if err != nil || trial.MissesMembers {
-		*store = before
-		return datastore.Trial{}, false
-	}
-	return trial, true
+	return login.Open(complete, passwords.Secret, dialog.Borrowed)
 }

@@ -2,8 +2,10 @@ package inspect
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -41,10 +43,13 @@ type Report struct {
 	Findings    []Finding              `json:"findings"`
 	Changes     []record.SettingChange `json:"changes,omitempty"` // of a restart in place
 	MoreChanges int                    `json:"more_changes,omitempty"`
-	// NotChecked lists the gaps of this inspection. NeedsAgent lists what no inspection can know.
-	NotChecked  []string `json:"not_checked,omitempty"`
-	NeedsAgent  []string `json:"needs_agent,omitempty"`
-	LoginSentTo []string `json:"login_sent_to,omitempty"`
+	// Checked names the checks that have run, and NotChecked the gaps of this inspection. NeverChecked names what nothing but a real
+	// restart would show, and NeedsAgent what only an agent can know.
+	Checked      []string `json:"checked,omitempty"`
+	NeverChecked []string `json:"never_checked,omitempty"`
+	NotChecked   []string `json:"not_checked,omitempty"`
+	NeedsAgent   []string `json:"needs_agent,omitempty"`
+	LoginSentTo  []string `json:"login_sent_to,omitempty"`
 	// ReplicationLoginSentTo lists the members that got the password in the server's own files.
 	ReplicationLoginSentTo []string `json:"replication_login_sent_to,omitempty"`
 }
@@ -71,22 +76,27 @@ type Finding struct {
 	Data record.Document `json:"data,omitempty"`
 }
 
-var needsAgent = []string{
-	"whether the cluster can spare this server, or has a second primary",
-	"whether writes stall, or a replication slot is stuck",
-	"which certificates and other files have changed since the server started",
+var neverChecked = []string{"damage inside data files", "what a script or a plugin does at the start", "other machines and the network"}
+
+func needsAgent(driver string) []string {
+	stalls := "whether writes stall"
+	if driver == "postgresql" || driver == "patroni" {
+		stalls += ", or a replication slot is stuck"
+	}
+	return []string{"whether the cluster can spare this server, or has a second primary", stalls}
 }
 
 // failed returns the report of an inspection that has no result.
 func failed(err error) *Report {
-	summary, details, _ := strings.Cut(login.WithFlags(err).Error(), "\n")
+	summary, details, _ := strings.Cut(withoutKeys(err.Error()), "\n")
 	return &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}}
 }
 
 // judge makes the report of an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
 func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	n := found.Node
-	r := &Report{State: OK, Summary: "no problem found", Findings: []Finding{}, NeedsAgent: needsAgent, ReplicationLoginSentTo: found.ReplicationLoginSentTo,
+	r := &Report{State: OK, Summary: "no problem found", Findings: []Finding{}, NeedsAgent: needsAgent(n.Upkeep.Driver),
+		Checked: found.Checked, NeverChecked: neverChecked, ReplicationLoginSentTo: found.ReplicationLoginSentTo,
 		Server: Server{Driver: n.Upkeep.Driver, Address: n.NodeID, Product: n.Upkeep.Product, Version: n.StoreVersion, Status: n.Status,
 			Role: n.Role, NeedsRestart: n.Upkeep.NeedsRestart}}
 	for _, work := range n.Upkeep.OtherWork {
@@ -100,7 +110,7 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	} else {
 		r.Changes, r.MoreChanges = restart.Changes, restart.MoreChanges
 		if restart.NotChecked != "" {
-			r.NotChecked = []string{restart.NotChecked}
+			r.NotChecked = []string{withoutKeys(restart.NotChecked)}
 		}
 	}
 	codes := map[string]record.FindingCode{}
@@ -110,7 +120,7 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 		if f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy {
 			state = Critical
 		}
-		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], text.ServerFinding(&f, now), f.Data})
+		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], explain(&f, found.Details, now), f.Data})
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return b.State.ExitCode() - a.State.ExitCode() })
 	switch {
@@ -121,7 +131,43 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	case len(r.NotChecked) > 0:
 		r.Summary += ", but a restart was not fully checked"
 	}
+	for _, gap := range found.NotChecked {
+		r.NotChecked = append(r.NotChecked, withoutKeys(gap))
+	}
 	return r
+}
+
+// explain adds the details that only the node may show.
+func explain(f *record.ClusterFinding, details map[string]string, now time.Time) record.Explanation {
+	for _, key := range []string{"cause", "advice"} {
+		if sentences, given := f.Data[key].(string); given {
+			f.Data[key] = withoutKeys(sentences)
+		}
+	}
+	e := text.ServerFinding(f, now)
+	if id, _ := f.Data["cause_id"].(string); details[id] != "" {
+		e.Cause = append(e.Cause, details[id])
+	}
+	return e
+}
+
+var (
+	// agentKey matches a key of an agent's file, or a flag for such a key that only repliagent join has.
+	agentKey = regexp.MustCompile(`\b(datastore|replace)\.[a-z_]+|primary: in_place|--(unit|packages|allow|primary|restart-command)\b|repliagent check`)
+	clause   = regexp.MustCompile(`.*?(; |\. |\n|$)`)
+	aside    = regexp.MustCompile(` \([^()]*\)`)
+)
+
+// withoutKeys names flags in place of the keys of an agent's file. It drops the clauses that advise a key for which there is no flag.
+func withoutKeys(message string) string {
+	message = login.WithFlags(errors.New(strings.ReplaceAll(message, "datastore.options.peers", "--option peers=ADDRESS,…"))).Error()
+	drop := func(part string) string {
+		if agentKey.MatchString(part) {
+			return ""
+		}
+		return part
+	}
+	return strings.TrimRight(clause.ReplaceAllStringFunc(aside.ReplaceAllStringFunc(message, drop), drop), "; ")
 }
 
 // Print writes the report for people. Its first line is that of a monitoring plugin.
@@ -161,7 +207,9 @@ func (r *Report) Print(out io.Writer) error {
 	rows("Needs restart:", s.NeedsRestart)
 	rows("Other work:", s.OtherWork...)
 	rows("Login sent to:", r.logins()...)
+	rows("Checked:", strings.Join(r.Checked, ", "))
 	rows("Not checked:", r.NotChecked...)
+	rows("Never checked:", strings.Join(r.NeverChecked, ", "))
 	rows("Needs an agent:", r.NeedsAgent...)
 	return w.Flush()
 }

@@ -18,29 +18,29 @@ import (
 var ErrNoServer = errors.New("found no")
 
 // FindServer fills in a missing driver or address by detecting the servers that run on this machine. If several servers match, it
-// calls choose, which returns the index of one. The result is the server's Unix socket, or ""; see datastore.Found.
-func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (socket string, err error) {
+// calls choose, which returns the index of one. The result is nil if the flags name a server whose process was not found.
+func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (*datastore.Found, error) {
 	found, sentinels, err := datastore.Find()
 	store := d.Block
 	d.sentinels = sentinels
 	if store.Driver == "service" || store.Driver != "" && store.Address != "" {
-		if at := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Driver == store.Driver && f.Address == store.Address }); at >= 0 {
-			socket = found[at].Socket
+		if at := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Driver == store.Driver && f.IsAt(store.Address) }); at >= 0 {
+			return &found[at], nil
 		}
-		return socket, nil
+		return nil, nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w; give --driver and --address", err)
+		return nil, fmt.Errorf("%w; give --driver and --address", err)
 	}
 	if filepath.IsAbs(store.Address) {
-		return "", errors.New("give --driver too, because --address names a socket")
+		return nil, errors.New("give --driver too, because --address names a socket")
 	}
 	if err := datastore.CheckDriver(store.Driver); store.Driver != "" && err != nil {
-		return "", err
+		return nil, err
 	}
 	_, port, err := net.SplitHostPort(store.Address)
 	if store.Address != "" && err != nil {
-		return "", errors.New("--address must be HOST:PORT, such as 127.0.0.1:6379, or the path of a socket")
+		return nil, errors.New("--address must be HOST:PORT, such as 127.0.0.1:6379, or the path of a socket")
 	}
 	number, _ := strconv.ParseUint(port, 10, 16)
 	found = slices.DeleteFunc(found, func(f datastore.Found) bool {
@@ -52,14 +52,14 @@ func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (socket
 	chosen := 0
 	switch {
 	case len(found) == 0:
-		return "", noServer(store)
+		return nil, noServer(store)
 	case len(found) > 1:
 		if chosen, err = choose(found); err != nil {
-			return "", err
+			return nil, err
 		}
 	}
 	store.Driver, store.Address = found[chosen].Driver, cmp.Or(store.Address, found[chosen].Address)
-	return found[chosen].Socket, nil
+	return &found[chosen], nil
 }
 
 func noServer(wanted *config.Datastore) error {

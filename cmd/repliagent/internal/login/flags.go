@@ -17,6 +17,7 @@ type Flags struct {
 	UseTLS               bool
 	TLS                  config.DatastoreTLS
 	DriverOptions        []string
+	Accept               []string
 	Sentinel             config.Sentinel
 	SentinelPasswordFile string
 }
@@ -24,7 +25,7 @@ type Flags struct {
 // TakeFlags starts the block from the flags, and reads their password files.
 func (d *Dialog) TakeFlags(f Flags) (err error) {
 	store := d.Block
-	*store = config.Datastore{Driver: f.Driver, Address: f.Address, User: f.User, Options: map[string]string{}}
+	*store = config.Datastore{Driver: f.Driver, Address: f.Address, User: f.User, Accept: f.Accept, Options: map[string]string{}}
 	if store.Password, err = d.copyPassword(passwordFile, f.PasswordFile); err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func absolute(path string) string {
 var asFlags = strings.NewReplacer("datastore.sentinel.password", "--sentinel-password-file", "datastore.sentinel.name", "--sentinel-name",
 	"datastore.password", "--password-file", "datastore.options", "--option", "datastore.tls.cert_file", "--tls-cert-file", "datastore.tls.key_file", "--tls-key-file",
 	"datastore.tls.verify", "--tls-verify", "datastore.tls", "--tls", "datastore.sentinel", "--sentinel", "datastore.address", "--address", "datastore.user", "--user",
-	"datastore.unit", "--unit", "datastore.packages", "--packages", "datastore.allow", "--allow", "datastore.driver", "--driver", "datastore.primary", "--primary",
+	"datastore.accept", "--accept", "datastore.unit", "--unit", "datastore.packages", "--packages", "datastore.allow", "--allow", "datastore.driver", "--driver", "datastore.primary", "--primary",
 	"replace.restart", "--restart-command")
 
 // WithFlags returns an error whose text names flags in place of config keys. It returns nil for nil.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -33,6 +34,8 @@ type Dialog struct {
 	RightsIntro string
 	// BeforePrompt is called before the first prompt for a login. It may be nil.
 	BeforePrompt func()
+	// Borrowed adds to the login in Block. It may be nil.
+	Borrowed *datastore.Borrowed
 
 	sentinel  config.Sentinel // from the flags, which may lack the address
 	sentinels []string        // addresses of the Redis Sentinels on this machine
@@ -47,12 +50,16 @@ func (d *Dialog) Try(ctx context.Context) (trial datastore.Trial, rights string,
 	if err != nil {
 		return trial, "", errBlock{err}
 	}
-	return Try(ctx, file, d.Passwords.Secret)
+	return try(ctx, file, d.Passwords.Secret, d.Borrowed)
 }
 
 // Try connects to the configured datastore and inspects it. It also returns the privileges that the driver's user needs.
 func Try(ctx context.Context, file config.Datastore, secret func(*config.Secret) func() (string, error)) (trial datastore.Trial, rights string, err error) {
-	d, err := Open(file, secret)
+	return try(ctx, file, secret, nil)
+}
+
+func try(ctx context.Context, file config.Datastore, secret func(*config.Secret) func() (string, error), borrowed *datastore.Borrowed) (trial datastore.Trial, rights string, err error) {
+	d, err := Open(file, secret, borrowed)
 	if err != nil {
 		return trial, "", errBlock{err}
 	}
@@ -62,8 +69,34 @@ func Try(ctx context.Context, file config.Datastore, secret func(*config.Secret)
 }
 
 // Open returns a datastore without a data directory, which neither reads nor writes the files of an agent.
-func Open(file config.Datastore, secret func(*config.Secret) func() (string, error)) (*datastore.Datastore, error) {
-	return datastore.New(datastore.Config{File: file, Secret: secret, Log: hclog.NewNullLogger()})
+func Open(file config.Datastore, secret func(*config.Secret) func() (string, error), borrowed *datastore.Borrowed) (*datastore.Datastore, error) {
+	return datastore.New(datastore.Config{File: file, Secret: secret, Borrowed: borrowed, Log: hclog.NewNullLogger()})
+}
+
+// Borrow tries the logins that a server itself offers, and reports whether one works. Otherwise it leaves the block as it was.
+func (d *Dialog) Borrow(ctx context.Context, server datastore.Found) (trial datastore.Trial, admitted bool) {
+	before := *d.Block
+	for _, login := range server.Borrow() {
+		d.Borrowed = login
+		login.Apply(d.Block)
+		trial, _, err := d.Try(ctx)
+		if err != nil && before.TLS == nil && !filepath.IsAbs(d.Block.Address) && speaksTLS(ctx, d.Block.Address) {
+			login.TLS = true
+			trial, _, err = d.Try(ctx)
+		}
+		if errors.Is(err, datastore.ErrNoSentinel) && d.findSentinel(ctx, err) == nil {
+			before.Sentinel = d.Block.Sentinel
+			trial, _, err = d.Try(ctx)
+		}
+		if err == nil {
+			return trial, true
+		}
+		*d.Block, d.Borrowed = before, nil
+		if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
+	}
+	return trial, false
 }
 
 // LogIn connects to the datastore. After each failure it prompts for the missing credentials, TLS files or Sentinel, and retries.

@@ -2,14 +2,12 @@ package conf
 
 import (
 	"errors"
-	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // This file expands the pattern of an include as glob(3) does in the locale C. Go's filepath.Glob differs in its character classes,
@@ -50,10 +48,9 @@ func (f *Files) glob(pattern string) ([]string, error) {
 
 // namesIn returns the names in a directory that match one part of a pattern.
 func (f *Files) namesIn(dir, part string) ([]string, error) {
-	isAbsent := func(err error) bool { return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) }
 	if !isPattern(part) && !strings.Contains(part, `\`) {
-		_, err := os.Lstat(dir + "/" + part)
-		if isAbsent(err) {
+		_, err := f.view.Lstat(dir + "/" + part)
+		if machine.IsAbsent(err) {
 			f.noteChange(dir) // the entry may have been removed
 			return nil, nil
 		}
@@ -63,20 +60,16 @@ func (f *Files) namesIn(dir, part string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	listing, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
-	if isAbsent(err) {
+	names, err := f.view.Names(dir, maxEntries)
+	if machine.IsAbsent(err) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err
 	}
-	defer listing.Close()
 	f.noteChange(dir) // a file may have been removed
-	names, err := listing.Readdirnames(maxEntries)
 	f.entries += len(names) + 1
 	if f.entries > maxEntries {
 		return nil, errManyEntries
-	} else if err != nil && !errors.Is(err, io.EOF) {
-		return nil, err
 	}
 	wantsHidden := strings.HasPrefix(strings.TrimPrefix(part, `\`), ".")
 	return slices.DeleteFunc(append(names, ".", ".."), func(name string) bool { return name[0] == '.' && !wantsHidden || !matcher.MatchString(name) }), nil

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // Opaque is a part of the configuration that CONFIG GET does not show, and that this package cannot fully validate.
@@ -47,14 +45,30 @@ func (f *Files) aclFile() Opaque {
 	part := Opaque{Directive: "aclfile", ByServer: true}
 	if name, _ := f.Last("aclfile"); name != "" {
 		part.File = f.path(name)
-		part.Changed = changeTime(part.File)
-		text, _, err := machine.ReadFile(part.File)
+		part.Changed = f.view.Changed(part.File)
+		text, _, err := f.view.ReadFile(part.File)
 		part.Digest = digest(string(text))
 		if err != nil {
 			part.Digest = digest(part.Changed.UTC().String())
 		}
 	}
 	return part
+}
+
+// Users returns the rules of each user in the files and in the aclfile. The result is false if some of them could not be read.
+func (f *Files) Users() (rules map[string][]string, complete bool) {
+	rules, complete = map[string][]string{}, f.Opaque() != nil
+	f.Each("user", func(args []string, _ Place) { rules[args[0]] = args[1:] })
+	if name, _ := f.Last("aclfile"); name != "" {
+		text, _, err := f.view.ReadFile(f.path(name))
+		complete = complete && err == nil
+		for line := range strings.Lines(string(text)) {
+			if words := strings.Fields(line); len(words) > 1 && words[0] == "user" {
+				rules[words[1]] = words[2:]
+			}
+		}
+	}
+	return rules, complete
 }
 
 func digest(text string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(text))) }

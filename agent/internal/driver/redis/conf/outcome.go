@@ -3,12 +3,12 @@ package conf
 import (
 	"cmp"
 	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
 
 // Server is the running server whose files are evaluated.
@@ -34,6 +34,7 @@ type Outcome struct {
 	Exact    bool
 	Complete bool // true if all lines could be read
 
+	view          machine.View
 	user          *Place // the last user line
 	commentedBind *Place // the bind that takes effect, if it ends in a comment
 }
@@ -72,7 +73,7 @@ type evaluation struct {
 func (f *Files) Evaluate(server Server) Outcome {
 	e := evaluation{files: f, server: server, table: tableFor(f.version), users: map[string]bool{}, savedIn: map[string]bool{},
 		modules: map[string]bool{}, newNames: map[string]bool{},
-		Outcome: Outcome{Values: Values{}, Problems: slices.Clone(f.problems), Renamed: map[string]Place{}, Complete: true}}
+		Outcome: Outcome{view: f.view, Values: Values{}, Problems: slices.Clone(f.problems), Renamed: map[string]Place{}, Complete: true}}
 	for name := range server.Settings {
 		if s := e.table.find(name); s.kind != "" {
 			e.Values[s.name] = s.reported(s.initial)
@@ -86,6 +87,7 @@ func (f *Files) Evaluate(server Server) Outcome {
 	for _, d := range e.unknown { // a module that is not loaded yet may define the name
 		ofModule := e.Modules > server.Modules || !e.Complete || strings.Contains(d.name, ".")
 		e.reject(d.Place, "", "has an unknown directive, or a wrong number of arguments", !ofModule)
+		e.Problems[len(e.Problems)-1].Word = d.name
 	}
 	e.NoDefault = slices.DeleteFunc(e.NoDefault, func(name string) bool { return e.Values[name].Set })
 	slices.Sort(e.NoDefault)
@@ -101,7 +103,7 @@ func (f *Files) Evaluate(server Server) Outcome {
 
 func (e *evaluation) reject(at Place, setting, what string, certain bool) {
 	fatal := certain && !e.server.Lenient
-	e.Problems = append(e.Problems, Problem{at, setting, what, fatal})
+	e.Problems = append(e.Problems, Problem{Place: at, Setting: setting, What: what, Fatal: fatal})
 	if fatal && at.Joined { // the line hides the first line of the next file; a start that may succeed must still show its harms
 		e.forgetValues()
 	}
@@ -134,12 +136,12 @@ func (e *evaluation) apply(d directive) {
 
 func (e *evaluation) loadModule(d directive) {
 	path := d.args[0]
-	if resolved, err := filepath.EvalSymlinks(path); err == nil && filepath.IsAbs(path) {
+	if resolved, err := e.files.view.Resolve(path); err == nil {
 		path = resolved
 	}
 	switch {
-	case Missing(path):
-		e.Problems = append(e.Problems, Problem{d.Place, d.name, "loads a module that does not exist", true})
+	case e.files.view.Missing(path):
+		e.Problems = append(e.Problems, Problem{Place: d.Place, Setting: d.name, What: "loads a module that does not exist", Fatal: true})
 	case e.modules[path]:
 		e.reject(d.Place, d.name, "loads a module for the second time", true)
 		return
@@ -221,31 +223,40 @@ func (e *evaluation) restartsSave(d directive) bool {
 	return first || d.afterInclude
 }
 
-var tlsFiles = []string{"tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-client-cert-file", "tls-dh-params-file"}
+// UsesTLS reports whether a starting server reads the TLSFiles.
+func (v Values) UsesTLS() bool {
+	return v["tls-port"].Set && v["tls-port"].Text != "0" || v["tls-replication"].Text == "yes" || v["tls-cluster"].Text == "yes"
+}
+
+// TLSFiles are the settings that name the files for TLS.
+var TLSFiles = []string{"tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-client-cert-file", "tls-dh-params-file"}
 
 // Conflicts returns the problems of values that are valid by themselves, such as the name of a missing file. Unlike Problems, a
 // later directive can correct them, so the caller must know the whole command line.
 func (o Outcome) Conflicts() (problems []Problem) {
 	v := o.Values
-	add := func(name, what string) { problems = append(problems, Problem{v[name].Place, name, what, true}) }
+	add := func(name, what string) {
+		problems = append(problems, Problem{Place: v[name].Place, Setting: name, What: what, Fatal: true})
+	}
 	if v["cluster-enabled"].Text == "yes" && v["replicaof"].Text != "" {
 		add("replicaof", "has replicaof, which Redis Cluster does not allow")
 	}
 	if o.user != nil && v["aclfile"].Text != "" {
-		problems = append(problems, Problem{*o.user, "user", "declares a user, which is not allowed together with aclfile; move that line into the aclfile", true})
+		problems = append(problems, Problem{Place: *o.user, Setting: "user", Fatal: true,
+			What: "declares a user, which is not allowed together with aclfile; move that line into the aclfile"})
 	}
 	if listens := cmp.Or(v["port"].Text, "0") != "0" || cmp.Or(v["tls-port"].Text, "0") != "0"; listens && o.commentedBind != nil {
-		problems = append(problems, Problem{*o.commentedBind, "bind", "has a comment among the addresses of bind; " + ownLine, true})
+		problems = append(problems, Problem{Place: *o.commentedBind, Setting: "bind", What: "has a comment among the addresses of bind; " + ownLine, Fatal: true})
 	}
-	if v["logfile"].Text != "" && Missing(filepath.Dir(v.Path("logfile"))) {
+	if v["logfile"].Text != "" && o.view.Missing(filepath.Dir(v.Path("logfile"))) {
 		add("logfile", "puts logfile into a directory that does not exist")
 	}
 	needed := []string{"aclfile"}
-	if v["tls-port"].Set && v["tls-port"].Text != "0" || v["tls-replication"].Text == "yes" || v["tls-cluster"].Text == "yes" {
-		needed = append(needed, tlsFiles...)
+	if v.UsesTLS() {
+		needed = append(needed, TLSFiles...)
 	}
 	for _, name := range needed {
-		if Missing(v.Path(name)) {
+		if o.view.Missing(v.Path(name)) {
 			add(name, "sets "+name+" to a file that does not exist")
 		}
 	}
@@ -261,8 +272,34 @@ func (v Values) Path(name string) string {
 	return filepath.Join(v["dir"].Text, path)
 }
 
-// Missing reports whether a file certainly does not exist. It returns false for a relative path.
-func Missing(path string) bool {
-	_, err := os.Stat(path)
-	return filepath.IsAbs(path) && errors.Is(err, fs.ErrNotExist)
+// Settings returns the values that the lines of the files set, without asking a server. That suits a Sentinel, which has no CONFIG GET.
+func (f *Files) Settings() Values {
+	known := map[string]string{}
+	for name := range tableFor(f.version).rows {
+		known[name] = ""
+	}
+	return f.Evaluate(Server{Settings: known, Lenient: true}).Values
+}
+
+// SentinelProblem returns the first line of a Sentinel's files that no Sentinel would accept, or nil.
+func (f *Files) SentinelProblem() *Problem {
+	t, monitored := tableFor(f.version), map[string]bool{}
+	f.Each("sentinel", func(args []string, _ Place) {
+		if len(args) > 1 && strings.EqualFold(args[0], "monitor") {
+			monitored[args[1]] = true
+		}
+	})
+	for _, d := range f.directives {
+		switch {
+		case d.name == "":
+			return nil
+		case d.name == "sentinel":
+			if len(d.args) > 2 && !monitored[d.args[1]] && !strings.HasPrefix(d.args[0], "announce") {
+				return &Problem{Place: d.Place, What: "names a primary that no line monitors"}
+			}
+		case t.exact && t.find(d.name).kind == "" && !slices.Contains(ignored, d.name) && !slices.Contains([]string{"user", "rename-command", "loadmodule"}, d.name):
+			return &Problem{Place: d.Place, What: "has an unknown directive"}
+		}
+	}
+	return nil
 }

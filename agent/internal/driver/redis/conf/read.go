@@ -1,6 +1,6 @@
 // Package conf reads the configuration of Redis and Valkey as a starting server does. It talks to no server.
 //
-// No Problem or error of this package quotes a file, because any line may contain a password.
+// No message of this package quotes a file, because any line may contain a password.
 package conf
 
 import (
@@ -8,14 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 )
@@ -32,6 +29,8 @@ type Start struct {
 	File    string   // the main file, or ""
 	Options []string // the arguments after the file, such as "--port", "7000"
 	Dir     string   // the working directory, or "" if it is unknown
+	// View is that of the server's process, through which all files are read.
+	View machine.View
 }
 
 // Place is a line of a file, or a whole file if Line is 0. The zero Place is the command line.
@@ -60,6 +59,8 @@ type Problem struct {
 	Setting string // empty unless the line names a known setting
 	What    string // continues a sentence that begins with the place
 	Fatal   bool   // true if the server would certainly not start
+	// Word is the first word of a line with an unknown directive. It could be a part of a password, and so must stay on the node.
+	Word string
 }
 
 // directive is one line. A directive without a name stands for lines that could not be read.
@@ -77,9 +78,10 @@ type Files struct {
 	// Dir is the working directory after the last line. It is relative if it depends on an unknown Start.Dir.
 	Dir string
 
-	sought                []string // see Inputs
+	sought                []string // see Sought
 	main                  string   // the path of the main file, or ""
 	version               Version
+	view                  machine.View
 	directives            []directive
 	problems              []Problem
 	swallowed             map[string]Place // see Swallowed
@@ -89,7 +91,7 @@ type Files struct {
 
 // Read reads the main file, the files that it includes, and the command line.
 func Read(start Start) *Files {
-	f := &Files{version: start.Version, Dir: filepath.Clean(start.Dir), swallowed: map[string]Place{}}
+	f := &Files{version: start.Version, view: start.View, Dir: filepath.Clean(start.Dir), swallowed: map[string]Place{}}
 	included := false
 	if start.File != "" {
 		f.main = f.path(start.File)
@@ -101,15 +103,16 @@ func Read(start Start) *Files {
 	return f
 }
 
-// Inputs returns the paths and patterns of the configuration files, and of the other files that a start needs. They need not exist.
-func (f *Files) Inputs() []string {
-	inputs := slices.Clone(f.sought)
+// Sought returns the paths and patterns of the configuration files. They need not exist.
+func (f *Files) Sought() []string { return f.sought[:min(len(f.sought), 2*maxFiles)] }
+
+// Each calls do with the arguments and the place of each directive that has a name.
+func (f *Files) Each(name string, do func(args []string, at Place)) {
 	for _, d := range f.directives {
-		if len(d.args) > 0 && d.args[0] != "" && (d.name == "aclfile" || d.name == "loadmodule" || slices.Contains(tlsFiles, d.name)) {
-			inputs = append(inputs, f.path(d.args[0]))
+		if d.name == name && len(d.args) > 0 {
+			do(d.args, d.Place)
 		}
 	}
-	return inputs[:min(len(inputs), 2*maxFiles)]
 }
 
 // FirstWord returns the first argument of the last directive that has one of the names, in lower case. It returns "" if there is none.
@@ -175,19 +178,20 @@ func (f *Files) content(path string, from Place) string {
 		return ""
 	}
 	f.sought = append(f.sought, path)
-	if info, err := os.Stat(path); err == nil && info.IsDir() { // the server reads a directory as an empty file
-		return ""
-	}
-	text, _, err := machine.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
+	text, _, err := f.view.ReadFile(path)
+	switch {
+	case err == nil:
+		f.Paths, f.bytes = append(f.Paths, path), f.bytes+len(text)
+		f.noteChange(path)
+	case errors.Is(err, fs.ErrNotExist):
 		f.skip(Problem{Place: from, What: "names a configuration file that does not exist", Fatal: true})
-		return ""
-	} else if err != nil {
-		f.skip(Problem{Place: Place{File: path}, What: "cannot be read by the agent"})
-		return ""
+	case errors.Is(err, fs.ErrPermission) && f.view.Exact:
+		f.skip(Problem{Place: Place{File: path}, What: "is not readable for the server's user", Fatal: true})
+	default:
+		if info, err := f.view.Stat(path); err != nil || !info.IsDir() { // the server reads a directory as an empty file
+			f.skip(Problem{Place: Place{File: path}, What: "cannot be read by the agent"})
+		}
 	}
-	f.Paths, f.bytes = append(f.Paths, path), f.bytes+len(text)
-	f.noteChange(path)
 	return string(text)
 }
 
@@ -221,19 +225,9 @@ func (f *Files) Swallowed(name string) (comment Place, found bool) {
 
 // noteChange advances f.Changed.
 func (f *Files) noteChange(path string) {
-	if changed := changeTime(path); changed.After(f.Changed) {
+	if changed := f.view.Changed(path); changed.After(f.Changed) {
 		f.Changed = changed
 	}
-}
-
-// changeTime returns when a file, or the link to it, has last changed. It does not use the time of modification, because a copy can
-// keep that time.
-func changeTime(path string) time.Time {
-	var file, link unix.Stat_t
-	if unix.Stat(path, &file) != nil || unix.Lstat(path, &link) != nil {
-		return time.Time{}
-	}
-	return slices.MaxFunc([]time.Time{time.Unix(file.Ctim.Unix()), time.Unix(link.Ctim.Unix())}, time.Time.Compare)
 }
 
 // add records a directive, and carries out include and dir. It reports whether the file has had an include so far.
@@ -251,10 +245,10 @@ func (f *Files) add(at Place, words []string, included bool) bool {
 		if !filepath.IsAbs(f.Dir) {
 			break
 		}
-		if resolved, err := filepath.EvalSymlinks(f.Dir); err == nil {
+		if resolved, err := f.view.Resolve(f.Dir); err == nil {
 			f.Dir = resolved
 		} else {
-			f.skip(Problem{at, "dir", "names a directory that cannot be found", errors.Is(err, fs.ErrNotExist)})
+			f.skip(Problem{Place: at, Setting: "dir", What: "names a directory that cannot be found", Fatal: errors.Is(err, fs.ErrNotExist)})
 		}
 	}
 	f.directives = append(f.directives, d)

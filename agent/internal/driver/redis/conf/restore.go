@@ -111,3 +111,14 @@ func sortLines(v Version, text []byte, running map[string]string) (s sortedLines
 	s.Outcome = settings.Evaluate(Server{Settings: running})
 	return s
 }
+
+// HasSettings reports whether a text has a line that only a configuration file of Redis would have.
+func HasSettings(v Version, text []byte) bool {
+	t := tableFor(v)
+	for line := range strings.Lines(string(text)) {
+		if words, _ := splitLine(line); len(words) > 1 && (t.find(strings.ToLower(words[0])).kind != "" || strings.EqualFold(words[0], "include")) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,87 @@
+// Package flatyaml reads the YAML file of a server as settings with dotted names, such as net.port.
+package flatyaml
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+// Value is the value of a setting, with its place. The items of a list are joined by commas.
+type Value struct {
+	Text string
+	File string
+	Line int
+}
+
+const maxNodes = 100_000 // aliases can make a small file huge
+
+// Parse returns the settings in a file. A section may appear twice, but a setting may not. Its errors can quote the file.
+func Parse(file string, text []byte) (map[string]Value, error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal(text, &document); err != nil {
+		return nil, err
+	}
+	values, nodes := map[string]Value{}, 0
+	var walk func(name string, key, n *yaml.Node) error
+	walk = func(name string, key, n *yaml.Node) error {
+		if nodes++; nodes > maxNodes || len(name) > 1000 {
+			return errors.New("the file is too large")
+		}
+		if n.Kind == yaml.AliasNode {
+			n = n.Alias
+		}
+		if n.Kind == yaml.MappingNode {
+			for i := 0; i+1 < len(n.Content); i += 2 {
+				if err := walk(strings.TrimPrefix(name+"."+n.Content[i].Value, "."), n.Content[i], n.Content[i+1]); err != nil {
+					return err
+				}
+			}
+			return nil
+		}
+		items := []string{n.Value}
+		if n.Kind == yaml.SequenceNode {
+			items = nil
+			for _, item := range n.Content {
+				items = append(items, item.Value)
+			}
+		}
+		switch _, repeated := values[name]; {
+		case n.Tag == "!!null":
+		case name == "" || repeated:
+			return fmt.Errorf("line %d: a key is missing or repeated", key.Line)
+		default:
+			values[name] = Value{strings.Join(items, ","), file, key.Line}
+		}
+		return nil
+	}
+	if len(document.Content) == 0 {
+		return values, nil
+	}
+	return values, walk("", document.Content[0], document.Content[0])
+}
+
+// Valid reports whether a text has the syntax of YAML.
+func Valid(text []byte) bool { return yaml.Unmarshal(text, new(yaml.Node)) == nil }
+
+var linePattern = regexp.MustCompile(`line (\d+):`)
+
+// LineOf returns the line that an error of Parse names, or 0.
+func LineOf(err error) (line int) {
+	if found := linePattern.FindStringSubmatch(err.Error()); found != nil {
+		line, _ = strconv.Atoi(found[1])
+	}
+	return line
+}
+
+// Where names a line of a file, or the whole file if line is 0.
+func Where(file string, line int) string {
+	if line == 0 {
+		return file
+	}
+	return fmt.Sprintf("line %d of %s", line, file)
+}

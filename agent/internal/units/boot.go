@@ -1,0 +1,76 @@
+package units
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coreos/go-systemd/v22/dbus"
+	"github.com/coreos/go-systemd/v22/unit"
+)
+
+// StartsAtBoot reports whether the default target depends on a unit, directly or indirectly. For example, Debian starts
+// postgresql@15-main through postgresql.service. A socket or a timer that would start the unit counts too.
+func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, err error) {
+	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		target, err := conn.GetUnitPropertiesContext(ctx, "default.target")
+		if err != nil {
+			return fmt.Errorf("read the default target: %w", err)
+		}
+		seen := []string{name}
+		for i := 0; i < len(seen) && !starts; i++ {
+			all, err := conn.GetUnitPropertiesContext(ctx, seen[i])
+			if err != nil {
+				return fmt.Errorf("read unit %s: %w", seen[i], err)
+			}
+			if property[string](all, "LoadState") != "loaded" {
+				continue
+			}
+			starts = all["Id"] == target["Id"]
+			for _, by := range slices.Concat(property[[]string](all, "WantedBy"), property[[]string](all, "RequiredBy"), property[[]string](all, "BoundBy"),
+				property[[]string](all, "UpheldBy"), property[[]string](all, "TriggeredBy")) {
+				if untilBoot, _ := filepath.Glob("/run/systemd/system/" + by + ".*/" + seen[i]); len(untilBoot) == 0 && !slices.Contains(seen, by) {
+					seen = append(seen, by)
+				}
+			}
+		}
+		return nil
+	})
+	return starts, err
+}
+
+// BootEnd returns when the boot had finished, on the monotonic clock. It returns 0 while the machine is booting.
+func (m *Manager) BootEnd(ctx context.Context) (end time.Duration, err error) {
+	err = m.call(ctx, func(_ context.Context, conn *dbus.Conn) error {
+		text, err := conn.GetManagerProperty("FinishTimestampMonotonic")
+		micros, _ := strconv.ParseInt(strings.TrimPrefix(text, "@t "), 10, 64)
+		end = time.Duration(micros) * time.Microsecond
+		return err
+	})
+	return end, err
+}
+
+// Mount is what systemd knows of a mount point.
+type Mount struct {
+	Name string
+	// File is the unit's file, or "" if systemd has only noticed the mount. Source is the file from which a generator has made it.
+	File, Source string
+	Mounted      time.Duration // on the monotonic clock
+	BySystemd    bool          // true if systemd has mounted it
+}
+
+// Mount reads the unit of a mount point.
+func (m *Manager) Mount(ctx context.Context, path string) (mount Mount, err error) {
+	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		name := unit.UnitNamePathEscape(path) + ".mount"
+		all, err := conn.GetUnitPropertiesContext(ctx, name)
+		began, ended := property[uint64](all, "InactiveExitTimestampMonotonic"), property[uint64](all, "ActiveEnterTimestampMonotonic")
+		mount = Mount{name, property[string](all, "FragmentPath"), property[string](all, "SourcePath"), time.Duration(ended) * time.Microsecond, began < ended}
+		return err
+	})
+	return mount, err
+}
