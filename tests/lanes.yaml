@@ -133,18 +133,19 @@
     - {part: releases, budget: 1m, cores: 0.8, run: tools/test-deps releases}
 
     # Booted machines.
-    - {part: apt-dnf, budget: 26m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
+    - {part: apt-dnf, budget: 21m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
     - {part: systemd, budget: 14m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
+    - {part: survival, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
     - {part: packages, budget: 8m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
-      budget: 12m
+      budget: 10m
       cores: 0.8
       needs: [lab-files]
       tags: [lab]
       env: &lab {PACKAGES: $ROOT/.cache/lab/dist, PROGRAMS: $ROOT/.cache/packages/$GOARCH, TOOLS: $ROOT/.cache/lab}
       tests: [tests/robustness/lab]
     - {part: lab-quickstart, budget: 4m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
-    - {part: lab-three, budget: 6m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/three_test.go]}
+    - {part: lab-three, budget: 5m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/three_test.go]}
     - {part: lab-patching, budget: 6m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
 
     # Whole installations.

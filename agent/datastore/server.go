@@ -61,7 +61,8 @@ type server struct {
 	outageSince  time.Time // when the server began to report that writes are down
 }
 
-// process caches the server's PID. The cache is valid until the server's start ID changes.
+// process caches the server's PID. The cache is valid until the server's start ID changes or the process ends. Two starts within one
+// second can have the same ID.
 type process struct {
 	startID string
 	pid     int  // 0 if unknown
@@ -364,7 +365,7 @@ func (s *server) findProcess(status *serverStatus) {
 	if status.PID != 0 || address == "" || status.StartID == "" {
 		return
 	}
-	if p := s.process; p.startID != status.StartID || p.remote {
+	if p := s.process; p.startID != status.StartID || p.remote || p.pid != 0 && !machine.Find(p.pid).Runs() {
 		pid, err := machine.Listener(address)
 		s.process = process{status.StartID, pid, errors.Is(err, machine.ErrNoListener)}
 	}

@@ -131,6 +131,9 @@ func (f *Fleet) StartAgentOf(s *Server) {
 	if s.OwnRestart {
 		replace = ""
 	}
+	if accepted := acceptedHere(); accepted != "" {
+		replace += ", accept: [" + accepted + "]"
+	}
 	agent, err := f.StartAgent(f.T.Context(), cmp.Or(s.Cluster, ClusterID), s.Name, "a", fmt.Sprintf(
 		"actions: {restart: {command: ['%s']}%s}\ndatastore: {%s%s, allow: [restart%s]%s}\n%s",
 		strings.Join(f.RestartCommand(s), "', '"), s.Actions, s.Datastore, f.timing, s.Allow, replace, s.More))

@@ -2,6 +2,7 @@ package drivertest
 
 import (
 	"encoding/json"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -42,10 +43,18 @@ func (l *Lab) inspectFlags(s *Server) (flags []string) {
 	return flags
 }
 
+// acceptedHere returns the values of datastore.accept for a machine with systemd, which would not start a lab's servers at boot.
+func acceptedHere() string {
+	if _, err := os.Stat("/run/systemd/system"); err != nil {
+		return ""
+	}
+	return "manual_start,volatile_data"
+}
+
 // Inspect runs repliagent inspect on a terminal on which the answers have been typed. It returns the output and the exit code.
 func (l *Lab) Inspect(answers string, flags ...string) (printed string, code int) {
 	l.Helper()
-	command := exec.CommandContext(l.Context(), filepath.Join(testenv.Programs(l, "failpoints"), "repliagent"), append([]string{"inspect"}, flags...)...)
+	command := exec.CommandContext(l.Context(), filepath.Join(testenv.Programs(l, "failpoints"), "repliagent"), append([]string{"inspect", "--accept=" + acceptedHere()}, flags...)...)
 	command.Stdin = l.terminal(answers)
 	out, _ := command.CombinedOutput()
 	return string(out), command.ProcessState.ExitCode()

@@ -13,6 +13,9 @@ import (
 
 // NoteEdits names the files that have changed since a process started as not checked, for a driver that compares no settings.
 func (p *Prediction) NoteEdits(process *needs.Process, files []string) {
+	if process.UnitChanged() {
+		p.AddNotChecked("unit " + process.Unit.Name + " or its environment has changed since the server started")
+	}
 	for _, pattern := range files {
 		if process.Edited(pattern) && !process.View.Missing(filepath.Dir(pattern)) && (strings.Contains(pattern, "*") || !process.View.Missing(pattern)) ||
 			slices.ContainsFunc(process.View.Glob(pattern), process.Edited) {

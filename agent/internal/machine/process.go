@@ -19,6 +19,9 @@ import (
 // deleted is the suffix that /proc adds to the path of a removed or replaced file.
 const deleted = " (deleted)"
 
+// Unnamed is what /proc shows for a file that was a mount of its own in a sandbox, and has been replaced since.
+const Unnamed = "/"
+
 // kernelStart returns the kernel's boot time. It is read only once, because the value shifts whenever the clock is set.
 var kernelStart = sync.OnceValue(func() time.Time {
 	fs, err := procfs.NewDefaultFS()
@@ -140,6 +143,9 @@ func Replaced(pid int) (files []string, err error) {
 	add := func(path string) {
 		path, gone := strings.CutSuffix(path, deleted)
 		path = strings.TrimSuffix(path, ".dpkg-new")
+		if path == Unnamed {
+			path = Name(pid)
+		}
 		if gone && isInstalled(path) && !slices.Contains(files, path) {
 			files = append(files, path)
 		}

@@ -69,7 +69,7 @@ func (c *checker) judgeAddress(a Address, own, others []netip.AddrPort) (_ *fail
 		case !slices.Contains(own, at) && slices.ContainsFunc(others, overlaps):
 			place := cmp.Or(a.PortPlace, a.Place)
 			taken = &failure{Place: place, changed: c.settingChanged(a.Place), fatal: a.Fatal, advice: "choose another port, or stop that process",
-				cause: fmt.Sprintf("another process listens on port %d, which is in %s", a.Port, place), detail: describeHolder(at)}
+				cause: fmt.Sprintf("the setting %s names port %d, on which another process listens", place, a.Port), detail: describeHolder(at)}
 		default:
 			works = true
 		}

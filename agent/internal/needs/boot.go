@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -123,17 +124,30 @@ func (b *boot) checkStart() {
 			b.report(MayFailAtBoot, failure{Place: f.Place, cause: f.Cause, advice: f.Advice, detail: f.Detail})
 		}
 	}
-	if b.Unit != nil && b.Unit.Stale && b.Unit.Loaded && b.unitEditedSinceBoot() {
+	if file := b.unreadUnitFile(); file != "" {
 		b.report(MayFailAtBoot, failure{Place: Place{Setting: "unit files"}, advice: "check the change, and run systemctl daemon-reload",
-			cause: "the files of unit " + b.Unit.Name + " have changed, and systemd reads them at the next boot"})
+			cause: file + " has changed, and systemd reads that at the next boot"})
 	}
 }
 
-// unitEditedSinceBoot is needed because newer versions of systemd ask for a reload of all units after a change of any.
-func (b *boot) unitEditedSinceBoot() bool {
+// harmlessLine matches the lines of a unit that cannot keep a server from starting.
+var harmlessLine = regexp.MustCompile(`^($|[;\[]|(Description|Documentation|After|Wants|Nice|OOMScoreAdjust|Restart|RestartSec|StartLimit\w+|Timeout\w*Sec) *=|` +
+	`(Limit(NOFILE|NPROC|MEMLOCK|CORE)|TasksMax) *= *(\d{4,}|infinity)$)`)
+
+// unreadUnitFile returns a file of the unit that systemd has not read since it was changed or removed, or "". Newer versions of systemd
+// ask for a reload of all units after a change of any.
+func (b *boot) unreadUnitFile() string {
 	booted := machine.StartedExactly(1)
-	return booted == nil || slices.ContainsFunc(b.unitFiles(), func(path string) bool { return systemView().Changed(path).After(*booted) }) ||
-		slices.ContainsFunc(b.Unit.Files, systemView().Missing)
+	if b.Unit == nil || !b.Unit.Stale || !b.Unit.Loaded || booted == nil {
+		return ""
+	}
+	for _, path := range slices.Concat(b.Unit.Files, b.dropIns()) {
+		matters := slices.ContainsFunc(linesOf(path), func(line string) bool { return !harmlessLine.MatchString(line) })
+		if systemView().Missing(path) || matters && systemView().Changed(path).After(*booted) {
+			return path
+		}
+	}
+	return ""
 }
 
 // hasIdleUnit reports whether a unit that does not run now would start the same program at boot.

@@ -47,6 +47,8 @@ func probe(v machine.View, p Path) *denial {
 		return &denial{p.Path, errExists}
 	case p.Access == Absent && !errors.Is(err, machine.ErrHangs):
 		return nil
+	case p.Access == Create && err == nil && isKept(v, parent, info):
+		return &denial{p.Path, unix.EPERM}
 	case p.Access == Create, absent && p.Access == Write:
 		return needRights(v, parent, unix.W_OK|unix.X_OK)
 	case absent && p.Access == MakeDirectory:
@@ -68,7 +70,7 @@ func probe(v machine.View, p Path) *denial {
 	if err := v.Access(p.Path, rights); err != nil {
 		return &denial{p.Path, err}
 	}
-	owner, forbidden := int(info.Sys().(*syscall.Stat_t).Uid), p.Mode.Forbidden
+	owner, forbidden := ownerOf(info), p.Mode.Forbidden
 	if owner == 0 && p.Mode.ForbiddenIfRoot != 0 {
 		forbidden = p.Mode.ForbiddenIfRoot
 	} else if p.Mode.Own && owner != v.User.UID {
@@ -79,6 +81,14 @@ func probe(v machine.View, p Path) *denial {
 	}
 	return nil
 }
+
+// isKept reports whether a directory such as /tmp keeps the user from replacing a file of somebody else.
+func isKept(v machine.View, dir string, file fs.FileInfo) bool {
+	info, err := v.Stat(dir)
+	return err == nil && info.Mode()&fs.ModeSticky != 0 && v.User.UID != 0 && ownerOf(file) != v.User.UID && ownerOf(info) != v.User.UID
+}
+
+func ownerOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid) }
 
 func needRights(v machine.View, dir string, rights uint32) *denial {
 	if _, err := v.Stat(dir); err != nil {
@@ -136,7 +146,7 @@ func (c *checker) checkPath(p Path) {
 	f := c.describe(p, d)
 	byRights := !machine.IsAbsent(d.err) && !errors.Is(d.err, errMode) && !errors.Is(d.err, errExists)
 	f.fatal = p.Fatal && (!byRights || c.inside.Exact && !c.startsAsRoot())
-	f.changed = changedSince(c.inside, d.at, c.Started) || changedSince(c.inside, c.target(p.Path), c.Started) || c.usesDetachedMount()
+	f.changed = errors.Is(d.err, errSandbox) && c.unitMayHaveChanged() || changedSince(c.inside, d.at, c.Started) || changedSince(c.inside, c.target(p.Path), c.Started) || c.usesDetachedMount()
 	c.fail(f)
 }
 
@@ -149,7 +159,7 @@ func (c *checker) deny(p Path) *denial {
 	}
 	closed := c.closedByUnit(p)
 	switch {
-	case d == nil && closed && c.unitChanged && !c.Managed:
+	case d == nil && closed && !c.Managed && c.unitMayHaveChanged():
 		return &denial{p.Path, errSandbox}
 	case d == nil:
 		return nil
@@ -200,7 +210,7 @@ func (c *checker) isMade(d *denial) bool {
 	}
 	return c.Unit != nil && (slices.ContainsFunc(c.Unit.Runtime, related) || slices.ContainsFunc(c.Unit.Kept, func(dir string) bool {
 		top, err := c.outside.Stat(dir)
-		return related(dir) && (err != nil || within(dir, d.at) || !machine.IsAbsent(d.err) && int(top.Sys().(*syscall.Stat_t).Uid) != c.inside.User.UID)
+		return related(dir) && (err != nil || within(dir, d.at) || !machine.IsAbsent(d.err) && ownerOf(top) != c.inside.User.UID)
 	}))
 }
 

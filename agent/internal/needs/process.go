@@ -114,7 +114,7 @@ func (p *Process) adoptUnit() {
 			}))
 		}
 	}
-	if !p.unitChanged() && len(p.Now.Env) > 0 { // the manager's own variables count too
+	if !p.unitMayHaveChanged() && len(p.Now.Env) > 0 { // the manager's own variables count too
 		env := maps.Clone(p.Now.Env)
 		maps.Copy(env, next.Env)
 		next.Env = env
@@ -218,8 +218,8 @@ func (p *Process) dropIns() []string {
 	return systemView().Glob("/etc/systemd/system/" + p.Unit.Name + ".d/[^.]*.conf")
 }
 
-// unitChanged reports whether the unit or one of its environment files has changed since the process started.
-func (p *Process) unitChanged() bool {
+// UnitChanged reports whether the unit or one of its environment files has changed since the process started.
+func (p *Process) UnitChanged() bool {
 	if p.Unit == nil {
 		return false
 	}
@@ -227,6 +227,11 @@ func (p *Process) unitChanged() bool {
 	return slices.ContainsFunc(p.unitFiles(), changed) || slices.ContainsFunc(p.Unit.EnvironmentFiles, func(file units.Path) bool {
 		return !strings.HasPrefix(file.Path, "/run/") && changedSince(systemView(), file.Path, p.Started)
 	})
+}
+
+// unitMayHaveChanged is also true if a drop-in may have been removed together with its folder.
+func (p *Process) unitMayHaveChanged() bool {
+	return p.UnitChanged() || p.Unit != nil && systemView().Changed("/etc/systemd/system").After(p.Started)
 }
 
 // HasSystemd reports whether systemd has booted this machine.

@@ -39,8 +39,12 @@ func (c *checker) checkUnit() {
 			continue
 		}
 		if other, err := c.options.Systemd.Unit(c.ctx, name); err == nil && !other.Loaded {
+			state := "missing"
+			if other.Masked {
+				state = "masked"
+			}
 			c.fail(failure{Place: Place{Setting: "Requires"}, changed: true, bySystemd: true, advice: "restore that unit, or remove the requirement",
-				cause: fmt.Sprintf("unit %s requires %s, which is missing or masked", u.Name, name)})
+				cause: fmt.Sprintf("unit %s requires %s, which is %s", u.Name, name, state)})
 		}
 	}
 }
@@ -88,7 +92,7 @@ func (c *checker) checkAccounts() {
 
 // adoptUser makes the checker ask as the user that the unit would start the server with, if that has changed.
 func (c *checker) adoptUser() {
-	if c.container || c.Unit.DynamicUser || !c.unitChanged && !changedSince(systemView(), "/etc/passwd", c.Started) {
+	if c.container || c.Unit.DynamicUser || !c.unitMayHaveChanged() && !changedSince(systemView(), "/etc/passwd", c.Started) {
 		return
 	}
 	u := c.inside.User
@@ -117,6 +121,8 @@ func (c *checker) nextProgram() string {
 	program, _ := machine.Program(c.PID)
 	if c.FromUnit && machine.Script(c.PID) == "" && filepath.IsAbs(c.Unit.Start[0].Program) {
 		return c.Unit.Start[0].Program
+	} else if program == machine.Unnamed {
+		return ""
 	}
 	return program
 }

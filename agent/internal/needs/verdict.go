@@ -104,7 +104,7 @@ type checker struct {
 }
 
 func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
-	c := &checker{List: l, ctx: ctx, options: o, result: r, inside: l.View, container: machine.HasOtherRoot(l.PID), unitChanged: l.Process.unitChanged()}
+	c := &checker{List: l, ctx: ctx, options: o, result: r, inside: l.View, container: machine.HasOtherRoot(l.PID), unitChanged: l.UnitChanged()}
 	if l.Unit != nil && !l.Managed {
 		for _, command := range slices.Concat(l.Unit.Before, l.Unit.Start) {
 			if known := c.wrappersOf(command); len(known) > 0 {

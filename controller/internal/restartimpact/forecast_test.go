@@ -51,7 +51,7 @@ func TestEqualChangesShareARowAndSilenceIsNotChecked(t *testing.T) {
 			{Why: "the agent is too old, or has no driver", Key: record.ReasonSettingsUnread, SomeNodes: record.SomeNodes{Nodes: []string{"old"}, Count: 1}},
 			{Why: "the agent did not answer within 4s", Key: record.ReasonAgentUnreachable, SomeNodes: record.SomeNodes{Nodes: []string{"p"}, Count: 1}},
 		}}}
-	if !reflect.DeepEqual(got, want) {
+	if got.reports = nil; !reflect.DeepEqual(got, want) {
 		t.Errorf("want %+v; got %+v, refused by %v", want.Forecast, got.Forecast, got.Refusal)
 	}
 }

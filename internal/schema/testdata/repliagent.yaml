@@ -43,7 +43,7 @@ log: {level: info, format: text}
 node: {id: redis-1, cluster: orders}
 api: {listen: none}
 replicas: ["http://127.0.0.1:16016"]
-datastore: {driver: redis, address: 127.0.0.1:6379, primary: in_place}
+datastore: {driver: redis, address: 127.0.0.1:6379, primary: in_place, accept: [manual_start]}
 ---
 node: {id: search-1, cluster: search}
 api: {listen: none}

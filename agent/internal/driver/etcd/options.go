@@ -33,8 +33,8 @@ func isKnown(flag string) bool {
 type options struct {
 	values map[string]option
 	file   string // the argument of --config-file, beside which etcd ignores all other flags and variables
-	// conflict is a setting that has both a flag and a variable, which etcd rejects.
-	conflict string
+	// conflict is a variable whose setting has a flag too, which etcd rejects.
+	conflict needs.Place
 	fault    *needs.Fault // why the file cannot be used
 }
 
@@ -65,7 +65,7 @@ func readOptions(p *needs.Process, l needs.Launch) *options {
 			text = "true"
 		}
 		if strings.HasPrefix(o.values[name].at.Setting, "ETCD_") {
-			o.conflict = name
+			o.conflict = o.values[name].at
 		}
 		o.values[name] = option{text, needs.Place{Setting: "--" + name}}
 	}
@@ -79,7 +79,7 @@ func readOptions(p *needs.Process, l needs.Launch) *options {
 var sections = strings.NewReplacer("client-transport-security.", "", "peer-transport-security.allowed-", "peer-cert-allowed-", "peer-transport-security.", "peer-")
 
 func (o *options) readFile(p *needs.Process) {
-	o.values, o.conflict = map[string]option{}, ""
+	o.values, o.conflict = map[string]option{}, needs.Place{}
 	text, _, err := p.View.ReadFile(o.file)
 	if err != nil {
 		o.fault = &needs.Fault{} // the need for the file reports that

@@ -110,8 +110,8 @@ func (o *options) faults(now *options) (faults []needs.Fault) {
 		}
 		faults = append(faults, fault)
 	}
-	if o.conflict != "" && isKnown(o.conflict) && now.conflict == "" {
-		faults = append(faults, needs.Fault{Place: o.at(o.conflict), Proven: true, Cause: "both a flag and a variable set " + o.conflict, Advice: "remove one of them"})
+	if o.conflict.Setting != "" && now.conflict.Setting == "" {
+		faults = append(faults, needs.Fault{Place: o.conflict, Proven: true, Cause: "etcd rejects " + o.conflict.String() + ", because a flag sets the same", Advice: "remove one of them"})
 	}
 	return faults
 }

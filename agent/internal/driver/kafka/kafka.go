@@ -42,7 +42,10 @@ type kafka struct {
 	minISRCache minISRCache
 }
 
-var _ driver.Snapshotter = (*kafka)(nil)
+var (
+	_ driver.Predictor   = (*kafka)(nil)
+	_ driver.Snapshotter = (*kafka)(nil)
+)
 
 // node holds the properties of the server that cannot change while its process runs.
 type node struct {

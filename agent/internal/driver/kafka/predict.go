@@ -15,8 +15,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/needs"
 )
 
-var _ driver.Predictor = (*kafka)(nil)
-
 // Predict implements driver.Predictor. It lists what the server's file needs, but compares no settings.
 func (k *kafka) Predict(ctx context.Context, restart driver.Restart) (p driver.Prediction, _ error) {
 	process, err := k.config.Process(ctx, restart.Facts.PID)

@@ -169,7 +169,7 @@ func (o *startOptions) listNeeds(p *needs.Process, running map[string]runningOpt
 		}
 		l.Data = append(l.Data, data, needs.Data{Place: needs.Place{Setting: "journal"}, Dir: filepath.Join(dir, "journal"), Part: true, Linked: true})
 		l.Need(data.Place, dir, needs.Directory)
-		for _, name := range []string{"mongod.lock", "WiredTiger.wt"} {
+		for _, name := range []string{"WiredTiger.lock", "WiredTiger.wt"} { // the server starts without mongod.lock
 			l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: name}, Path: filepath.Join(dir, name), Access: needs.Write, Fatal: true, What: name + " in its data directory"})
 		}
 	}
@@ -193,8 +193,9 @@ func (o *startOptions) listNeeds(p *needs.Process, running map[string]runningOpt
 	if port == 0 && o.values["sharding.clusterRole"].Text == "" && !o.partial {
 		port = 27017
 	}
-	if prefix := "net.unixDomainSocket.pathPrefix"; o.values["net.unixDomainSocket.enabled"].Text != "false" && path(prefix) != "" {
-		l.Need(o.at(prefix), path(prefix), needs.Directory)
+	if prefix := "net.unixDomainSocket.pathPrefix"; o.values["net.unixDomainSocket.enabled"].Text != "false" && port != 0 {
+		socket := filepath.Join(cmp.Or(path(prefix), "/tmp"), fmt.Sprintf("mongodb-%d.sock", port))
+		l.Paths = append(l.Paths, needs.Path{Place: o.at(prefix), Path: socket, Access: needs.Create, Fatal: true, What: "its Unix socket"})
 	}
 	hosts := cmp.Or(o.values["net.bindIp"].Text, "127.0.0.1")
 	if o.bindsAll() || hosts == "*" {

@@ -28,7 +28,7 @@ var (
 	// lowered matches the variables that the server lowers to fit its limit of open files, or another variable.
 	lowered = regexp.MustCompile(`^(max_connections|table_open_cache|innodb_open_files|back_log|innodb_(buffer_pool_(instances|chunk_size)|page_cleaners|purge_threads))$`)
 	// chosen matches the variables whose values the server completes or chooses.
-	chosen = regexp.MustCompile(`^(open_files_limit|wsrep_provider_options|innodb_\w*data_file_path|innodb_monitor_\w+|expire_logs_days|relay_log_space_limit|` +
+	chosen = regexp.MustCompile(`^(open_files_limit|wsrep_provider_options|innodb_monitor_\w+|expire_logs_days|relay_log_space_limit|` +
 		`session_track_system_variables|innodb_(use_native_aio|numa_interleave|flush_method)|(slave|replica)_(skip_errors|transaction_retry_errors)|wsrep_node_\w+)$`)
 )
 

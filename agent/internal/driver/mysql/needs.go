@@ -2,7 +2,9 @@ package mysql
 
 import (
 	"cmp"
+	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +18,9 @@ var wrappers = []needs.Wrapper{
 	{Mark: "_WSREP_START_POSITION", SameProgram: true},
 	{Mark: "-d /var/run/mysqld", Makes: []string{"/run/mysqld"}},
 }
+
+// readAtStart matches the further options that name a file with keys or a directory of the program, also those of plugins.
+var readAtStart = regexp.MustCompile(`^(file_key_management_file(name|key)|\w+_(key_path|keytab_path|vault_ca|config)|basedir|plugin_dir|lc_messages_dir|ssl_(capath|crl))$`)
 
 // listNeeds returns what the next start needs. If the options are unknown, only the data counts.
 func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List {
@@ -64,6 +69,13 @@ func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List
 					l.Paths = append(l.Paths, needs.Path{Place: at, Path: filepath.Join(plugins, name), What: "a plugin in " + at.String()})
 				}
 			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(n.options.values)) {
+		named := strings.TrimPrefix(n.text(name), "FILE:")
+		listed := slices.ContainsFunc(l.Paths, func(p needs.Path) bool { return p.Setting == name })
+		if filepath.IsAbs(named) && !listed && readAtStart.MatchString(name) {
+			l.Want(n.at(name), named, needs.Read)
 		}
 	}
 	port, _ := strconv.Atoi(n.text("port"))

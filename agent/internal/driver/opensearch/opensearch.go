@@ -47,6 +47,7 @@ type opensearch struct {
 }
 
 var (
+	_ driver.Predictor   = (*opensearch)(nil)
 	_ driver.Snapshotter = (*opensearch)(nil)
 	_ driver.Cleaner     = (*opensearch)(nil)
 )

@@ -15,8 +15,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/needs"
 )
 
-var _ driver.Predictor = (*opensearch)(nil)
-
 // nodeSettings are those of opensearch.yml and of the command line.
 type nodeSettings struct {
 	home, dir string // OpenSearch's own directory, and that of its files

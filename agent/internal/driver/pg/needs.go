@@ -1,8 +1,12 @@
 package pg
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
+	"io"
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -32,6 +36,7 @@ func (p *Prediction) ListNeeds(process *needs.Process, standby bool) needs.List 
 	s.addData(standby)
 	s.addTLS()
 	s.addLibraries()
+	s.addLocales()
 	if s.value("logging_collector") == "on" {
 		s.Need(s.at("log_directory"), s.path("log_directory"), needs.MakeDirectory)
 	}
@@ -116,7 +121,7 @@ func (s *start) addData(standby bool) {
 		inData("standby.signal", needs.Read, "this standby would start as a primary")
 	}
 	if version, _ := strconv.Atoi(s.server.Running("server_version_num")); version >= 150000 { // an earlier version has the file during a backup
-		inData("backup_label", needs.Absent, "the server would take its data for a backup")
+		inData("backup_label", needs.Absent, "the server would try to restore a backup, and might not start")
 	}
 }
 
@@ -176,6 +181,26 @@ func (s *start) libraryDir() string {
 		}
 	}
 	return ""
+}
+
+// localeName matches the language and the country, without which a name could be an alias.
+var localeName = regexp.MustCompile(`^[a-z]{2,3}_[A-Z]{2}\b`)
+
+// addLocales finds a locale that has been removed. The running server does not notice that, because it keeps the old archive open.
+func (s *start) addLocales() {
+	const dir, archive, indexSize = "/usr/lib/locale", "/usr/lib/locale/locale-archive", 1 << 20
+	if !s.Edited(dir) && !s.Edited(archive) || s.View.Missing(dir) || s.Now.Env["LOCPATH"] != "" {
+		return
+	}
+	index, err := machine.Read(s.View, archive, func(file *os.File, _ fs.FileInfo) ([]byte, error) { return io.ReadAll(io.LimitReader(file, indexSize)) })
+	for _, name := range []string{"lc_messages", "lc_monetary", "lc_numeric", "lc_time"} {
+		locale := localeName.FindString(s.value(name))
+		if locale != "" && (err == nil || machine.IsAbsent(err)) && !bytes.Contains(index, []byte(locale)) && len(s.View.Glob(dir+"/"+locale[:2]+"*")) == 0 {
+			s.Faults = append(s.Faults, needs.Fault{Place: s.at(name), Fatal: true, Proven: true, Cause: "the machine no longer has the locale in " + s.at(name).String(),
+				Advice: "install that locale again", Detail: "The locale is " + s.value(name) + "."})
+			return
+		}
+	}
 }
 
 var (

@@ -153,14 +153,15 @@ func explain(f *record.ClusterFinding, details map[string]string, now time.Time)
 
 var (
 	// agentKey matches a key of an agent's file, or a flag for such a key that only repliagent join has.
-	agentKey = regexp.MustCompile(`\b(datastore|replace)\.[a-z_]+|primary: in_place|--(unit|packages|allow|primary|restart-command)\b|repliagent check`)
-	clause   = regexp.MustCompile(`.*?(; |\. |\n|$)`)
-	aside    = regexp.MustCompile(` \([^()]*\)`)
+	agentKey  = regexp.MustCompile(`\b(datastore|replace)\.[a-z_]+|primary: in_place|--(unit|packages|allow|primary|restart-command)\b|repliagent check`)
+	clause    = regexp.MustCompile(`.*?(; |\. |\n|$)`)
+	aside     = regexp.MustCompile(` \([^()]*\)`)
+	asCommand = strings.NewReplacer("datastore.options.peers", "--option peers=ADDRESS,…", "the agent ", "this command ", "the driver does", "this command does")
 )
 
 // withoutKeys names flags in place of the keys of an agent's file. It drops the clauses that advise a key for which there is no flag.
 func withoutKeys(message string) string {
-	message = login.WithFlags(errors.New(strings.ReplaceAll(message, "datastore.options.peers", "--option peers=ADDRESS,…"))).Error()
+	message = login.WithFlags(errors.New(asCommand.Replace(message))).Error()
 	drop := func(part string) string {
 		if agentKey.MatchString(part) {
 			return ""
