@@ -286,3 +286,22 @@ func TestAnUnreadablePortHidesNeitherAHarmNorItsCure(t *testing.T) {
 		n.wantHarms(35*time.Second, 0)
 	})
 }
+
+func TestOnlyAFinishedCheckEndsAnUnmetNeed(t *testing.T) {
+	var cache predictionCache
+	status := &serverStatus{}
+	status.Status = wire.StatusHealthy
+	unfinished := &prediction{}
+	unfinished.machine.Unfinished = true
+	unmet := &prediction{machine: machineAnswer{harms: broken}}
+	unmet.Harms = broken
+	for i, step := range []struct {
+		*prediction
+		want int
+	}{{unmet, 1}, {unfinished, 1}, {&prediction{err: errors.New("no answer")}, 1}, {&prediction{}, 0}} {
+		cache.keepPrediction(time.Now(), status, step.prediction)
+		if got, _ := cache.report(status); len(got.Harms) != step.want {
+			t.Errorf("step %d: want %d harms; got %+v", i, step.want, got)
+		}
+	}
+}

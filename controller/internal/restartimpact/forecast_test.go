@@ -167,3 +167,18 @@ func TestSimilarHarmsNeitherMergeNorHideAWorseHarm(t *testing.T) {
 		t.Errorf("want the loss of data, and then nine causes with two nodes each; got %+v", w)
 	}
 }
+
+func TestAPlanUsesTheNeedsOfThisMoment(t *testing.T) {
+	stale, fresh, other := record.Caveat{Key: record.ReasonNoStartAtBoot}, record.Caveat{Key: record.ReasonUnmetNeed}, record.Caveat{Key: record.ReasonProbe}
+	nodes, shared := cluster(), &record.Upkeep{Caveats: []record.Caveat{stale, other}}
+	for i := range nodes {
+		nodes[i].Upkeep = shared
+	}
+	r := Result{reports: answers{"p": {Caveats: []record.Caveat{fresh}}, "a": {NotCheckedKey: record.ReasonAgentUnreachable}}}
+	got := r.WithCaveats(nodes)
+	for i, want := range [][]record.Caveat{{other, fresh}, {stale, other}, {stale, other}} {
+		if !reflect.DeepEqual(got[i].Upkeep.Caveats, want) {
+			t.Errorf("%s: want %v; got %v", got[i].NodeID, want, got[i].Upkeep.Caveats)
+		}
+	}
+}

@@ -44,7 +44,7 @@ type site struct {
 
 var theSite *site
 
-//DBG
+// DBG
 func siteFor(t *testing.T) *site {
 	if theSite != nil {
 		return theSite
@@ -302,6 +302,20 @@ func TestDoctorFollowsAFaultAndItsRepairWithoutAPlan(t *testing.T) {
 		if got := m.awaitDoctor(""); !strings.Contains(strings.ToLower(got), step.want) {
 			t.Errorf("after %s: want %q; got %s", step.script, step.want, got)
 		}
+	}
+}
+
+func TestTheDriverServiceChecksWhatItsUnitNeeds(t *testing.T) {
+	s := siteFor(t)
+	t.Parallel()
+	m := s.start(t, server{"app", `echo DELAY=infinity >/srv/env; add /etc/systemd/system/app.service '[Service]' EnvironmentFile=/srv/env 'ExecStart=/bin/sleep $DELAY' \
+		'[Install]' WantedBy=multi-user.target; systemctl enable -q --now app`, "true", "systemctl is-active -q app; echo marker", "--driver service --unit app"})
+	if plan := m.plan("builtin.restart"); plan.exit != 0 {
+		t.Fatalf("want a plan; got %+v", plan)
+	}
+	m.do("rm /srv/env")
+	if plan := m.plan("builtin.restart"); plan.exit == 0 || !strings.Contains(plan.text, "EnvironmentFile") || m.survives(trial{}) {
+		t.Errorf("want a refusal, and a service that does not start; got %+v", plan)
 	}
 }
 

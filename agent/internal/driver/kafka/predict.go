@@ -102,7 +102,7 @@ func (all properties) addNeeds(l *needs.List) {
 		if resolved, _ := l.View.Resolve(d.Dir); len(used) > 0 && !slices.Contains(used, cmp.Or(resolved, d.Dir)) && d.File != "" && l.Edited(d.File) {
 			d.InUse = used[0]
 		}
-		l.Paths = append(l.Paths, needs.Path{Place: d.Place, Path: d.Dir, Access: needs.Directory, Fatal: !d.Part})
+		l.Want(d.Place, d.Dir, needs.Directory)
 	}
 	secure := false
 	for _, listener := range all["listeners"].items() {

@@ -49,7 +49,8 @@ func (v variable) compare(name string, o option) (_ match, spelled string) {
 	text := o.value
 	on, isFlag := o.flagValue()
 	running, isNumber := parseNumber(v.value)
-	switch wanted, wantsNumber := parseNumber(text); {
+	wanted, wantsNumber := parseNumber(text)
+	switch {
 	case strings.ContainsAny(text, `"'\`):
 		return inDoubt, text
 	case v.value == "ON" || v.value == "OFF":
@@ -72,7 +73,7 @@ func (v variable) compare(name string, o option) (_ match, spelled string) {
 		return compareSets(have, want), text
 	case strings.HasPrefix(have, "/") && strings.HasPrefix(want, "/") && strings.HasPrefix(have, want+"."): // the server has added a suffix
 		return matches, text
-	case isFlag || isNumber || v.value == "NULL" || want != "" && strings.HasPrefix(have, want): // an index of a choice, no value, or an abbreviation
+	case isFlag || isNumber || wantsNumber || v.value == "NULL" || want != "" && strings.HasPrefix(have, want): // an index of a choice, no value, or an abbreviation
 		return inDoubt, text
 	}
 	return unless(false, name), text

@@ -33,9 +33,9 @@ func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List
 	path := func(name string) string { return needs.Launch{Dir: data.Dir}.Path(n.text(name)) }
 
 	for _, name := range []string{"innodb_data_home_dir", "innodb_log_group_home_dir", "innodb_undo_directory"} {
-		if other := path(name); other != "" && filepath.Clean(other) != data.Dir {
+		if other := path(name); other != "" && filepath.Clean(other) != data.Dir && (name != "innodb_undo_directory" || n.variables["innodb_undo_tablespaces"].value != "0") {
 			l.Data = append(l.Data, needs.Data{Place: n.at(name), Dir: other, Part: true})
-			l.Need(n.at(name), other, needs.Directory)
+			l.Paths = append(l.Paths, needs.Path{Place: n.at(name), Path: other, Access: needs.Directory, Fatal: name == "innodb_log_group_home_dir"})
 		}
 	}
 	if first, _, found := strings.Cut(n.text("innodb_data_file_path"), ":"); found && n.variables["innodb_read_only"].value != "ON" {
@@ -57,7 +57,7 @@ func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List
 		l.Need(n.at("secure_file_priv"), private, needs.Read)
 	}
 	if provider := n.text("wsrep_provider"); n.own.isGalera() && filepath.IsAbs(provider) {
-		l.Need(n.at("wsrep_provider"), provider, needs.Read)
+		l.Want(n.at("wsrep_provider"), provider, needs.Read)
 	}
 	n.addTLS(&l, path)
 	n.addLogs(&l, data.Dir)

@@ -61,7 +61,7 @@ func (o *opensearch) Predict(ctx context.Context, restart driver.Restart) (p dri
 	}
 	l := needs.List{Process: process, Memory: driver.JavaHeap(process.Next), Wrappers: []needs.Wrapper{{Mark: "bin/systemd-entrypoint"}, {Mark: "bin/opensearch"}},
 		Files: []string{s.file(), filepath.Join(s.dir, "jvm.options"), filepath.Join(s.dir, "jvm.options.d/*.options")}}
-	l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "file"}, Path: s.file(), Fatal: true, What: "its configuration file"})
+	l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "file"}, Path: s.file(), What: "its configuration file"})
 	if invalid, is := errors.AsType[*invalidFile](err); is && process.Edited(s.file()) {
 		l.Faults = append(l.Faults, needs.Fault{Place: needs.Place{File: s.file()}, Advice: "correct that file",
 			Cause: flatyaml.Where(s.file(), invalid.line) + " is not valid YAML, or repeats a key"})
@@ -101,7 +101,7 @@ func (s *nodeSettings) addNeeds(l *needs.List) {
 	}
 	for _, dir := range dirs {
 		l.Data = append(l.Data, needs.Data{Place: s.at("path.data"), Dir: dir, Marker: "nodes", InUse: used, Part: len(dirs) > 1})
-		l.Need(s.at("path.data"), dir, needs.Directory)
+		l.Want(s.at("path.data"), dir, needs.Directory)
 	}
 	for _, dir := range s.paths("path.logs", s.home, "") {
 		l.Want(s.at("path.logs"), dir, needs.MakeDirectory)
@@ -120,7 +120,7 @@ func (s *nodeSettings) addNeeds(l *needs.List) {
 		}
 		file := func(name string) string { return append(s.paths(prefix+name, s.dir, ""), "")[0] }
 		for _, name := range []string{"pemcert_filepath", "pemkey_filepath", "pemtrustedcas_filepath", "keystore_filepath", "truststore_filepath"} {
-			l.Need(s.at(prefix+name), file(name), needs.Read)
+			l.Paths = append(l.Paths, needs.Path{Place: s.at(prefix + name), Path: file(name), Fatal: name == "pemkey_filepath"})
 		}
 		l.Keys = append(l.Keys, needs.KeyPair{Place: s.at(prefix + "pemkey_filepath"), Key: file("pemkey_filepath"), Certificate: file("pemcert_filepath")})
 	}

@@ -103,7 +103,7 @@ func (s *start) addData(standby bool) {
 	inData("global/pg_control", needs.Update, "")
 	inData("postmaster.opts", needs.Write, "")
 	inData("pg_wal", needs.Directory, "")
-	for _, name := range []string{"pg_notify", "pg_replslot", "pg_tblspc", "pg_twophase"} {
+	for _, name := range []string{"pg_notify", "pg_replslot", "pg_twophase"} {
 		inData(name, needs.Read, "")
 	}
 	s.Data = append(s.Data, needs.Data{Place: needs.Place{Setting: "pg_wal"}, Dir: filepath.Join(s.data, "pg_wal"), Part: true, Linked: true})

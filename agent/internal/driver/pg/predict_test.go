@@ -174,6 +174,21 @@ func TestAnOverriddenLineIsNamedOnlyIfItMayBeAnEdit(t *testing.T) {
 	}
 }
 
+func TestAnOverriddenLineIsNoEditIfTheFileHadItBefore(t *testing.T) {
+	var first FirstLines
+	for _, row := range []struct {
+		loser string
+		named bool
+	}{{"8MB", false}, {"9MB", true}, {"8MB", false}} {
+		s := sample(line{Name: "work_mem", Value: row.loser})
+		s.lines, s.edited = append(s.lines, line{Name: "work_mem", Value: "4MB", File: "/auto.conf", Number: 3}), map[string]time.Time{"/pg.conf": time.Unix(2, 0)}
+		first.Mark(s)
+		if got := s.Predict(Manager{}).NotChecked; (got != "") != row.named {
+			t.Errorf("want %+v; got %q", row, got)
+		}
+	}
+}
+
 func TestAChangeThatPatroniMayDiscardIsNotCovered(t *testing.T) {
 	for _, row := range []struct {
 		manager, file, value string

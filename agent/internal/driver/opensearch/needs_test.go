@@ -1,0 +1,52 @@
+//go:build outside
+
+package opensearch
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func TestWhatTheNextStartLacksIsNamed(t *testing.T) {
+	t.Parallel()
+	l := (&lab{Lab: drivertest.NewLab(t), version: two, secured: true}).start(both, dataOnly)
+	s, dir := l.Servers[1], filepath.Join(l.Dir, "os-2/config")
+	l.AwaitSound(s)
+	l.WantNeeded(s, dir+"/pemkey", "pemkey_filepath")
+	l.AwaitSound(s)
+	l.Command("sed", "-i", "1i# a comment", dir+"/opensearch.yml")
+	if printed := l.AwaitSound(s); !strings.Contains(printed, "opensearch.yml has changed since the server started") {
+		t.Errorf("want the edited file named as not checked; got %s", printed)
+	}
+	l.Command("sed", "-i", "s|^network.host: .*|network.host: 192.0.2.77|", dir+"/opensearch.yml")
+	l.WantDoomed(s, "lacks the address 192.0.2.77")
+}
+
+func TestANodeWithAnExpiredTransportCertificateDoesNotComeBack(t *testing.T) {
+	t.Parallel()
+	began := time.Now()
+	l := (&lab{Lab: drivertest.NewLab(t), version: two, secured: true}).start(both, dataOnly)
+	s, dir := l.Servers[1], filepath.Join(l.Dir, "os-2/config")
+	ends := time.Now().Add(2 * time.Since(began)) // one node restarts faster than two start, however busy the machine is
+	files := l.Issue(ends)
+	l.Command("cp", files.CertFile, dir+"/short.crt")
+	l.Command("install", "-m", "644", files.KeyFile, dir+"/short.key")
+	l.Command("sed", "-i", `s/\(transport.pemcert_filepath:\).*/\1 short.crt/; s/\(transport.pemkey_filepath:\).*/\1 short.key/`, dir+"/opensearch.yml")
+	l.Restart(s)
+	l.do("GET", "/_cluster/health?wait_for_nodes=2", "")
+	time.Sleep(time.Until(ends))
+	wait.ForText(l, "certificate of its transport port expired", func() string {
+		printed, _ := l.InspectServer(s)
+		return printed
+	})
+	l.Restart(s)
+	wait.Until(l, "the node fails for its certificate", func() bool {
+		return strings.Contains(s.Log(), "CertificateExpiredException") || strings.Contains(s.Log(), "certificate_unknown")
+	})
+	l.do("GET", "/_cluster/health?wait_for_nodes=1", "")
+}
