@@ -34,10 +34,17 @@ func (f Found) Borrow() (logins []*Borrowed) {
 		logins = append(logins, &Borrowed{server: f, as: view.As(machine.User{UID: os.Geteuid()})})
 	}
 	view, err := machine.ViewOf(f.PID)
-	if f.Socket = ""; err == nil && (len(logins) == 0 || f.Ports != nil) {
+	f.Socket = ""
+	if err == nil && (len(logins) == 0 || f.Ports != nil) {
 		logins = append(logins, &Borrowed{server: f, as: view})
 	}
 	return logins
+}
+
+// AdmitsSystemUsers reports whether a driver's servers may let a system user log in at their Unix socket.
+func AdmitsSystemUsers(name string) bool {
+	kind, _ := kindNamed(name) // an unknown driver admits nobody
+	return kind.AdmitsSystemUsers
 }
 
 // Apply gives a block the address and the user of the login.
@@ -52,7 +59,7 @@ func (b *Borrowed) Apply(block *config.Datastore) {
 		block.Options["postgresql"] = b.server.Socket
 	case b.server.Socket != "":
 		block.Address, block.User = b.server.Socket, user
-	case kind.AdmitsSystemUsers:
+	case AdmitsSystemUsers(b.server.Driver):
 		block.User = user
 	}
 }

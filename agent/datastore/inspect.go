@@ -116,7 +116,8 @@ func rejectsLogin(err error) bool {
 func (s *serverStatus) drop(matches func(record.NodeReason) bool) {
 	had := len(s.Reasons)
 	s.Reasons, s.Obstacles = slices.DeleteFunc(slices.Clone(s.Reasons), matches), slices.DeleteFunc(slices.Clone(s.Obstacles), matches)
-	if s.Reason = s.WhyStatus().Error(); had > 0 && len(s.Reasons) == 0 {
+	s.Reason = s.WhyStatus().Error()
+	if had > 0 && len(s.Reasons) == 0 {
 		s.Status = wire.StatusHealthy
 	}
 }

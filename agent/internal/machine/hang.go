@@ -38,8 +38,10 @@ func UnlessHung[T any](key string, ask func() (T, error)) (none T, _ error) {
 		result, err = ask()
 		hung.Lock()
 		defer hung.Unlock()
-		if ended = true; abandoned {
-			if hung.calls[key]--; hung.calls[key] == 0 {
+		ended = true
+		if abandoned {
+			hung.calls[key]--
+			if hung.calls[key] == 0 {
 				delete(hung.calls, key)
 			}
 		}

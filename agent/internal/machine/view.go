@@ -155,7 +155,8 @@ func (v View) Changed(path string) (last time.Time) {
 	if err != nil {
 		return last
 	}
-	if last = ChangeTime(info); info.Mode()&fs.ModeSymlink != 0 {
+	last = ChangeTime(info)
+	if info.Mode()&fs.ModeSymlink != 0 {
 		if target, err := v.Stat(path); err == nil && ChangeTime(target).After(last) {
 			return ChangeTime(target)
 		}

@@ -30,7 +30,8 @@ func (c *checker) checkAddresses() {
 	listens := false
 	for _, a := range c.Addresses {
 		f, works := c.judgeAddress(a, own, others)
-		if listens = listens || works; f != nil {
+		listens = listens || works
+		if f != nil {
 			failures = append(failures, *f)
 		}
 	}

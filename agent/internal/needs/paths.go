@@ -236,7 +236,8 @@ func (c *checker) checkUnderNewRules(p Path) {
 
 // leftGroups names the groups of the process that the user has left in /etc/group since the start, and returns the user without them.
 func (c *checker) leftGroups() (left []string, u machine.User) {
-	if u = c.inside.User; c.container || u.UID == 0 || !changedSince(systemView(), "/etc/group", c.Started) {
+	u = c.inside.User
+	if c.container || u.UID == 0 || !changedSince(systemView(), "/etc/group", c.Started) {
 		return nil, u
 	}
 	listed := u.ListedGroups()

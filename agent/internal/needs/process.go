@@ -59,7 +59,8 @@ func Find(ctx context.Context, systemd *units.Manager, unit string, pid int) (*P
 		s, _ := systemd.Service(ctx, name) // without systemd, no unit is known
 		return s
 	}
-	if p.named = read(unit); p.named != nil && machine.InGroup(pid, p.named.Group) {
+	p.named = read(unit)
+	if p.named != nil && machine.InGroup(pid, p.named.Group) {
 		p.Unit = p.named
 	} else if s := read(machine.Service(pid)); s != nil && s.PID == pid {
 		p.Unit = s
@@ -119,7 +120,8 @@ func (p *Process) adoptUnit() {
 		maps.Copy(env, next.Env)
 		next.Env = env
 	}
-	if p.FromUnit = p.isOwn(p.Unit.Start[0]); !p.FromUnit {
+	p.FromUnit = p.isOwn(p.Unit.Start[0])
+	if !p.FromUnit {
 		next.Args, next.Dir = p.Now.Args, p.Now.Dir
 	}
 	p.Next = next

@@ -29,7 +29,10 @@ func (c *checker) checkUnit() {
 	for _, p := range slices.Concat(u.EnvironmentFiles, u.Paths) {
 		if p.Absent {
 			c.needForUnit(p, Absent)
-		} else if c.result.Watch.addPath(c, p.Path, p.Key == "EnvironmentFile"); !p.Optional && !strings.ContainsAny(p.Path, "*?[") {
+			continue
+		}
+		c.result.Watch.addPath(c, p.Path, p.Key == "EnvironmentFile")
+		if !p.Optional && !strings.ContainsAny(p.Path, "*?[") {
 			c.needForUnit(p, Read)
 		}
 	}

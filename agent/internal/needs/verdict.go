@@ -73,7 +73,8 @@ func Check(ctx context.Context, o Options, lists ...List) *Result {
 		c := newChecker(ctx, o, l, r)
 		for _, check := range []func(){c.checkUnit, c.checkProgram, c.checkData, c.checkPaths, c.checkKeys, c.checkAddresses, c.checkMemory,
 			c.checkOpenFiles, c.checkFaults, c.checkBoot} {
-			if r.Unfinished = r.Unfinished || ctx.Err() != nil; !r.Unfinished {
+			r.Unfinished = r.Unfinished || ctx.Err() != nil
+			if !r.Unfinished {
 				check()
 			}
 		}
@@ -118,7 +119,8 @@ func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
 	for _, w := range c.wrappers {
 		c.Paths = slices.Concat(c.Paths, w.Paths)
 	}
-	if c.outside, c.user = c.inside.Outside(), machine.UserName(c.inside.User.UID); c.container {
+	c.outside, c.user = c.inside.Outside(), machine.UserName(c.inside.User.UID)
+	if c.container {
 		c.outside = c.inside
 	}
 	c.Data = slices.DeleteFunc(slices.Clone(c.Data), func(d Data) bool { return d.Linked && !c.standsApart(d.Dir) })

@@ -128,7 +128,8 @@ func commands(all map[string]any, keys ...string) (found []Command) {
 
 func requiredPaths(all map[string]any) (paths []Path) {
 	add := func(key, path string, absent bool) {
-		if path = strings.TrimPrefix(path, "+"); filepath.IsAbs(path) { // an optional path begins with a sign
+		path = strings.TrimPrefix(path, "+")
+		if filepath.IsAbs(path) { // an optional path begins with a sign
 			paths = append(paths, Path{Key: key, Path: path, Absent: absent})
 		}
 	}

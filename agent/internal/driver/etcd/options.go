@@ -69,7 +69,8 @@ func readOptions(p *needs.Process, l needs.Launch) *options {
 		}
 		o.values[name] = option{text, needs.Place{Setting: "--" + name}}
 	}
-	if o.file = l.Path(o.values["config-file"].text); o.file != "" {
+	o.file = l.Path(o.values["config-file"].text)
+	if o.file != "" {
 		o.readFile(p)
 	}
 	return o

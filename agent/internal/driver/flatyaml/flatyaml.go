@@ -29,7 +29,8 @@ func Parse(file string, text []byte) (map[string]Value, error) {
 	values, nodes := map[string]Value{}, 0
 	var walk func(name string, key, n *yaml.Node) error
 	walk = func(name string, key, n *yaml.Node) error {
-		if nodes++; nodes > maxNodes || len(name) > 1000 {
+		nodes++
+		if nodes > maxNodes || len(name) > 1000 {
 			return errors.New("the file is too large")
 		}
 		if n.Kind == yaml.AliasNode {

@@ -75,7 +75,8 @@ const unknownText = "\x00"
 
 func (p property) items() (items []string) {
 	for item := range strings.SplitSeq(p.text, ",") {
-		if item = strings.TrimSpace(item); item != "" && item != unknownText {
+		item = strings.TrimSpace(item)
+		if item != "" && item != unknownText {
 			items = append(items, item)
 		}
 	}
@@ -90,7 +91,8 @@ func (all properties) addNeeds(l *needs.List) {
 	}
 	for _, place := range places {
 		for _, dir := range place.items() {
-			if dir = l.Next.Path(dir); !slices.ContainsFunc(l.Data, func(d needs.Data) bool { return d.Dir == dir }) {
+			dir = l.Next.Path(dir)
+			if !slices.ContainsFunc(l.Data, func(d needs.Data) bool { return d.Dir == dir }) {
 				l.Data = append(l.Data, needs.Data{Place: place.at, Dir: dir, Marker: "meta.properties"})
 			}
 		}

@@ -29,7 +29,8 @@ func (m *mongodb) Predict(ctx context.Context, restart driver.Restart) (p driver
 	running, parameters, err := m.readRunning(ctx)
 	l := next.listNeeds(process, running, len(restart.Facts.Members) > 1)
 	edited := next.file != "" && process.Edited(next.file)
-	switch p.Compared = next.doubt == "" && (err == nil || !edited); {
+	p.Compared = next.doubt == "" && (err == nil || !edited)
+	switch {
 	case next.doubt != "":
 		p.AddNotChecked(next.doubt)
 	case !slices.Equal(process.Now.Args, process.Next.Args):
@@ -202,7 +203,8 @@ func (o *startOptions) listNeeds(p *needs.Process, running map[string]runningOpt
 		hosts = "0.0.0.0"
 	}
 	for host := range strings.SplitSeq(hosts, ",") {
-		if host = strings.TrimSpace(host); strings.Contains(host, "/") {
+		host = strings.TrimSpace(host)
+		if strings.Contains(host, "/") {
 			l.Need(o.at("net.bindIp"), p.Next.Path(host), needs.Create)
 		} else if port != 0 && (!strings.Contains(host, ":") || o.values["net.ipv6"].Text == "true") {
 			l.Addresses = append(l.Addresses, needs.Address{Place: o.at("net.bindIp"), PortPlace: o.at("net.port"), Host: host, Port: port, Fatal: true})

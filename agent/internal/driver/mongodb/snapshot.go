@@ -121,7 +121,8 @@ func (a *startAnswers) snapshot() driver.Snapshot {
 // flatten adds the fields of a document as settings.
 func flatten(into driver.Settings, document bson.D) {
 	eachField("", document, func(name string, value any, public bool) {
-		if into[name] = driver.Private(fmt.Sprint(value)); public {
+		into[name] = driver.Private(fmt.Sprint(value))
+		if public {
 			into[name] = driver.Public(fmt.Sprint(value))
 		}
 	})

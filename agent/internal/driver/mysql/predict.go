@@ -56,7 +56,8 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 		return none, err
 	}
 	found, p, err := m.findProcess(ctx, restart.Facts.PID)
-	if next.options = (&startOptions{err: err}); err == nil {
+	next.options = (&startOptions{err: err})
+	if err == nil {
 		visiting := p
 		visiting.visit = func(pattern string) { files = append(files, pattern) }
 		next.options = readAllOptions(visiting, next.own, next.variables, plugins)

@@ -84,7 +84,8 @@ func (s *nodeSettings) at(name string) needs.Place {
 // paths returns the paths in a setting, or the fallback. It leaves out a path with a variable.
 func (s *nodeSettings) paths(name, base, fallback string) (paths []string) {
 	for path := range strings.SplitSeq(cmp.Or(s.values[name].Text, fallback), ",") {
-		if path = strings.TrimSpace(path); path != "" && !strings.Contains(path, "${") {
+		path = strings.TrimSpace(path)
+		if path != "" && !strings.Contains(path, "${") {
 			paths = append(paths, needs.Launch{Dir: base}.Path(path))
 		}
 	}
@@ -108,7 +109,8 @@ func (s *nodeSettings) addNeeds(l *needs.List) {
 	}
 	if port, err := strconv.Atoi(s.values["http.port"].Text); err == nil || s.values["http.port"].Text == "" {
 		for host := range strings.SplitSeq(s.values["network.host"].Text, ",") {
-			if host = strings.TrimSpace(host); host != "" && !strings.ContainsAny(host, "_$") { // such as _site_
+			host = strings.TrimSpace(host)
+			if host != "" && !strings.ContainsAny(host, "_$") { // such as _site_
 				l.Addresses = append(l.Addresses, needs.Address{Place: s.at("network.host"), PortPlace: s.at("http.port"), Host: host, Port: port, Fatal: true})
 			}
 		}

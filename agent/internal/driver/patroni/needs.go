@@ -20,7 +20,8 @@ func (p *patroni) listNeeds(ctx context.Context, next *pg.Prediction, postmaster
 			process.Unit = manager.Unit
 		}
 		l := next.ListNeeds(process, standby)
-		if l.Managed = true; len(l.Data) == 0 {
+		l.Managed = true
+		if len(l.Data) == 0 {
 			at, dir := needs.Place{Setting: "data_dir"}, process.Now.Dir
 			l.Data = append(l.Data, needs.Data{Place: at, Dir: dir, Marker: "global/pg_control", CopiesBack: true})
 			l.Want(at, dir, needs.Directory)

@@ -33,7 +33,8 @@ func (p *patroni) newSQL(address string) (_ *pg.Client, err error) {
 		return nil, errNoLogin
 	}
 	login := sqlConfig(p.config)
-	if login.Borrowed = p.config.Borrowed; login.Borrowed != nil && driver.Network(address) != "unix" {
+	login.Borrowed = p.config.Borrowed
+	if login.Borrowed != nil && driver.Network(address) != "unix" {
 		return nil, errNoLogin
 	}
 	if login.TLS, err = config.SQLTLS(p.config.Keys).Load(); err != nil {

@@ -58,7 +58,8 @@ func (p *Prediction) readLines() (complete bool) {
 				what = "gone, or the server cannot read it"
 			}
 			certain := !p.rewritten(l) && (l.File != "" || p.manager.Name == "")
-			if p.fault(l, "", what, certain); certain && name != "" {
+			p.fault(l, "", what, certain)
+			if certain && name != "" {
 				p.Details[p.Harms[len(p.Harms)-1].CauseID()] = fmt.Sprintf("The setting is %.80q.", l.Name)
 			}
 		case s == nil:

@@ -80,7 +80,8 @@ func (s *start) path(name string) string { return needs.Launch{Dir: s.data}.Path
 
 func splitList(text string) (items []string) {
 	for item := range strings.SplitSeq(text, ",") {
-		if item = strings.Trim(item, "\" \t"); item != "" {
+		item = strings.Trim(item, "\" \t")
+		if item != "" {
 			items = append(items, item)
 		}
 	}

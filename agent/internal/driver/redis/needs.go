@@ -65,7 +65,8 @@ func commonNeeds(process *needs.Process, files *conf.Files, next conf.Values) ne
 		port := int(number(next[name].Text))
 		for host := range strings.FieldsSeq(next["bind"].Text) {
 			host, optional := strings.CutPrefix(host, "-")
-			if host = cmp.Or(map[string]string{"*": "0.0.0.0", "::*": "::"}[host], host); port != 0 {
+			host = cmp.Or(map[string]string{"*": "0.0.0.0", "::*": "::"}[host], host)
+			if port != 0 {
 				l.Addresses = append(l.Addresses, needs.Address{Place: at("bind"), PortPlace: at(name), Host: host, Port: port, Fatal: true, Optional: optional})
 			}
 		}
