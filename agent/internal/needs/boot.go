@@ -142,12 +142,37 @@ func (b *boot) unreadUnitFile() string {
 		return ""
 	}
 	for _, path := range slices.Concat(b.Unit.Files, b.dropIns()) {
-		matters := slices.ContainsFunc(linesOf(path), func(line string) bool { return !harmlessLine.MatchString(line) })
+		matters := slices.ContainsFunc(linesOf(path), func(line string) bool { return !harmlessLine.MatchString(line) && !hasLine(b.Unit, line) })
 		if systemView().Missing(path) || matters && systemView().Changed(path).After(*booted) {
 			return path
 		}
 	}
 	return ""
+}
+
+// hasLine reports whether a unit, as systemd has read it, is known to have what a line of its files says.
+func hasLine(u *units.Service, line string) bool {
+	key, value, _ := strings.Cut(line, "=")
+	key, value = strings.TrimSpace(key), strings.TrimLeft(value, " -+!")
+	words := SplitWords(value)
+	lacks := func(list []string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(list, strings.TrimPrefix(word, "-")) })
+	}
+	switch key {
+	case "User":
+		return value == u.User
+	case "Environment":
+		return !lacks(u.Environment)
+	case "Group", "SupplementaryGroups":
+		return !lacks(u.Groups)
+	case "ReadWritePaths":
+		return !lacks(u.Sandbox.Writable)
+	case "EnvironmentFile":
+		return slices.ContainsFunc(u.EnvironmentFiles, func(p units.Path) bool { return p.Path == value })
+	}
+	return slices.ContainsFunc(slices.Concat(u.Before, u.Start, u.After), func(c units.Command) bool {
+		return c.Key == key && (value == "" || slices.Equal(c.Args, words))
+	})
 }
 
 // hasIdleUnit reports whether a unit that does not run now would start the same program at boot.

@@ -95,7 +95,7 @@ var trials = []struct {
 		{name: "too few open files", twin: "dropin redis-server LimitNOFILE=20000", fault: "dropin redis-server LimitNOFILE=20", names: "LimitNOFILE"},
 		{name: "an unsaved user", twin: "redis-cli acl setuser one on nopass; redis-cli config rewrite", fault: "redis-cli acl setuser two on nopass", names: "ACL users", state: "redis-cli acl users"},
 		{name: "a disabled unit", twin: "systemctl reenable -q redis-server", fault: "systemctl disable -q redis-server", names: "would not start at boot", reboots: true, refusesReboot: true},
-		{name: "an unread drop-in", twin: "dropin redis-server Nice=1; add /etc/systemd/system/redis-server.service.d/local.conf '# why'", fault: "printf '[Service]\\nUser=nobody\\n' >/etc/systemd/system/redis-server.service.d/user.conf",
+		{name: "an unread drop-in", twin: "dropin redis-server Nice=1 ExecStartPre=-/srv/none Environment=A=b; add /etc/systemd/system/redis-server.service.d/local.conf '# why'", fault: "printf '[Service]\\nUser=nobody\\n' >/etc/systemd/system/redis-server.service.d/user.conf",
 			names: "at the next boot", reboots: true},
 		{name: "data in memory", twin: "mount -t tmpfs tmpfs /mnt", names: "memory file system", reboots: true, refusesReboot: true,
 			fault: "systemctl stop redis-server; cp -a /var/lib/redis /srv; add /etc/fstab 'tmpfs /var/lib/redis tmpfs uid=redis'; mount /var/lib/redis; cp -a /srv/redis/. /var/lib/redis; systemctl start redis-server"},
