@@ -109,7 +109,7 @@ func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
 	if own := v.text("advice"); own != "" && f.Code == record.FindingServerDown {
 		return d.causeLines(own).adviceText(advice)
 	}
-	return d.adviceText(v.or("advice", advice) + when(v.text("advice") != "" && ofNeed(v.text("harm"), v.text("key")), " "+seeInspect))
+	return d.adviceText(v.or("advice", advice)).adviceText(when(v.text("advice") != "" && ofNeed(v.text("harm"), v.text("key")), seeInspect))
 }
 
 // causeOfFinding returns the cause of a finding. If its nodes word the cause differently, the first few get a line each.

@@ -51,7 +51,7 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 		found.Restart, found.ReplicationLoginSentTo, found.Details = &predicted.StartReport, predicted.ReplicationLoginSentTo, predicted.Details
 		found.Unprivileged = !machine.MayInspect(status.PID)
 		found.Checked, found.NotChecked = predicted.machine.Checked, append(found.NotChecked, predicted.machine.NotCheckedAtBoot...)
-		if predicted.err == nil && predicted.Compared {
+		if predicted.err == nil && predicted.Compared && !found.Unprivileged {
 			found.Checked = append([]string{"its settings against its files"}, found.Checked...)
 		}
 	}

@@ -114,12 +114,19 @@ func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) erro
 	return fmt.Errorf("unit %s does not contain the server (process %d), which was not started by a service", name, status.PID)
 }
 
+// expire makes the next status check look at the machine again.
+func (s *machineCheck) expire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.until = time.Time{}
+}
+
 // rebootsByUnit reports whether the built-in reboot relies on datastore.unit to start the server.
 func (s *machineCheck) rebootsByUnit() bool {
 	return s.file.Replace.Reboot == "" && s.file.Unit != "" && s.file.Allows("reboot")
 }
 
-// covers reports whether an unmet need is one that fresh() judges too, and sooner.
+// covers reports whether an unmet need is one that fresh() judges too.
 func (s *machineCheck) covers(unmet record.NodeReason) bool {
 	return s.rebootsByUnit() && unmet.CauseID() == reasonOf(needs.Finding{Verdict: needs.StaysDown, Setting: s.file.Unit}).Value().CauseID()
 }

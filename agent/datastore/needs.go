@@ -26,6 +26,7 @@ const maxNeedCaveats = 8
 func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *prediction) {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
+	d.machineCheck.expire() // a change of the unit may be the reason for this check
 	lists := p.Needs
 	if len(lists) == 0 && status.PID != 0 {
 		if process, err := needs.Find(ctx, d.systemd, d.file.Unit, status.PID); err == nil {

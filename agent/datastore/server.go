@@ -365,7 +365,7 @@ func (s *server) findProcess(status *serverStatus) {
 	if status.PID != 0 || address == "" || status.StartID == "" {
 		return
 	}
-	if p := s.process; p.startID != status.StartID || p.remote || p.pid != 0 && !machine.Find(p.pid).Runs() {
+	if p := s.process; p.startID != status.StartID || p.remote || machine.Gone(p.pid) {
 		pid, err := machine.Listener(address)
 		s.process = process{status.StartID, pid, errors.Is(err, machine.ErrNoListener)}
 	}

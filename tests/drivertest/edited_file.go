@@ -10,10 +10,10 @@ import (
 )
 
 // EditedFile returns a drift that adds a line to a watched file of the last server. A run with only_needed must restart only that
-// server. Each server's file is in the lab's directory, and is named after the server plus the extension.
-func EditedFile(start func(*Lab) Copies, extension, line string) Drift {
+// server. Each server's file is in the lab's directory, and is named after the server plus the extension. The plan must have the text shown.
+func EditedFile(start func(*Lab) Copies, extension, line, shown string) Drift {
 	args := []string{"-p", "only_needed=true"}
-	return Drift{Name: "an edited file", Args: args, Names: []string{extension}, PartlyChecked: true,
+	return Drift{Name: "an edited file", Args: args, Names: []string{shown}, PartlyChecked: true,
 		Start: func(l *Lab) Copies {
 			cluster := start(l)
 			for _, s := range l.Servers {
@@ -33,7 +33,7 @@ func EditedFile(start func(*Lab) Copies, extension, line string) Drift {
 				f.T.Errorf("want no change before the edit; got:\n%s", plan)
 			}
 			f.Lab.WriteFile(last.Name+extension, string(content)+line+"\n")
-			if plan := f.Do(append([]string{"plan", Quick}, args...)...); !strings.Contains(plan, last.Name+extension) {
+			if plan := f.Do(append([]string{"plan", Quick}, args...)...); !strings.Contains(plan, shown) {
 				f.T.Errorf("want the edit seen at once, although the agent has just cached its facts; got:\n%s", plan)
 			}
 		},

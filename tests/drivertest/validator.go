@@ -3,10 +3,14 @@ package drivertest
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/tests/wait"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -20,6 +24,12 @@ func (l *Lab) Validate(args ...string) string {
 		defer s.Freeze()()
 	}
 	before := l.listFiles()
+	wait.Until(l, "the frozen servers' last writes have ended", func() bool {
+		time.Sleep(300 * time.Millisecond) // a signal does not stop a write that has begun
+		earlier := before
+		before = l.listFiles()
+		return maps.Equal(earlier, before)
+	})
 	printed, _ := exec.Command(command[0], command[1:]...).CombinedOutput()
 	after := l.listFiles()
 	for path := range after {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
@@ -108,6 +109,9 @@ func Find(pid int) Process {
 
 // Runs reports whether the process is still running.
 func (p Process) Runs() bool { return p.PID != 0 && Find(p.PID) == p }
+
+// Gone reports whether no process has a PID. It is cheaper than Find.
+func Gone(pid int) bool { return pid > 0 && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
 
 // Stderr returns the regular file to which a process writes its standard error, or "".
 func Stderr(pid int) string {

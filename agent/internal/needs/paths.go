@@ -116,6 +116,9 @@ func blame(v machine.View, path string, err error) *denial {
 
 func (c *checker) checkPaths() {
 	for _, p := range c.Paths {
+		if p.Path != "" && !slices.ContainsFunc(c.Data, func(d Data) bool { return d.Dir == p.Path }) {
+			c.checked("files and directories")
+		}
 		c.checkPath(p)
 	}
 }
@@ -129,7 +132,6 @@ func (c *checker) checkPath(p Path) {
 		return
 	}
 	p.Path = filepath.Clean(p.Path)
-	c.checked("files and directories")
 	c.result.Watch.addPath(c, p.Path, p.Access == Read || p.Access == execute)
 	d := c.deny(p)
 	if d == nil {

@@ -33,6 +33,6 @@ func TestARestartOfEtcdHoldsNoSurprise(t *testing.T) {
 		}
 		return start(l, program, 3)
 	}
-	drivertest.RunDrifts(t, drivertest.EditedFile(three, ".env", "ETCD_SNAPSHOT_COUNT=5000"),
-		drivertest.Drift{Name: "untouched", Start: three, PartlyChecked: true, Names: []string{"not checked"}})
+	drivertest.RunDrifts(t, drivertest.EditedFile(three, ".env", "ETCD_SNAPSHOT_COUNT=5000", "etcd-3.env"),
+		drivertest.Drift{Name: "untouched", Start: three})
 }

@@ -41,7 +41,7 @@ func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool
 func TestARestartOfKafkaHoldsNoSurprise(t *testing.T) {
 	t.Parallel()
 	three := func(l *drivertest.Lab) drivertest.Copies { return start(l, newest, combined, combined, combined) }
-	edited := drivertest.EditedFile(three, ".properties", "num.io.threads=3")
+	edited := drivertest.EditedFile(three, ".properties", "num.io.threads=3", "kafka-3.properties")
 	edited.Changes = map[string]string{"num.io.threads": "3"}
 	restartAndEdit := edited.Apply
 	edited.Apply = func(f *drivertest.Fleet, c drivertest.Copies) {

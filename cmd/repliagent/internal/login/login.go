@@ -79,6 +79,10 @@ func (d *Dialog) Borrow(ctx context.Context, server datastore.Found) (trial data
 	for _, login := range server.Borrow() {
 		d.Borrowed = login
 		login.Apply(d.Block)
+		if before.TLS != nil && filepath.IsAbs(d.Block.Address) && !filepath.IsAbs(before.Address) { // the flags ask for the port
+			*d.Block, d.Borrowed = before, nil
+			continue
+		}
 		trial, _, err := d.Try(ctx)
 		if err != nil && before.TLS == nil && !filepath.IsAbs(d.Block.Address) && speaksTLS(ctx, d.Block.Address) {
 			login.TLS = true

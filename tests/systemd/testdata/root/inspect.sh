@@ -14,7 +14,7 @@ as_root() { /opt/repliagent-linux inspect "$@"; }
 as_postgres() { runuser -u postgres -- /opt/repliagent-linux inspect "$@"; }
 
 systemctl stop etcd postgresql
-systemctl start redis-server
+systemctl enable -q --now redis-server
 wait_for redis-cli ping
 inspect untouched 'OK: no problem found' as_root
 inspect unprivileged 'run this command as root' runuser -u nobody -- /opt/repliagent-linux inspect --driver redis --address 127.0.0.1:6379
@@ -29,10 +29,10 @@ redis-cli SET key value >/dev/null
 inspect loses_data 'CRITICAL: this server would not come back well' as_root
 inspect as_json '"harm": "loses_data"' as_root -o json
 
-systemctl start postgresql
+systemctl enable -q --now postgresql
 wait_for sql 'SELECT 1'
-inspect several '--driver postgresql --address 127.0.0.1:5432' as_root
-inspect no_login '--user and --password-file' as_root --driver postgresql
+inspect several '--driver postgresql --address /var/run/postgresql/.s.PGSQL.5432' as_root
+inspect no_login 'OK: no problem found' as_root --driver postgresql
 inspect postgresql 'OK: no problem found' as_postgres
 sql "ALTER SYSTEM SET work_mem = '64MB'"
 touch /root/before
@@ -48,8 +48,9 @@ sql "CREATE ROLE copier LOGIN REPLICATION PASSWORD 'pw'"
 pg_createcluster 15 standby -p 5433 >/dev/null
 rm -r /var/lib/postgresql/15/standby
 runuser -u postgres -- pg_basebackup -d 'host=127.0.0.1 user=copier password=pw' -D /var/lib/postgresql/15/standby -R -c fast
+systemctl daemon-reload
 pg_ctlcluster 15 standby start
-inspect refused_by_primary 'replication cannot be judged' as_postgres --driver postgresql --address /var/run/postgresql/.s.PGSQL.5433
+inspect refused_by_primary 'wants a login of its own' as_postgres --driver postgresql --address /var/run/postgresql/.s.PGSQL.5433
 systemctl stop postgresql@15-main
 inspect primary_down 'CRITICAL' as_postgres --driver postgresql --address /var/run/postgresql/.s.PGSQL.5433
 pg_ctlcluster 15 standby stop
@@ -63,9 +64,9 @@ redis-cli CONFIG SET requirepass pw >/dev/null
 printf '%s\n' 'port 6380' 'dir /root' 'daemonize yes' 'replicaof 127.0.0.1 6379' 'masterauth pw' >/root/replica.conf
 redis-server /root/replica.conf >/dev/null
 wait_for sh -c 'redis-cli -p 6380 INFO | grep -q master_link_status:up'
-inspect redis_refused 'replication cannot be judged' as_root --address 127.0.0.1:6380
+inspect redis_refused 'wants a login of its own' as_root --address 127.0.0.1:6380
 REDISCLI_AUTH=pw redis-cli CONFIG SET maxclients 1 >/dev/null
-inspect primary_full '127.0.0.1:6379 (the replication login' as_root --address 127.0.0.1:6380
+inspect primary_full 'its primary 127.0.0.1:6379 cannot be queried' as_root --address 127.0.0.1:6380
 
 systemctl stop redis-server
 inspect down 'nothing listens' as_root --driver redis --address 127.0.0.1:6379
