@@ -229,7 +229,6 @@ func TestAPatchRebootsOnlyTheMachineWithANewKernel(t *testing.T) {
 			rebooting, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			must(t, m.AwaitReboot(rebooting))
-			run(t, m, "systemd-run -q --unit sentinel redis-server /etc/sentinel.conf --sentinel")
 			s.follow(t, record.RunDone, "run watch last")
 			wantTexts(t, s.installed(t, m, "kernel"), version+" installed")
 			if rebooted := s.changes(t, record.ActionReboot); len(rebooted) != 1 {

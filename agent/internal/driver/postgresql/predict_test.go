@@ -23,9 +23,8 @@ import (
 
 func predict(t *testing.T, w statustest.Watcher) record.StartReport {
 	t.Helper()
-	report, err := w.Driver.(driver.Predictor).Predict(t.Context(), driver.Restart{})
-	report.Files = nil // the paths of includes are only watched, and stay on the node
-	if err != nil || strings.Contains(fmt.Sprint(report), "hunter2") {
+	report, err := w.Driver.(driver.Predictor).Predict(t.Context(), w.Restart())
+	if err != nil || strings.Contains(fmt.Sprint(report.StartReport), "hunter2") { // the rest stays on the node
 		t.Fatalf("want a report without secrets; got %+v, %v", report, err)
 	}
 	return report.StartReport

@@ -109,12 +109,13 @@ func (s *sweep) list() (all []listed) {
 }
 
 func (s *sweep) ask() (record.StartReport, driver.Settings) {
-	d := statustest.Open(s.lab.T, Kind, s.lab.config(s.socket(), "replicante", drivertest.Password)).Driver
+	w := statustest.Open(s.lab.T, Kind, s.lab.config(s.socket(), "replicante", drivertest.Password))
+	d := w.Driver
 	predictor, predicts := d.(driver.Predictor)
 	if !predicts {
 		s.lab.Fatal("want a driver that predicts")
 	}
-	report, err := predictor.Predict(s.lab.Context(), driver.Restart{})
+	report, err := predictor.Predict(s.lab.Context(), w.Restart())
 	s.lab.Must(err)
 	snapshot, err := d.(driver.Snapshotter).Snapshot(s.lab.Context())
 	s.lab.Must(err)

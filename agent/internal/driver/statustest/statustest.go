@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -122,4 +123,10 @@ func (n Notes) Warned(t *testing.T, texts ...string) {
 // HandOver calls the HandOver of the driver, which must be a driver.Switcher.
 func (w Watcher) HandOver(ctx context.Context, notes driver.Notes) error {
 	return w.Driver.(driver.Switcher).HandOver(ctx, notes)
+}
+
+// Restart returns the argument of Predict for a restart of the server in place.
+func (w Watcher) Restart() (r driver.Restart) {
+	r.Facts.PID, _ = machine.Listener(w.address) // after an error the PID is 0, and the prediction says so
+	return r
 }

@@ -28,7 +28,8 @@ printf 'bind 0.0.0.0\nprotected-mode no\nappendonly yes\nrepl-diskless-sync-dela
 [ "${HOSTNAME#rpm-}" = redis-1 ] || echo "replicaof $primary 6379" >>/etc/redis/redis.conf
 printf 'protected-mode no\nsentinel monitor orders %s 6379 2\nsentinel failover-timeout orders 10000\n' "$primary" >/etc/sentinel.conf
 systemctl restart redis-server
-systemd-run -q --unit sentinel redis-server /etc/sentinel.conf --sentinel
+printf '%s\n' '[Service]' 'ExecStart=/usr/bin/redis-server /etc/sentinel.conf --sentinel' '[Install]' WantedBy=multi-user.target >/etc/systemd/system/sentinel.service
+systemctl enable -q --now sentinel
 
 [[ $HOSTNAME != rpm-* ]] || exit 0
 rm -f /etc/apt/apt.conf.d/*proxy*
