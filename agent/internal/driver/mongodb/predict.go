@@ -26,9 +26,13 @@ func (m *mongodb) Predict(ctx context.Context, restart driver.Restart) (p driver
 	}
 	p.NotChecked = "the driver does not see parameters that were set at run time"
 	next := readOptions(process)
-	running, parameters, err := m.readRunning(ctx)
-	l := next.listNeeds(process, running, len(restart.Facts.Members) > 1)
 	edited := next.file != "" && process.Edited(next.file)
+	var running map[string]runningOption
+	var parameters bson.M
+	if edited || !slices.Equal(process.Now.Args, process.Next.Args) { // a new login takes long on a busy server
+		running, parameters, err = m.readRunning(ctx)
+	}
+	l := next.listNeeds(process, running, len(restart.Facts.Members) > 1)
 	p.Compared = next.doubt == "" && (err == nil || !edited)
 	switch {
 	case next.doubt != "":
@@ -151,7 +155,7 @@ func (o *startOptions) unknown(running map[string]runningOption, parameters bson
 	return faults
 }
 
-// listNeeds returns what the next start needs. The argument running is nil if the server does not tell its options.
+// listNeeds returns what the next start needs. The argument running is nil if nothing has changed, or if the server does not tell its options.
 func (o *startOptions) listNeeds(p *needs.Process, running map[string]runningOption, replicated bool) needs.List {
 	l := needs.List{Process: p}
 	if o.file != "" {
