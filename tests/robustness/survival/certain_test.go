@@ -37,7 +37,7 @@ func TestEachOtherPathThatRefusesAStopKillsTheStart(t *testing.T) {
 		"mongodb": {mongodb, mongoTLS + crl + `; cp -p b.pem c.pem; cp -p b.crt c.crt; cp -rL /usr/share/zoneinfo /srv/zones; install -o mongodb /dev/null /srv/pid
 			sed -i s/a.crt/b.crt/ $GF; add $GF '    clusterFile: /etc/tls/c.pem' '    clusterCAFile: /etc/tls/c.crt' '    CRLFile: /etc/tls/b.crl' \
 			processManagement: '  pidFilePath: /srv/pid' '  timeZoneInfo: /srv/zones'`,
-			"$GF /etc/tls/a.pem /etc/tls/b.crt /etc/tls/c.pem /etc/tls/c.crt /etc/tls/b.crl /srv/pid /var/log/mongodb/mongod.log /var/lib/mongodb", "/srv/zones"},
+			"$GF /etc/tls/a.pem /etc/tls/b.crt /etc/tls/c.pem /etc/tls/c.crt /etc/tls/b.crl /srv/pid /var/log/mongodb/mongod.log", "/srv/zones"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -153,6 +153,8 @@ var trials = []struct {
 		{name: "an unknown option", twin: "sed -i 's/port: 27017/port: \"27017\"/' $GF", fault: "add $GF '  bindIpp: 127.0.0.1'", names: "does not know"},
 		{name: "another data directory", twin: "touch $GF", fault: "install -d -o mongodb /srv/new; sed -i 's|/var/lib/mongodb|/srv/new|' $GF", names: "storage.dbPath", certain: true},
 		{name: "the lock's owner", twin: "chgrp -R root /var/lib/mongodb", fault: "chown root /var/lib/mongodb/WiredTiger.lock", names: "WiredTiger.lock", certain: true},
+		{name: "the data directory's owner", setUp: `sed -i '/dbPath/a\  syncPeriodSecs: 600' $GF`, // the next checkpoint would end the running server
+			twin: "chmod 775 /var/lib/mongodb", fault: "chown root:root /var/lib/mongodb", names: "may not work in", certain: true},
 		{name: "the catalog's owner", twin: "touch /var/lib/mongodb/notes.txt", fault: "chown root /var/lib/mongodb/WiredTiger.wt", names: "WiredTiger.wt", certain: true},
 		{name: "a socket of root", twin: "touch /tmp/mongodb-27018.sock", fault: "chown root /tmp/mongodb-27017.sock", names: "Unix socket", certain: true},
 		{name: "the key file's mode", setUp: "(umask 077; openssl rand -hex 20 >/srv/key); chown mongodb /srv/key; add $GF security: '  keyFile: /srv/key' '  transitionToAuth: true'",
