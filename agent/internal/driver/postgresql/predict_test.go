@@ -21,9 +21,14 @@ import (
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
+func restartOf(w statustest.Watcher) (r driver.Restart) {
+	r.Facts.PID, _ = machine.Listener(w.Address) // after an error the PID is 0, and the prediction says so
+	return r
+}
+
 func predict(t *testing.T, w statustest.Watcher) record.StartReport {
 	t.Helper()
-	report, err := w.Driver.(driver.Predictor).Predict(t.Context(), w.Restart())
+	report, err := w.Driver.(driver.Predictor).Predict(t.Context(), restartOf(w))
 	if err != nil || strings.Contains(fmt.Sprint(report.StartReport), "hunter2") { // the rest stays on the node
 		t.Fatalf("want a report without secrets; got %+v, %v", report, err)
 	}

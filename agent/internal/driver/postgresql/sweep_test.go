@@ -115,7 +115,7 @@ func (s *sweep) ask() (record.StartReport, driver.Settings) {
 	if !predicts {
 		s.lab.Fatal("want a driver that predicts")
 	}
-	report, err := predictor.Predict(s.lab.Context(), w.Restart())
+	report, err := predictor.Predict(s.lab.Context(), restartOf(w))
 	s.lab.Must(err)
 	snapshot, err := d.(driver.Snapshotter).Snapshot(s.lab.Context())
 	s.lab.Must(err)

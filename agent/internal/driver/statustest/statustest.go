@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
-	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -20,7 +19,7 @@ import (
 type Watcher struct {
 	driver.Driver
 	t       *testing.T
-	address string
+	Address string
 }
 
 // Open opens a driver.
@@ -37,7 +36,7 @@ func Open(t *testing.T, kind driver.Kind, c driver.Config) Watcher {
 // Await polls Status until check() accepts the facts, and returns those facts.
 func (w Watcher) Await(what string, check func(driver.Facts) bool) (f driver.Facts) {
 	w.t.Helper()
-	wait.For(w.t, w.address+" "+what, func() (err error) {
+	wait.For(w.t, w.Address+" "+what, func() (err error) {
 		ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 		defer cancel()
 		if f, err = w.Status(ctx); err != nil || check(f) {
@@ -123,10 +122,4 @@ func (n Notes) Warned(t *testing.T, texts ...string) {
 // HandOver calls the HandOver of the driver, which must be a driver.Switcher.
 func (w Watcher) HandOver(ctx context.Context, notes driver.Notes) error {
 	return w.Driver.(driver.Switcher).HandOver(ctx, notes)
-}
-
-// Restart returns the argument of Predict for a restart of the server in place.
-func (w Watcher) Restart() (r driver.Restart) {
-	r.Facts.PID, _ = machine.Listener(w.address) // after an error the PID is 0, and the prediction says so
-	return r
 }
