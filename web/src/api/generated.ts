@@ -85,6 +85,7 @@ export interface SecretRef {
 }
 
 export interface StartReport {
+  caveats?: Caveat[]
   changes?: SettingChange[]
   harms?: Harm[]
   limits?: ReplicaLimit[]
@@ -93,6 +94,21 @@ export interface StartReport {
   not_checked_key?: string
   unchanged?: string[]
   unpredicted?: UnpredictedChange[]
+}
+
+export interface Caveat {
+  actions?: string[]
+  code: string
+  key?: string
+  message: string
+  offline?: boolean
+  reason?: Reason
+  subject?: string
+}
+
+export interface Reason {
+  advice?: string
+  cause: string
 }
 
 export interface Harm {
@@ -737,21 +753,6 @@ export interface Case {
   cluster?: string
   detail?: string
   name?: string
-}
-
-export interface Caveat {
-  actions?: string[]
-  code: string
-  key?: string
-  message: string
-  offline?: boolean
-  reason?: Reason
-  subject?: string
-}
-
-export interface Reason {
-  advice?: string
-  cause: string
 }
 
 export interface Certificate {
