@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -73,6 +74,18 @@ func shellWord(word string) string {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// serverDown returns the error of a failed start, with the cause that the server's log reports. It prints the end of that log if the
+// agent's file allows that.
+func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
+	a.syncJournal(ctx)
+	if a.file.ShowLog {
+		a.showLog(ctx, &a.watch.log)
+	}
+	err := agent.Coded(record.CodeServerDown, reason.Wrap(withCause(a.server.log.failure(ctx), []record.NodeReason{proof.Value()})...))
+	err.LogCommand = a.watch.log.command()
+	return err
 }
 
 // showLog prints the last lines that the server has logged since the mark to the action's standard error.

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
@@ -151,16 +150,4 @@ func (a *attempt) awaitServer(ctx context.Context, check func(*serverStatus) (wa
 		}
 		return waitsFor, err
 	})
-}
-
-// serverDown returns the error of a failed start, with the cause that the server's log reports. It prints the end of that log if the
-// agent's file allows that.
-func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
-	a.syncJournal(ctx)
-	if a.file.ShowLog {
-		a.showLog(ctx, &a.watch.log)
-	}
-	err := agent.Coded(record.CodeServerDown, reason.Wrap(withCause(a.server.log.failure(ctx), []record.NodeReason{proof.Value()})...))
-	err.LogCommand = a.watch.log.command()
-	return err
 }
