@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/generated"
 	"github.com/replicante-io/playbooks/tests/keystest"
 )
@@ -61,13 +62,27 @@ func TestGeneratedTablesOfConstants(t *testing.T) {
 		{"states", "actions", "state", declared(t, "../record/run_node.go", "ActionState")},
 		{"states", "waits", "reason", byValue(declared(t, "../record/wait.go", "WaitReason"))},
 		{"reasons", "kinds", "kind", declared(t, "../record/node_reason.go", "ReasonKind")},
-		{"reasons", "keys", "key", byValue(declared(t, "../record/reason_key.go", "ReasonKey"))},
 		{"events", "events", "type", byValue(declared(t, "../record/event.go", "EventType"))},
 		{"metrics", "reasons", "reason", declared(t, "../cmd/internal/replica/leadership_log.go", "reason")},
 		{"commands", "exit codes", "code", declared(t, "../cmd/replictl/internal/exit/exit.go", "")},
 	} {
 		generated.Part(t, "reference/"+p.page+".md", p.part, constantTable(t, p.title, p.list))
 	}
+}
+
+func TestGeneratedReasonKeys(t *testing.T) {
+	rows := [][]string{{"key", "meaning", "needs a person"}}
+	for _, c := range byValue(declared(t, "../record/reason_key.go", "ReasonKey")) {
+		if c.comment == "" {
+			t.Errorf("the key %s has no comment", c.value)
+		}
+		person := ""
+		if (record.NodeReason{Key: record.ReasonKey(c.value)}).NeedsPerson() {
+			person = "yes"
+		}
+		rows = append(rows, []string{"`" + c.value + "`", c.comment, person})
+	}
+	generated.Part(t, "reference/reasons.md", "keys", generated.Table(rows))
 }
 
 // codes are all codes that users see.

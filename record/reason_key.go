@@ -4,6 +4,15 @@ package record
 // the same key in each kind of reason: a paused replay makes a replica both unhealthy and unsafe to stop.
 type ReasonKey string
 
+// needPerson has the keys of the states that no waiting ends. A state that may pass by itself, as just after a start, has another key.
+var needPerson = map[ReasonKey]bool{
+	ReasonNotMember: true, ReasonReplayPaused: true, ReasonReplicationStopped: true, ReasonReplicationError: true,
+	ReasonReplicationLogin: true, ReasonLogGone: true, ReasonErrantWrites: true,
+}
+
+// NeedsPerson reports whether only a person can end the reason's cause. It depends on the key alone, and is false for an unknown key.
+func (r NodeReason) NeedsPerson() bool { return needPerson[r.Key] }
+
 // The server itself.
 const (
 	ReasonServerDown     ReasonKey = "server_down"     // The server does not run.
@@ -11,6 +20,7 @@ const (
 	ReasonStarting       ReasonKey = "starting"        // The server is starting, recovering or loading its data.
 	ReasonStopping       ReasonKey = "stopping"        // The server is shutting down.
 	ReasonNotMember      ReasonKey = "not_member"      // The server is no member of its datastore.
+	ReasonNotJoined      ReasonKey = "not_joined"      // The server has yet to learn from the other members that it is one of them.
 	ReasonDiskError      ReasonKey = "disk_error"      // The server cannot write to its disk.
 	ReasonDiskFull       ReasonKey = "disk_full"       // A disk or a quota is full, or nearly full.
 	ReasonOutOfMemory    ReasonKey = "out_of_memory"   // The server has reached its limit of memory.

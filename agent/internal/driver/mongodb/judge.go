@@ -85,7 +85,7 @@ func judgeWithoutView(a answers, f *driver.Facts) {
 	case a.Removed:
 		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this member is not in the replica set's configuration"))
 	case a.Own.WithoutConfig:
-		f.Degrade(wire.StatusJoining, reason.New(record.ReasonNotMember, "this member has no replica set configuration yet").On("new"))
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonNotJoined, "this member has no replica set configuration yet"))
 	default:
 		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "it is copying data or recovering, and may have no users yet: %s", a.ViewError))
 		f.Mark(driver.Unsafe, reason.New(record.ReasonSyncing, "it is copying data or recovering"))

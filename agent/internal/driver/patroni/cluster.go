@@ -207,7 +207,7 @@ func (c *cluster) link(own *status) error {
 		}
 	}
 	if c.self == nil {
-		return reason.New(record.ReasonNotMember, "its Patroni does not list this node as a cluster member").Advise("see restapi.connect_address")
+		return reason.New(record.ReasonNotJoined, "its Patroni does not list this node as a cluster member").Advise("see restapi.connect_address")
 	}
 	c.self.status = own
 	return nil
