@@ -7,7 +7,8 @@ type ReasonKey string
 // needPerson has the keys of the states that no waiting ends. A state that may pass by itself, as just after a start, has another key.
 var needPerson = map[ReasonKey]bool{
 	ReasonNotMember: true, ReasonReplayPaused: true, ReasonReplicationStopped: true, ReasonReplicationError: true,
-	ReasonReplicationLogin: true, ReasonLogGone: true, ReasonErrantWrites: true,
+	ReasonReplicationLogin: true, ReasonLogGone: true, ReasonErrantWrites: true, ReasonNoSource: true, ReasonNotRelayed: true,
+	ReasonSecondPrimary: true, ReasonDiskOffline: true,
 }
 
 // NeedsPerson reports whether only a person can end the reason's cause. It depends on the key alone, and is false for an unknown key.
@@ -22,6 +23,7 @@ const (
 	ReasonNotMember      ReasonKey = "not_member"      // The server is no member of its datastore.
 	ReasonNotJoined      ReasonKey = "not_joined"      // The server has yet to learn from the other members that it is one of them.
 	ReasonDiskError      ReasonKey = "disk_error"      // The server cannot write to its disk.
+	ReasonDiskOffline    ReasonKey = "disk_offline"    // The server has given up a data directory until it restarts.
 	ReasonDiskFull       ReasonKey = "disk_full"       // A disk or a quota is full, or nearly full.
 	ReasonOutOfMemory    ReasonKey = "out_of_memory"   // The server has reached its limit of memory.
 	ReasonAlarm          ReasonKey = "alarm"           // The datastore has raised an alarm or a block.
@@ -40,9 +42,12 @@ const (
 	ReasonReplicationError   ReasonKey = "replication_error"   // Replication has stopped on an error.
 	ReasonReplicationLogin   ReasonKey = "replication_login"   // The source refuses the replica's login.
 	ReasonLogGone            ReasonKey = "log_gone"            // The source no longer has the log that the replica needs.
+	ReasonNoSource           ReasonKey = "no_source"           // The replica has lost the setting that names its source, or that source has another database.
+	ReasonNotRelayed         ReasonKey = "not_relayed"         // A replica in a chain does not pass the primary's writes on.
 	ReasonPrimaryLost        ReasonKey = "primary_lost"        // The primary or the source is down, unhealthy, or cannot be queried.
 	ReasonNotListed          ReasonKey = "not_listed"          // The primary or the failover manager does not count the server as a replica.
 	ReasonRoleConflict       ReasonKey = "role_conflict"       // Members disagree about which of them is the primary.
+	ReasonSecondPrimary      ReasonKey = "second_primary"      // Another member is a primary too, or has left this one, and nothing settles that by itself.
 	ReasonErrantWrites       ReasonKey = "errant_writes"       // The replica has writes that its primary lacks.
 )
 

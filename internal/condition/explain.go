@@ -82,7 +82,7 @@ func (e *explainer) causesOf(effect *problem, links link) (causes []*problem) {
 	for _, r := range effect.reasons {
 		near := func(c *problem) bool {
 			return c.links(effect, links&sameCause) && c.has(r) && (c.node == effect.node || c.concernsShard() && isShared(r)) ||
-				c.links(effect, links&byKey) && keyExplains(c, r.Key) && (r.Key == record.ReasonSentinelQuorum || r.Key == record.ReasonRoleConflict || r.Members == nil)
+				c.links(effect, links&byKey) && keyExplains(c, r.Key) && (r.Key == record.ReasonSentinelQuorum || slices.Contains(ofSplit, r.Key) || r.Members == nil)
 		}
 		found := first(e.onNode[effect.nodeID()], near)
 		if found == nil {

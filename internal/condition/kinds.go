@@ -87,11 +87,14 @@ var leaderless = []record.ReasonKey{record.ReasonNoQuorum, record.ReasonNoLeader
 var shardWide = []record.ReasonKey{record.ReasonAlarm, record.ReasonDiskFull, record.ReasonTooFewReplicas, record.ReasonWritesPaused,
 	record.ReasonManagerLost, record.ReasonOtherWork, record.ReasonSettingInTheWay}
 
+// ofSplit are the keys that a split explains.
+var ofSplit = []record.ReasonKey{record.ReasonRoleConflict, record.ReasonSecondPrimary}
+
 // keyExplains reports whether a finding with one key explains a reason with another.
 func keyExplains(cause *problem, effect record.ReasonKey) bool {
 	switch key := cause.key(); {
 	case cause.code == record.FindingShardSplit:
-		return effect == record.ReasonRoleConflict
+		return slices.Contains(ofSplit, effect)
 	case cause.code == record.FindingWritesDown:
 		away := key == record.ReasonServerDown || key == record.ReasonNoAnswer || key == record.ReasonStarting || key == record.ReasonStopping
 		return (away || slices.Contains(leaderless, key)) && slices.Contains(leaderless, effect)
