@@ -35,7 +35,8 @@ type answers struct {
 	// SilentVoters is set with ControllerError. It has those of Node.Voters that accept no connection. Recordings have neither field.
 	SilentVoters []int32 `json:"-"`
 
-	Offline []offlineDirectory `json:",omitempty"`
+	Offline  []offlineDirectory `json:",omitempty"`
+	Throttle *throttle          `json:",omitempty"`
 }
 
 // partition describes a partition of a topic.
@@ -89,6 +90,12 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 	for i, directory := range a.Offline {
 		a.Offline[i].Fault = findFault(a.Node.PID, directory.Path)
 	}
+	a.Throttle = readThrottle(peerCtx, func(id int32) kmsg.Requestor {
+		if address := addressOf(a.Cluster, id); id != a.Node.ID && address != "" {
+			return k.clients.Get(address)
+		}
+		return k.own() // it refuses to describe another broker
+	}, a.Node.ID, a.Partitions)
 	return a, err
 }
 

@@ -85,12 +85,12 @@ func judgeDirectories(offline []offlineDirectory, f *driver.Facts) {
 	f.RestartCures = len(offline) > 0
 	for _, directory := range offline {
 		if directory.Fault == "" {
-			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonDiskError, "the log directory %s is offline until the broker restarts", directory.Path).
+			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonDiskOffline, "the log directory %s is offline until the broker restarts", directory.Path).
 				On(directory.Path))
 			continue
 		}
 		f.RestartCures = false
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonDiskError, "the log directory %s is offline, and %s", directory.Path, directory.Fault).
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonDiskOffline, "the log directory %s is offline, and %s", directory.Path, directory.Fault).
 			On(directory.Path).Advise("repair that, and then restart the broker"))
 	}
 }

@@ -67,7 +67,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 		return f
 	}
 	q := newQuorumHealth(a.Quorum, maxLag)
-	f.Shards = judgePartitions(a.Partitions, n.ID, q, len(cluster.Brokers), &f)
+	f.Shards = judgePartitions(a, q, &f)
 	f.Members, f.Side = q.members(n, cluster), sideOf(a, q)
 	q.judge(n, &f)
 	judgeWrites(a, q, &f)
@@ -252,7 +252,8 @@ func (q *quorumHealth) judge(n *node, f *driver.Facts) {
 
 // judgePartitions checks that the broker is in sync, and that every partition has enough in-sync replicas without this broker. It
 // returns the broker's shards. Partitions that have the same set of replicas form one shard.
-func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f *driver.Facts) []agent.Shard {
+func judgePartitions(a answers, q *quorumHealth, f *driver.Facts) []agent.Shard {
+	held, id := a.Partitions, a.Node.ID
 	var (
 		behind  []*partition // partitions that have no leader, or for which this broker is out of sync
 		moving  []*partition // partitions that are being reassigned
@@ -293,7 +294,7 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 	}
 	f.Attributes["partitions"], f.Attributes["out_of_sync"] = len(held), len(behind)
 	if len(behind) > 0 {
-		f.Degrade(wire.StatusUnhealthy, whyBehind(behind, f.Reasons))
+		f.Degrade(wire.StatusUnhealthy, a.Throttle.explain(whyBehind(behind, f.Reasons)))
 	}
 	if len(atRisk) > 0 {
 		f.Mark(driver.Unsafe, reason.New(record.ReasonNeededForWrites, "%s would have too few replicas in sync; waiting for node %s",
@@ -313,7 +314,7 @@ func judgePartitions(held []partition, id int32, q *quorumHealth, brokers int, f
 			On(minInSyncKey))
 	}
 	if len(needs) > maxShards {
-		return []agent.Shard{{ID: "brokers", MinHealthyCopies: max(1, brokers-1)}}
+		return []agent.Shard{{ID: "brokers", MinHealthyCopies: max(1, len(a.Cluster.Brokers)-1)}}
 	}
 	shards := []agent.Shard{}
 	for _, group := range slices.Sorted(maps.Keys(needs)) {

@@ -34,7 +34,7 @@ func TestEachFaultHasItsKeyAndMembers(t *testing.T) {
 	}{
 		{"out of sync", "broker", func(a *answers) { a.Partitions[0].InSync = []int32{1, 2} }, "lag", "", ""},
 		{"an offline directory", "broker", func(a *answers) { a.Partitions[0].InSync, a.Offline = []int32{1, 2}, []offlineDirectory{{Path: "/a"}} },
-			"disk_error disk_error", "", ""},
+			"disk_offline disk_offline", "", ""},
 		{"a broker and a voter are down", "broker-and-voter-down", nil, "", "needed_for_writes(down node 3; lacks 1) quorum_at_risk(down node 4; lacks 1)", ""},
 		{"too few in sync", "broker", func(a *answers) { a.Partitions = a.Partitions[:1]; a.Partitions[0].InSync = []int32{3} },
 			"", "needed_for_writes(unfit node 1, unfit node 2; lacks 2)", "too_few_replicas(unfit node 1, unfit node 2; lacks 1)"},
