@@ -20,6 +20,7 @@ type answers struct {
 	View      view             `json:",omitzero"`
 	ViewError string           `json:",omitempty"` // why View is incomplete
 	Removed   bool             `json:",omitempty"` // true if ViewError says that the member was removed from its replica set
+	Listed    bool             `json:",omitempty"` // true for a standalone server that its former replica set still lists
 	ViewDown  bool             `json:",omitempty"` // true if ViewError says that an arbiter's primary is down
 	Primary   reply            `json:",omitzero"`  // empty unless another member is the primary
 	OwnLag    measuredLag      `json:",omitzero"`  // measured only for a secondary without a delay
@@ -117,7 +118,9 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	}
 	var asking sync.WaitGroup // a hung member uses up all the time of askMembers
 	asking.Go(func() { a.Activity = m.askActivity(peers, own, newSet(a.View.Config, own.Me)) })
-	if !own.standalone() {
+	if own.standalone() {
+		a.Listed = m.isStillListed(peers)
+	} else {
 		m.askMembers(peers, &a, asked)
 	}
 	asking.Wait()
@@ -174,6 +177,8 @@ func readView(ctx context.Context, from *client, own *hello) (v view, err error)
 }
 
 // readConfig reads the replica set's configuration. It returns an error if the given host is not a member.
+var errNotListed = errors.New("is not in the replica set's configuration")
+
 func readConfig(ctx context.Context, from *client, me string) (setConfig, error) {
 	var answer struct {
 		Config setConfig `bson:"config"`
@@ -182,7 +187,7 @@ func readConfig(ctx context.Context, from *client, me string) (setConfig, error)
 		return setConfig{}, err
 	}
 	if newSet(answer.Config, me).self.Host == "" {
-		return setConfig{}, fmt.Errorf("%s is not in the replica set's configuration", me)
+		return setConfig{}, fmt.Errorf("%s %w", me, errNotListed)
 	}
 	return answer.Config, nil
 }

@@ -32,6 +32,10 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 	switch {
 	case a.ViewError != "":
 		judgeWithoutView(a, &f)
+	case a.Listed:
+		f.Role = roleRecovering
+		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "it runs as a standalone server, but its replica set still lists it").On("standalone").
+			Advise("set replication.replSetName, and restart it; if it is meant to stand alone, run rs.remove() on the primary"))
 	case own.standalone():
 		f.HandOverMode, f.Shards = driver.Alone, []agent.Shard{{ID: "data", Role: f.Role, Lag: driver.Seconds(0)}}
 	default:
@@ -83,9 +87,11 @@ func judgeWithoutView(a answers, f *driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, why)
 		f.Mark(driver.Unsafe, why)
 	case a.Removed:
-		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this member is not in the replica set's configuration"))
+		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this member is not in the replica set's configuration").
+			Advise("add it with rs.add() on the primary, or correct its host there; if it is retired, disable its node"))
 	case a.Own.WithoutConfig:
-		f.Degrade(wire.StatusJoining, reason.New(record.ReasonNotJoined, "this member has no replica set configuration yet"))
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonNotJoined, "this member has no replica set configuration yet").
+			Advise("if that lasts, check that rs.conf() on the primary lists it"))
 	default:
 		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "it is copying data or recovering, and may have no users yet: %s", a.ViewError))
 		f.Mark(driver.Unsafe, reason.New(record.ReasonSyncing, "it is copying data or recovering"))
@@ -163,7 +169,8 @@ func reportedCause(current status) *reason.Reason {
 		return reason.New(record.ReasonReplicationLogin, "its login as a member is refused by %w", reason.List(reason.Named, refusing)).
 			Advise("check that all members have the same key file, or matching certificates")
 	case current.TooStale:
-		return reason.New(record.ReasonLogGone, "it is too stale to catch up, because no member has the oplog entries that it needs, so it needs a new initial sync")
+		return reason.New(record.ReasonLogGone, "it is too stale to catch up, because no member has the oplog entries that it needs, so it needs a new initial sync").
+			Advise("stop it, empty its dbPath, and start it")
 	}
 	return reason.Text("")
 }

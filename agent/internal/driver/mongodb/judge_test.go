@@ -93,6 +93,8 @@ func TestAMemberIsJudgedByItsStateAndTheMajority(t *testing.T) {
 		{"healthy primary", "primary", nil, want{Role: "PRIMARY", HandOverMode: driver.CanHandOver}},
 		{"healthy secondary", "secondary", nil, want{Role: "SECONDARY"}},
 		{"healthy arbiter", "arbiter", nil, want{Role: "ARBITER"}},
+		{"standalone, but still listed", "standalone", func(a *answers) { a.Listed = true },
+			want{Status: wire.StatusNotInCluster, Role: "RECOVERING", Reason: "replSetName"}},
 		{"standalone", "standalone", nil, want{Role: "PRIMARY", HandOverMode: driver.Alone}},
 		{"set of one", "single", nil, want{HandOverMode: driver.Alone, Downtime: "only member"}},
 		{"an arbiter acknowledges no writes", "secondary-with-arbiter", nil, want{Downtime: "w: majority"}},

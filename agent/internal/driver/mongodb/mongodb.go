@@ -45,6 +45,7 @@ type mongodb struct {
 	anonymous, loggedIn driver.Pool[*client]
 	trackers            map[string]*driver.LagTracker[position] // by host; only Status uses them
 	writes              writesHistory                           // only Status uses it
+	membership          membership                              // only Status uses it
 	concernRefused      time.Time                               // only Status uses it; see askConcern
 
 	reportedWork      atomic.Pointer[[]record.NodeReason] // from the last status check
@@ -61,7 +62,7 @@ func open(c driver.Config) (driver.Driver, error) {
 	if c.User == "" && c.Password != "" {
 		return nil, errors.New("datastore.password needs datastore.user")
 	}
-	m := &mongodb{config: c}
+	m := &mongodb{config: c, membership: driver.Recall[membership](c)}
 	m.reportedWork.Store(new([]record.NodeReason))
 	m.anonymous.Open = func(address string) *client { return &client{config: c, address: address} }
 	m.loggedIn.Open = func(address string) *client { return &client{config: c, address: address, login: true} }
@@ -87,6 +88,8 @@ func (m *mongodb) Status(ctx context.Context) (driver.Facts, error) {
 		return driver.Facts{}, err
 	}
 	f := judge(a, m.config)
+	m.membership.note(a)
+	f.Remember(m.membership)
 	judgeWrites(a, &m.writes, m.config.Notes != nil && m.config.Notes.Get(noteSteppedDown) == a.Own.startID(), asked, &f)
 	if a.Activity.TimedOut && f.OtherWork() == nil { // a backup can slow its server, so a timeout does not show that the backup is over
 		f.Add(*m.reportedWork.Load()...)

@@ -359,3 +359,21 @@ func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {
 			l.reconfigure(primary, func(config bson.M) { config["members"] = all }) // what rs.add() does
 		}})
 }
+
+func TestAMemberThatStartsWithoutItsSetIsNoStandaloneServer(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), nil, bson.M{"priority": 0, "votes": 0})
+	primary, member := l.Servers[0], l.Servers[1]
+	d := l.open(member)
+	l.await(d, "it is healthy", free)
+	l.Must(member.Stop())
+	at := slices.Index(member.Command, "--replSet")
+	member.Command = slices.Delete(member.Command, at, at+2)
+	l.Must(member.Start())
+	if f := l.await(d, "it is outside its set", func(f driver.Facts) bool { return f.Status == wire.StatusNotInCluster }); f.Role == record.RolePrimary ||
+		f.Shards != nil || f.HandOverMode != driver.NoHandOverNeeded {
+		t.Errorf("want no primary, and no shard that its stop would take down; got %+v", f)
+	}
+	l.reconfigure(primary, func(config bson.M) { config["members"] = config["members"].(bson.A)[:1] })
+	l.await(d, "it stands alone", leading)
+}

@@ -27,7 +27,7 @@ func judgeWrites(a answers, h *writesHistory, handingOver bool, now time.Time, f
 	silentAt := h.silentAt
 	h.silentAt = nil
 	switch primary := cmp.Or(a.Primary.Hello, own); {
-	case a.ViewError != "" || primary.SetName != own.SetName:
+	case a.ViewError != "" || a.Listed || primary.SetName != own.SetName:
 	case primary.Writable:
 		h.answered = primary.Me
 		s.judgeCommits(a, primary, h, now, f)
