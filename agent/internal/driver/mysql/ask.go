@@ -19,17 +19,20 @@ type answers struct {
 	Activity activity `json:",omitzero"`
 
 	// For a primary:
-	Replicas      []member `json:",omitempty"` // the connected replicas
-	LogEnd        position `json:",omitzero"`  // read only if the server's activity is not visible
-	FormerSources []string `json:"-"`          // see relatives.Sources
+	Replicas      []member              `json:",omitempty"` // the connected replicas
+	LogEnd        position              `json:",omitzero"`  // read only if the server's activity is not visible
+	FormerSources []string              `json:"-"`          // see relatives.Sources
+	Former        *driver.FormerReplica `json:",omitempty"` // nil unless the server was last seen as a replica
 
 	// For a replica:
-	Sources        []reply  `json:",omitempty"` // this server's chain of sources, with the primary last
-	Hops           []hop    `json:",omitempty"` // Hops[i] measures the replication from Sources[i]
-	Connected      []member `json:",omitempty"` // the other replicas that are connected to this server's source
-	ConnectedError string   `json:",omitempty"` // why the source could not list its replicas
-	Siblings       []reply  `json:",omitempty"` // the replicas in Connected, and the replicas that were connected recently
-	Errant         string   `json:",omitempty"` // the GTID of a transaction that the primary never had
+	Sources        []reply   `json:",omitempty"` // this server's chain of sources, with the primary last
+	Hops           []hop     `json:",omitempty"` // Hops[i] measures the replication from Sources[i]
+	Connected      []member  `json:",omitempty"` // the other replicas that are connected to this server's source
+	ConnectedError string    `json:",omitempty"` // why the source could not list its replicas
+	Siblings       []reply   `json:",omitempty"` // the replicas in Connected, and the replicas that were connected recently
+	Errant         string    `json:",omitempty"` // the GTID of a transaction that the primary never had
+	NextRelay      nextRelay `json:",omitempty"`
+	Restoring      bool      `json:",omitempty"` // true if Finish has yet to start the replication threads after a restart
 
 	// For a Galera node:
 	Nodes   []reply     `json:",omitempty"` // the other nodes of this node's last primary component, except nodes without an address
@@ -63,9 +66,12 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 		err = m.askGalera(ctx, &a)
 		a.Absent = m.askAbsent(ctx, a.Own)
 	case a.Own.link() == nil:
-		a.Replicas, err = a.Own.replicas(ctx)
+		if a.Replicas, err = a.Own.replicas(ctx); err == nil {
+			a.Former, err = m.askFormerSource(ctx, &a)
+		}
 		a.FormerSources = m.relatives.Load().Sources
 	default:
+		a.NextRelay, a.Restoring = m.askNextRelay(ctx, a.Own), m.restoring(a.Own)
 		m.askReplication(ctx, &a, now)
 	}
 	// The optional queries come last, so that they cannot use up the time of the queries that decide on the server's health.

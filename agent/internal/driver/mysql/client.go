@@ -16,7 +16,7 @@ import (
 // The settings and counters that the driver reads. A server ignores the names that it does not know.
 const (
 	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'group_replication_group_name',
-		'server_uuid', 'server_uid', 'binlog_storage_engine', 'wsrep_sst_method', 'wsrep_provider_options',
+		'server_uuid', 'server_uid', 'binlog_storage_engine', 'log_slave_updates', 'log_replica_updates', 'wsrep_sst_method', 'wsrep_provider_options',
 		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',
 		'rpl_semi_sync_source_enabled', 'rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica', 'rpl_semi_sync_source_wait_for_replica_count',
 		'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled',

@@ -8,6 +8,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // filterNames are the replication filters that a command can set, but that the server does not save.
@@ -75,7 +76,7 @@ func (was savedState) judgeFilters(own *server) (blocks bool, problem error) {
 	}
 	changed := "the restart has changed the replication filter " + lost
 	if slices.Contains(was.Threads, applier) && stopped(own.link(), "sql") {
-		return true, reason.Errorf("%s, so replication was not started", changed).
+		return true, reason.New(record.ReasonReplicationStopped, "%s, so replication was not started", changed).
 			Advise("set the filter again, or run START REPLICA to accept the change")
 	}
 	return false, reason.Errorf("%s", changed).

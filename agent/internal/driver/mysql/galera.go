@@ -35,7 +35,7 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	f.Attributes["topology"], f.Attributes["cluster_size"], f.Attributes["desync"] = "galera", members, own.is("wsrep_desync")
 	f.Attributes["receive_queue"], f.Attributes["flow_control"] = own.number("wsrep_local_recv_queue"), own.is("wsrep_flow_control_requested")
 	if rival := findOtherComponent(own, a.Absent); rival != nil { // the repair needs a stop, so the node is not marked as unsafe to stop
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonRoleConflict, "it is in a cluster of its own, apart from the primary component of %s", reason.Named(rival.Address)).
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonSecondPrimary, "it is in a cluster of its own, apart from the primary component of %s", reason.Named(rival.Address)).
 			Advise("check its %s", clusterAddress))
 		return
 	}

@@ -31,6 +31,7 @@ type options struct {
 // history holds the observations of earlier status checks.
 type history struct {
 	hadReplicas time.Time // when this server was last a primary with a connected replica
+	source      driver.Source
 	siblings    siblings
 	writes      writesHistory
 }
@@ -59,8 +60,10 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 	}
 	f.Shards[0].Role = f.Role
 	a.Activity.judge(&f)
-	judgeWrites(a, &h.writes, now, &f)
+	judgeWrites(a, &h.writes, h.hasLed(a), now, &f)
 	judgeSide(a, &f)
+	a.Former.Judge(&f, followAgain)
+	h.noteSource(a)
 	own.judgeValues("", &f)
 	for _, source := range a.Sources {
 		if source.Server != nil {
@@ -89,12 +92,22 @@ func judgePrimary(a answers, h *history, now time.Time, f *driver.Facts) {
 	if own.is("rpl_semi_sync_source_enabled") {
 		f.Attributes["semi_sync"] = own.is("rpl_semi_sync_source_status")
 	}
-	if own.isReadOnly() { // for example after a crash, or after a failover to another server
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonReadOnly, "the server is read-only, but is not a replica").
-			Advise("make it writable, or a replica"))
-		return
+	readOnly := reason.New(record.ReasonReadOnly, "the server is read-only, but is not a replica")
+	switch {
+	case a.Former.Lost():
+	case !own.isReadOnly():
+		f.Shards[0].Lag = driver.Seconds(0)
+	case h.hasLed(a): // it may have crashed, or another server may have taken over
+		f.Degrade(wire.StatusUnhealthy, readOnly.Advise("make it writable, or a replica"))
+	default:
+		f.Degrade(wire.StatusUnhealthy, readOnly.Advise("no replica follows it either, so check whether it has lost its source or its data"))
 	}
-	f.Shards[0].Lag = driver.Seconds(0)
+}
+
+// hasLed reports whether a server without a source shows any sign of being the primary. Without one, no advice may make it writable: it
+// may be an empty replica that this driver has never seen with its source.
+func (h *history) hasLed(a answers) bool {
+	return len(a.Replicas) > 0 || !h.hadReplicas.IsZero() || a.Former != nil && !a.Former.Lost()
 }
 
 // judgeReplica judges a server that has a source.
@@ -103,21 +116,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	f.Role = roleSecondary
 	f.Attributes["primary"], f.Attributes["delay"] = own.sourceAddress(), own.link().number("sql_delay")
 	f.Attributes["semi_sync"] = own.is("rpl_semi_sync_replica_status")
-	if fault := linkFault(own.link()); fault != nil {
-		if retries := own.link()["replica_io_running"] != "No"; retries && fault.Value().Key == record.ReasonNotReplicating && len(a.Sources) > 0 && a.Sources[0].down() {
-			fault = reason.New(record.ReasonPrimaryLost, "%w", fault).About(reason.Down(own.sourceAddress()))
-		}
-		f.Degrade(wire.StatusUnhealthy, fault)
-		f.Explained = refusedLogin(own.link().number("last_io_errno")) != nil
-	}
-	if stopped(own.link(), "io") || stopped(own.link(), "sql") {
-		f.Mark(driver.Unsafe, reason.New(record.ReasonReplicationStopped, "replication was stopped on this replica, or was never started"))
-		if len(a.Activity.Connections) == 0 { // a backup may stop replication, and starts it again
-			f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonReplicationStopped, "its replication is stopped").
-				Advise("When nobody needs the replica's present data any more, run %s on it. If you have promoted this server, run RESET REPLICA ALL instead.",
-					own.choose("START ALL SLAVES", "START REPLICA")))
-		}
-	}
+	judgeLink(a, f)
 	judgeErrant(a, f)
 	if own.number("replica_open_temp_tables") > 0 {
 		f.Mark(driver.Unsafe, reason.New(record.ReasonMayNotCatchUp, "its replication has temporary tables open, which a restart would drop").On("temporary tables"))
@@ -150,9 +149,48 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	if f.Status == wire.StatusHealthy {
 		judgeLag(a, chain, maxLag, f)
 	}
+	if address := chain[len(chain)-2].sourceAddress(); h.writes.isStranded(top, address) {
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonPrimaryLost, "its source %s is read-only, and has no source itself", reason.Unfit(address)))
+	}
 	if mayBeNeeded(own, chain[1], f.Status == wire.StatusHealthy) {
 		judgeSpare(a, chain[1], h, now, f)
 	}
+	judgeRelay(a, chain, f)
+}
+
+// judgeLink judges the server's own replication threads. A fault gets a key that needs a person only if nothing else will end it.
+func judgeLink(a answers, f *driver.Facts) {
+	link := a.Own.link()
+	fault := linkFault(link)
+	if fault == nil {
+		return
+	}
+	f.Explained = refusedLogin(link.number("last_io_errno")) != nil
+	switch key := fault.Value().Key; {
+	case key == record.ReasonReplicationStopped:
+		fault = explainStop(a, fault, f)
+		f.Mark(driver.Unsafe, fault.Consequence("replication was stopped on this replica, or was never started"))
+	case key != record.ReasonNotReplicating || len(a.Sources) == 0:
+	case !failedToConnect(link) && a.Sources[0].down():
+		fault = reason.New(record.ReasonPrimaryLost, "%w", fault).About(reason.Down(a.Own.sourceAddress()))
+	case failedToConnect(link) && a.Sources[0].err() == nil && a.Sources[0].Server.number("uptime") > 60: // too late for startReceivers
+		fault = reason.New(record.ReasonReplicationError, "%w", fault)
+	}
+	f.Degrade(wire.StatusUnhealthy, fault)
+}
+
+// explainStop returns the reason of a replica whose replication is stopped without an error.
+func explainStop(a answers, fault *reason.Reason, f *driver.Facts) *reason.Reason {
+	start := a.Own.choose("START ALL SLAVES", "START REPLICA")
+	switch {
+	case a.Restoring:
+		return reason.New(record.ReasonUnfinished, "%w", fault)
+	case len(a.Activity.Connections) > 0: // a backup may stop replication, and starts it again
+		return driver.WorkReason(record.WorkBackup, fault)
+	}
+	f.NeedsOperator(driver.Unsafe, fault.Advise("When nobody needs the replica's present data any more, run %s on it. "+
+		"If you have promoted this server, run RESET REPLICA ALL instead.", start))
+	return fault.Advise("when nobody needs its present data any more, run %s on it", start)
 }
 
 // checkSourceOf returns an error if the source could not be read, or if the replica is connected to a different server.
@@ -187,12 +225,13 @@ func stopped(link fields, thread string) bool {
 // It reports only the error number, because the error text can quote rows and statements.
 func linkFault(link fields) *reason.Reason {
 	const see, afterError = "see SHOW REPLICA STATUS", "it is not connected to its source, after error %s"
+	const repair = see + ", remove the cause, and run START REPLICA; if its data or its position is wrong, load a new copy from the primary"
 	number, login := link["last_io_errno"], refusedLogin(link.number("last_io_errno"))
 	switch {
 	case stopped(link, "io") || stopped(link, "sql"):
 		return reason.New(record.ReasonReplicationStopped, "its replication is stopped")
 	case !link.is("replica_sql_running"):
-		return reason.New(record.ReasonReplicationError, "its replication has failed with error %s", link["last_sql_errno"]).On(link["last_sql_errno"]).Advise(see)
+		return reason.New(record.ReasonReplicationError, "its replication has failed with error %s", link["last_sql_errno"]).On(link["last_sql_errno"]).Advise(repair)
 	case link.is("replica_io_running"):
 		return nil
 	case failedToConnect(link):
@@ -201,7 +240,7 @@ func linkFault(link fields) *reason.Reason {
 	case login != nil:
 		return reason.New(record.ReasonReplicationLogin, afterError+"; %w", number, login).On(number).Advise(see)
 	case link["replica_io_running"] == "No":
-		return reason.New(record.ReasonReplicationError, afterError, number).On(number).Advise(see)
+		return reason.New(record.ReasonReplicationError, afterError, number).On(number).Advise(repair)
 	case link.number("last_io_errno") != 0:
 		return reason.New(record.ReasonNotReplicating, afterError, number).Advise(see)
 	}
@@ -262,7 +301,8 @@ func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, probl
 	case h.Error != "":
 		return nil, reason.New(record.ReasonLag, unmeasured+"%s", h.Error).On("unmeasured")
 	case !h.LogEnd.reaches(replicaPosition(link, delay > 0)):
-		return nil, reason.New(record.ReasonErrantWrites, "its position is beyond the end of its source's binary log").On("position")
+		return nil, reason.New(record.ReasonErrantWrites, "its position is beyond the end of its source's binary log").On("position").
+			Advise("save the writes that its source lacks, and load a new copy from the primary")
 	case h.Lag == nil:
 		return nil, h.problem()
 	}

@@ -28,7 +28,7 @@ var (
 
 	knownOfServer = []knownValues{
 		{values: oneOf(readOnlyModes...), required: []string{"read_only"}},
-		{values: onOrOff, optional: []string{"super_read_only", "wsrep_on", "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_status",
+		{values: onOrOff, optional: []string{"super_read_only", "log_replica_updates", "wsrep_on", "rpl_semi_sync_source_enabled", "rpl_semi_sync_source_status",
 			"rpl_semi_sync_source_wait_no_replica", "rpl_semi_sync_replica_enabled", "rpl_semi_sync_replica_status"}},
 		{values: integer, required: []string{"server_id", "now", "uptime"}, optional: []string{"replica_connections", "replica_open_temp_tables",
 			"rpl_semi_sync_source_timeout", "rpl_semi_sync_source_clients", "rpl_semi_sync_source_wait_for_replica_count",

@@ -11,6 +11,7 @@ type memory struct {
 	relatives
 	Replicas driver.LastSeen `json:"replicas,omitzero"`
 	Primary  string          `json:"primary,omitempty"` // see writesHistory
+	Follows  driver.Source   `json:"follows,omitzero"`
 	// Siblings are the other replicas of the server whose ID is Source.
 	Source   string                 `json:"source,omitempty"`
 	Siblings map[string]pastSibling `json:"siblings,omitempty"`
@@ -30,7 +31,7 @@ type pastSibling struct {
 // memory returns the memory after a status check that began at the given time.
 func (m *mysql) memory(checked time.Time) memory {
 	h := &m.history
-	next := memory{relatives: *m.relatives.Load(), Replicas: driver.SeenAt(h.hadReplicas, checked), Primary: h.writes.primary,
+	next := memory{relatives: *m.relatives.Load(), Replicas: driver.SeenAt(h.hadReplicas, checked), Primary: h.writes.primary, Follows: h.source,
 		Source: h.siblings.source, Siblings: map[string]pastSibling{}, OwnEntry: m.component.own, Peers: m.component.peers,
 		StartID: m.activity.startID, Dump: m.activity.lastDump}
 	for id, s := range h.siblings.byID {
@@ -44,7 +45,7 @@ func (m *mysql) recall(earlier memory) {
 	m.relatives.Store(&earlier.relatives)
 	m.component = component{earlier.OwnEntry, earlier.Peers}
 	m.activity = activityReader{startID: earlier.StartID, refused: map[string]time.Time{}, lastDump: earlier.Dump, dumpSeen: time.Now()}
-	m.history = history{earlier.Replicas.Time(), siblings{earlier.Source, map[string]sibling{}}, writesHistory{primary: earlier.Primary}}
+	m.history = history{earlier.Replicas.Time(), earlier.Follows, siblings{earlier.Source, map[string]sibling{}}, writesHistory{primary: earlier.Primary}}
 	for id, s := range earlier.Siblings {
 		m.history.siblings.byID[id] = sibling{s.Member, s.Received.Time(), s.Acknowledged.Time()}
 	}

@@ -15,6 +15,7 @@ func TestReasonsHaveTheKeyOfTheirCauseAndNameTheirMembers(t *testing.T) {
 		first.Address, second.Address = "a", "b"
 		return func(a *answers) { a.Nodes = []reply{first, second} }
 	}
+	gaveUp := changes{setLink("replica_io_running", "No"), setLink("last_io_errno", "2003")}
 	locked := func(a *answers) { a.Activity.Connections = map[string]int64{signReadLock: 7} }
 	for _, row := range []struct {
 		name, recording           string
@@ -27,6 +28,12 @@ func TestReasonsHaveTheKeyOfTheirCauseAndNameTheirMembers(t *testing.T) {
 		{"the primary rejects the driver", "mysql/replica", source(reply{Error: "denied", Denied: true}), "primary_lost(127.0.0.1:3301)", "primary_lost(127.0.0.1:3301)", ""},
 		{"the primary rejects the replica", "mysql/replica", changes{setLink("replica_io_running", "Connecting"), setLink("last_io_errno", "1045")}, "replication_login", "", ""},
 		{"stopped", "mysql/stopped", nil, "replication_stopped", "replication_stopped", ""},
+		{"stopped by a backup", "mysql/stopped", changes{locked}, "other_work", "other_work other_work", ""},
+		{"not started yet", "mysql/stopped", changes{func(a *answers) { a.Restoring = true }}, "unfinished", "unfinished", ""},
+		{"it has just given up", "mysql/replica", append(gaveUp, setSource("uptime", "2")), "not_replicating", "", ""},
+		{"it has given up for good", "mysql/replica", append(gaveUp, setSource("uptime", "600")), "replication_error", "", ""},
+		{"its source relays nothing", "mysql/chain", changes{setSource("log_replica_updates", "OFF")}, "not_relayed(127.0.0.1:3302)", "", ""},
+		{"a primary has nothing to relay", "mysql/replica", changes{setSource("log_replica_updates", "OFF")}, "", "", ""},
 		{"lagging", "mysql/lagging", nil, "lag", "", ""},
 		{"lagging under a lock", "mysql/lagging", changes{locked}, "other_work", "other_work", ""},
 		{"its source lags", "mysql/chain", changes{func(a *answers) { a.Hops[1].Behind = "behind" }}, "primary_lost(unfit 127.0.0.1:3302)", "", ""},

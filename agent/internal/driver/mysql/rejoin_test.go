@@ -4,6 +4,8 @@ package mysql
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -157,4 +159,48 @@ func TestAGaleraNodeThatBootstrapsBesideItsClusterIsASplit(t *testing.T) {
 	}, clusterAddress, "grastate.dat and galera.cache")
 	_, err := l.Written(t.Context())
 	l.Must(err)
+}
+
+func TestAChainIsJudgedFromEndToEnd(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), mariaDB(t), false, "", "read_only", "read_only")
+	primary, middle, last := l.nodes[0], l.nodes[1], l.nodes[2]
+	restart := func(n *node, meanwhile func()) {
+		l.Must(n.Stop())
+		meanwhile()
+		l.Must(n.Start())
+		n.await()
+	}
+	awaitReason := func(fleet *drivertest.Fleet, n *node, key record.ReasonKey) record.Node {
+		return fleet.AwaitNode(n.Server, "has the reason "+string(key), func(n record.Node) bool { return record.JoinReasons(n.StatusReasons()...).Key == key })
+	}
+	middle.do("RESET MASTER")
+	last.do("STOP REPLICA; RESET REPLICA ALL")
+	last.follow(middle, false, "")
+	fleet := l.Attach()
+	defer fleet.ShowIfFailed()
+	fleet.AwaitHealthy()
+
+	l.Log("the middle relays nothing, and a run mends that")
+	restart(middle, func() { middle.addOptions("log_slave_updates=OFF") })
+	if got := awaitReason(fleet, last, record.ReasonNotRelayed).StatusReason; !strings.Contains(got, "log_slave_updates") {
+		t.Errorf("want the setting named; got %q", got)
+	}
+	middle.addOptions("log_slave_updates")
+	awaitReason(fleet, middle, record.ReasonNotRelayed)
+	fleet.AwaitDone(fleet.RestartOnly(middle.Server))
+	fleet.AwaitHealthy()
+
+	l.Log("the last replica returns without its source, and has a new agent")
+	restart(last, func() { l.Must(os.Remove(filepath.Join(l.Dir, last.Name, "data/master.info"))) })
+	fleet.StartAgentOf(last.Server)
+	lost := awaitReason(fleet, last, record.ReasonNoSource)
+	if lost.Role == record.RolePrimary || strings.Contains(fmt.Sprint(lost.AllReasons()), "writable") || lost.Upkeep.Writes != nil {
+		t.Errorf("want no primary, and no advice to make it one; got %+v", lost)
+	}
+
+	l.Log("it is promoted")
+	primary.do("SET GLOBAL read_only = ON")
+	last.do("SET GLOBAL read_only = OFF")
+	fleet.AwaitNode(last.Server, "is the primary", func(n record.Node) bool { return n.Role == record.RolePrimary && n.Status == record.StatusHealthy })
 }

@@ -25,6 +25,15 @@ func notedState(notes driver.Notes) (was *savedState, err error) {
 	return was, nil
 }
 
+// restoring reports whether Finish has yet to start a replica's threads after a restart.
+func (m *mysql) restoring(own *server) bool {
+	if m.config.Notes == nil {
+		return false
+	}
+	was, _ := notedState(m.config.Notes) // Finish reports an error
+	return was != nil && was.plan(own) == restoreReplication && len(was.Threads) > len(own.threads())
+}
+
 // readOwn reads this server, and fails if the server reports a value that the driver does not know.
 func (m *mysql) readOwn(ctx context.Context) (*server, error) {
 	own, err := m.read(ctx, m.config.Address)

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // protectiveSettings are the settings that protect data. A restart must not silently turn them off.
@@ -125,8 +127,10 @@ func judgePromotion(own *server, source reply) (warning, err error) {
 		return nil, reason.Errorf("it has started without its source %s, where %w", reason.Named(source.Address), source.err())
 	case answered && source.Server.follows(own.id()):
 		return nil, nil
+	case answered && !source.Server.isReadOnly() && own.isReadOnly(): // the status has the advice, and the repair may need another restart
+		return nil, driver.Harmless(reason.New(record.ReasonNoSource, "its replication cannot be restored, and %s is still writable", reason.Named(source.Address)))
 	case answered && !source.Server.isReadOnly():
-		return nil, reason.Errorf("it was a replica of %s, which is still writable, but this server restarted with no replication source", reason.Named(source.Address)).
+		return nil, reason.New(record.ReasonNoSource, "it was a replica of %s, which is still writable, but this server restarted with no replication source", reason.Named(source.Address)).
 			Advise("make one of the two a replica of the other")
 	}
 	return reason.Errorf("it was a replica of %s, and has started without a source", reason.Named(source.Address)).
@@ -146,9 +150,10 @@ func (was savedState) checkStillPrimary(own *server, connected []member, formerR
 		case r.err() != nil:
 			doubt = reason.Errorf("its replica %s has not reconnected, and cannot be queried (%w)", r.as(r.blame), r.err())
 		case !r.Server.isReadOnly() && (slices.Contains(was.ReadOnly, r.ID) || !was.stillFollows(r, own)):
-			return reason.Errorf("its replica %s has become writable", r.as(reason.Named)).Advise("make one of the two a read-only replica of the other")
+			return reason.New(record.ReasonSecondPrimary, "its replica %s has become writable", r.as(reason.Named)).
+				Advise("make one of the two a read-only replica of the other")
 		case !was.stillFollows(r, own):
-			doubt = reason.Errorf("its replica %s no longer replicates from this server", r.as(reason.Named))
+			doubt = reason.New(record.ReasonSecondPrimary, "its replica %s no longer replicates from this server", r.as(reason.Named))
 		}
 	}
 	if doubt != nil && own.isReadOnly() {

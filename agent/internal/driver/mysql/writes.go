@@ -16,7 +16,7 @@ type writesHistory struct {
 }
 
 // judgeWrites reports whether the shard takes writes, and updates the history.
-func judgeWrites(a answers, h *writesHistory, now time.Time, f *driver.Facts) {
+func judgeWrites(a answers, h *writesHistory, hasLed bool, now time.Time, f *driver.Facts) {
 	end := a.LogEnd
 	if hops := len(a.Hops); hops > 0 && hops == len(a.Sources) {
 		end = a.Hops[hops-1].LogEnd
@@ -27,6 +27,9 @@ func judgeWrites(a answers, h *writesHistory, now time.Time, f *driver.Facts) {
 	switch own := a.Own; {
 	case own.isGalera():
 		h.judgeComponent(a, now, f)
+	case own.link() == nil && own.isReadOnly() && !hasLed:
+		f.WritesDown(reason.New(record.ReasonReadOnly, "The server is read-only, and has neither a source nor replicas.").
+			Advise("If it was a replica, it has lost its source or its data. Otherwise find out why read_only is on."))
 	case own.link() == nil:
 		if what, advice := a.Activity.readLock(); what != "" {
 			f.WritesDown(driver.WorkReason(record.WorkLock, reason.Errorf("On the primary, %s.", what).Advise("%s", advice)))
@@ -71,12 +74,18 @@ func (h *writesHistory) judgeUpstream(a answers, now time.Time, f *driver.Facts)
 	switch {
 	case top.Refused && top.Address == h.primary && !below.link().is("replica_io_running"):
 		f.WritesDown(reason.New(record.ReasonPrimaryLost, "The primary %s is down.", reason.Down(top.Address)).Advise("Writes resume when that server is back."))
-	case top.checkSourceOf(below) != nil:
+	case top.checkSourceOf(below) != nil, h.isStranded(top.Server, top.Address):
 	case top.Server.link() == nil && !top.Server.isGalera():
 		h.primary = top.Address
 		return h.judgeCommits(top.Server, now, f)
 	}
 	return false
+}
+
+// isStranded reports whether the server at the top of a replica's chain is read-only, and is not the primary that the replica has known.
+// It may be a replica that has lost its source.
+func (h *writesHistory) isStranded(top *server, address string) bool {
+	return top.link() == nil && !top.isGalera() && top.isReadOnly() && h.primary != "" && h.primary != address
 }
 
 // judgeComponent judges a Galera cluster, which takes writes as long as any node does.

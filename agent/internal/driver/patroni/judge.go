@@ -294,7 +294,7 @@ func judgeReplica(a *answers, f *driver.Facts) {
 		pg.AddDelayRisk(f, a.Work.Delay)
 	}
 	if c.self.status.Log.Paused {
-		f.Mark(driver.Unsafe, a.pause().Objection())
+		f.Mark(driver.Unsafe, a.pause().Objection(f))
 	}
 	if err := c.checkLeaderWith(a.Signs.Outages); err != nil {
 		f.Degrade(wire.StatusUnhealthy, reason.Of(err))

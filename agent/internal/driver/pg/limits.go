@@ -101,17 +101,21 @@ func (p Pause) TooLow() string {
 	return ""
 }
 
-func (p Pause) reason(cause string) *reason.Reason {
+// reason has the key of the other work if a backup job may have paused the replay, because that pause needs no person.
+func (p Pause) reason(f *driver.Facts, cause string) *reason.Reason {
 	why := reason.New(record.ReasonReplayPaused, "%s", cause)
 	if name := p.TooLow(); name != "" {
 		return why.On(name)
 	}
+	if work := f.OtherWork(); len(work) > 0 {
+		return driver.WorkReason(work[0].Work, why)
+	}
 	return why
 }
 
-// Objection returns why the standby must not restart.
-func (p Pause) Objection() *reason.Reason {
-	return p.reason("WAL replay is paused on this replica, and a restart would resume it")
+// Objection returns why the standby must not restart. Its facts must have all other work.
+func (p Pause) Objection(f *driver.Facts) *reason.Reason {
+	return p.reason(f, "WAL replay is paused on this replica, and a restart would resume it")
 }
 
 // Explain adds the cause of the pause to a standby's facts, after all other work has been added. The argument "behind" describes a lag
@@ -125,15 +129,15 @@ func (p Pause) Explain(f *driver.Facts, behind string) {
 	case name != "":
 		cause = fmt.Sprintf("its replay is paused, and its %s (%d) is lower than the primary's (%d)", name, p.Own[name], p.Primary[name])
 		advice = "raise the setting, and restart this standby by hand"
-		f.Mark(driver.Unsafe, p.reason(cause).Advise("%s", advice))
-		f.NeedsOperator(driver.Unsafe, p.reason(cause).Advise("Set %s to %d on this standby, and restart it by hand.", name, p.Primary[name]))
+		f.Mark(driver.Unsafe, p.reason(f, cause).Advise("%s", advice))
+		f.NeedsOperator(driver.Unsafe, p.reason(f, cause).Advise("Set %s to %d on this standby, and restart it by hand.", name, p.Primary[name]))
 	case len(f.OtherWork()) > 0:
 		advice = "wait for the other work on this standby, because a backup job may have paused the replay"
 	case slices.ContainsFunc(LimitNames, p.unknown):
 		advice = "if its log reports insufficient parameter settings, raise them and restart it; otherwise, " + resume
 	}
 	if behind != "" || f.Status != wire.StatusHealthy {
-		f.Degrade(wire.StatusUnhealthy, p.reason(agent.JoinReasons(behind, cause)).Advise("%s", advice))
+		f.Degrade(wire.StatusUnhealthy, p.reason(f, agent.JoinReasons(behind, cause)).Advise("%s", advice))
 	}
 }
 

@@ -43,7 +43,8 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 	defer cancel()
 	a.CaughtUp = p.measureSenders(peerCtx, own, asked, own.relevantSenders())
 	a.Rival = p.findSecondPrimary(peerCtx, own)
-	return a, nil
+	a.Former, err = p.askFormerSource(ctx, own)
+	return a, err
 }
 
 // askUpstreams queries the upstream servers of a standby, and measures the standby's lag. If the standby streams directly from the

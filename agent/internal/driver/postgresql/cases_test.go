@@ -403,3 +403,26 @@ func TestAPromotedStandbyIsASplit(t *testing.T) {
 		stray.startAgain()
 	}, "pg_rewind")
 }
+
+func TestAStandbyThatStartsWithoutItsSignalIsAPrimaryOnlyOnceItTakesWrites(t *testing.T) {
+	t.Parallel()
+	inVersions(t, func(t *testing.T, l *lab, primary *member) {
+		primary.write()
+		standby := l.standby(primary.address, false, "")
+		earlier := standby.driver().Await("is healthy", statustest.Free)
+		standby.stop()
+		standby.remove("standby.signal")
+		standby.startAgain()
+		config := l.config(standby.address, "replicante", drivertest.Password)
+		config.Memory = func() string { return earlier.Memory }
+		d := statustest.Open(t, Kind, config)
+		if f := d.AwaitStatus(wire.StatusUnhealthy, "it was a replica of "+primary.address); f.Role == record.RolePrimary || f.Side == nil {
+			t.Errorf("want no primary, but a side of a split; got %+v", f)
+		}
+		standby.write()
+		d.Await("is a primary", func(f driver.Facts) bool {
+			standby.write() // a session reports its statistics at most once a second
+			return f.Role == record.RolePrimary && f.Side != nil
+		})
+	})
+}

@@ -18,12 +18,13 @@ import (
 
 // answers holds everything that one status check has found out. The fields are exported so that tests can record them as JSON.
 type answers struct {
-	Own       *server      // nil if Rejection is set
-	Rejection *rejection   `json:",omitempty"`
-	CaughtUp  []int        `json:",omitempty"` // the PIDs of the primary's senders whose client is within max_lag
-	Activity  pg.Activity  `json:",omitzero"`
-	Shutdown  *pg.Shutdown `json:",omitempty"` // set while the primary shuts down
-	Rival     string       `json:",omitempty"` // see findSecondPrimary
+	Own       *server               // nil if Rejection is set
+	Rejection *rejection            `json:",omitempty"`
+	CaughtUp  []int                 `json:",omitempty"` // the PIDs of the primary's senders whose client is within max_lag
+	Activity  pg.Activity           `json:",omitzero"`
+	Shutdown  *pg.Shutdown          `json:",omitempty"` // set while the primary shuts down
+	Rival     string                `json:",omitempty"` // see findSecondPrimary
+	Former    *driver.FormerReplica `json:",omitempty"` // nil unless a primary was last seen as a standby
 
 	// These fields are set only for a standby.
 	Chain      []*server    `json:",omitempty"` // the upstream servers, with the primary last; empty if one of them is unreachable
@@ -39,9 +40,11 @@ func (a *answers) chainError() *reason.Reason {
 	return a.ChainFault.Or(record.ReasonPrimaryLost).Reason(a.ChainError)
 }
 
+const endSplit = "stop one of the two, and make it a standby of the other"
+
 // splitBrain returns a sentence whose cause is the second primary.
 func (a *answers) splitBrain(sentence string) *reason.Reason {
-	return reason.New(record.ReasonRoleConflict, "%s", sentence).About(reason.Named(a.Rival))
+	return reason.New(record.ReasonSecondPrimary, "%s", sentence).About(reason.Named(a.Rival))
 }
 
 // pause may be called only for a standby. Without its primary's limits, the cause of the pause is unknown.
@@ -98,6 +101,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 		pg.AddLostSlots(&f, pg.LeftBehind(a.Activity.Slots, func(s pg.Slot) bool { return s.Failover }), "from PostgreSQL 17, use failover slots")
 	}
 	f.Shards[0].Role = f.Role
+	a.Former.Judge(&f, followAgain)
 	checkValues(a, &f)
 	return f
 }
@@ -145,7 +149,7 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 	if confirming := len(own.confirming()); confirming < needed {
 		blocked := fmt.Sprintf("commits are blocked: %d of the %d required synchronous standbys are connected", confirming, needed)
 		if a.Rival != "" { // no standby will reconnect, and repairing the split brain needs a stop
-			f.Degrade(wire.StatusUnhealthy, a.splitBrain(blocked+"; "+a.Rival+" is a primary too"))
+			f.Degrade(wire.StatusUnhealthy, a.splitBrain(blocked+"; "+a.Rival+" is a primary too").Advise(endSplit))
 		} else {
 			awaited := reason.New(record.ReasonTooFewReplicas, "%w", reason.Join(own.awaited(nil), ", ")).Lacking(needed - confirming)
 			f.Degrade(wire.StatusUnhealthy, awaited.Consequence(blocked))
@@ -168,7 +172,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 		pg.AddDelayRisk(f, cmp.Or(a.Activity.Delay, own.delay().String()))
 	}
 	if own.Paused {
-		f.Mark(driver.Unsafe, a.pause().Objection())
+		f.Mark(driver.Unsafe, a.pause().Objection(f))
 	}
 	if len(chain) == 0 {
 		f.Degrade(wire.StatusUnhealthy, a.chainError())
@@ -197,6 +201,10 @@ func judgeStandby(a *answers, f *driver.Facts) {
 			Advise("give it a restore_command if you have an archive, or else a new base backup"))
 		f.Explained = true
 		return
+	case own.Receiver == nil && own.Replayed > primary.Flushed: // the primary was asked later
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonErrantWrites, "it cannot stream, because it has WAL that its primary %s lacks", reason.Named(primary.Address)).
+			Advise("save the writes that only it has, and then run pg_rewind or take a new base backup"))
+		return
 	case own.Receiver == nil:
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from %s", reason.Named(upstream.Address)))
 		return
@@ -214,6 +222,11 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	if upstream == primary {
 		judgeSpare(a, f)
+	}
+	// While the primary is idle, the lag does not show a broken link further up.
+	if at := slices.IndexFunc(chain, func(s *server) bool { return s.Standby && s.Receiver == nil && s.Waits != waitsForDelay }); at >= 0 {
+		f.Shards[0].Lag = nil
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonPrimaryLost, "its source %s does not stream from its own source", reason.Unfit(chain[at].Address)))
 	}
 }
 
@@ -288,8 +301,8 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 		case a.err != nil:
 			failure = &upstreamError{a.address, a.err}
 		case a.server.System != standby.System:
-			failure = reason.New(record.ReasonNotReplicating, "%s, from which it replicates, has a different system identifier", reason.Named(a.address)).
-				On("system identifier")
+			failure = reason.New(record.ReasonNoSource, "%s, from which it replicates, has a different system identifier", reason.Named(a.address)).
+				On("system identifier").Advise("correct primary_conninfo, or find out which of the two has started with the wrong data")
 		case !a.server.Standby:
 			return a.server, nil
 		case found == nil && !a.server.is(standby):
@@ -297,8 +310,8 @@ func chooseUpstream(standby *server, candidates []peerAnswer) (*server, error) {
 		}
 	}
 	if found == nil {
-		return nil, cmp.Or[error](failure, reason.New(record.ReasonNotReplicating, "this standby is not streaming, and primary_conninfo names no other host").
-			On("primary_conninfo"))
+		return nil, cmp.Or[error](failure, reason.New(record.ReasonNoSource, "this standby is not streaming, and primary_conninfo names no other host").
+			On("primary_conninfo").Advise("point primary_conninfo at the primary"))
 	}
 	return found, nil
 }
@@ -315,8 +328,8 @@ func judgeOnlyPrimary(own *server, members []peerAnswer, wasStandby bool, had in
 		if a.err != nil {
 			unknown = reason.Errorf("%s cannot be queried: %w", pg.Failed(a.address, a.err), driver.Brief(a.err))
 		} else if a.isSecondPrimary(own) {
-			return nil, reason.New(record.ReasonRoleConflict, "%s is a primary too", reason.Named(a.address)).
-				Advise("stop one of the two, and make it a standby of the other")
+			return nil, reason.New(record.ReasonSecondPrimary, "%s is a primary too", reason.Named(a.address)).
+				Advise(endSplit)
 		}
 	}
 	switch back := len(own.standbys()); {

@@ -47,7 +47,8 @@ type postgresql struct {
 	senderLags map[int]*driver.LagTracker[int64] // by the PID of the WAL sender
 	hadStandby time.Time                         // when the server was last seen as a primary with a standby
 	primary    string                            // the address of the server that was last seen as the primary
-	stopping   int                               // the PID of the postmaster, cached while it shuts down
+	source     formerSource
+	stopping   int // the PID of the postmaster, cached while it shuts down
 	consumers  pg.Consumers
 }
 
@@ -60,6 +61,7 @@ var (
 type memory struct {
 	Standby driver.LastSeen `json:"standby,omitzero"`
 	Primary string          `json:"primary,omitempty"`
+	Source  formerSource    `json:"source,omitzero"`
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -70,7 +72,7 @@ func open(c driver.Config) (driver.Driver, error) {
 		}
 	}
 	earlier := driver.Recall[memory](c)
-	p.hadStandby, p.primary = earlier.Standby.Time(), earlier.Primary
+	p.hadStandby, p.primary, p.source = earlier.Standby.Time(), earlier.Primary, earlier.Source
 	p.servers.Open = func(address string) *pg.Client { return pg.NewClient(c, address) }
 	p.servers.Close = (*pg.Client).Close
 	return p, nil
@@ -94,7 +96,8 @@ func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
 	if f.Role == record.RolePrimary && len(a.Own.standbys()) > 0 {
 		p.hadStandby = now
 	}
-	f.Remember(memory{driver.SeenAt(p.hadStandby, now), p.primary})
+	p.source.note(a)
+	f.Remember(memory{driver.SeenAt(p.hadStandby, now), p.primary, p.source})
 	return f, nil
 }
 

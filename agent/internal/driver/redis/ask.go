@@ -50,6 +50,7 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	}
 	a.Own = r.recheckPause(ctx, own)
 	r.detectStray(ctx, a)
+	r.askFormerSource(ctx, a)
 	return a, err
 }
 
@@ -90,7 +91,7 @@ func (r *redis) recheckPause(ctx context.Context, own *server) *server {
 func (r *redis) askPrimary(ctx context.Context, a *answers) {
 	asked := time.Now()
 	var err error
-	if a.Primary, err = r.primaryOf(ctx, a.Own); err != nil {
+	if a.Primary, a.CutOff, err = r.primaryAbove(ctx, a.Own.upstream()); err != nil {
 		a.PrimaryError, a.PrimaryDetails = reason.Split(err)
 		a.PrimaryGone = isGone(err)
 		return
@@ -111,28 +112,31 @@ func (r *redis) askPrimary(ctx context.Context, a *answers) {
 	}
 }
 
-// primaryOf follows the replication chain upwards from a replica, and returns the answers of the primary at the top.
-// All servers in a chain use the offsets of that primary.
-func (r *redis) primaryOf(ctx context.Context, replica *server) (*server, error) {
+// primaryAbove follows the replication chain upwards from an address, and returns the answers of the primary at the top. All servers in a
+// chain use the offsets of that primary. The result cutOff is the address of the highest replica that does not stream, or "".
+func (r *redis) primaryAbove(ctx context.Context, address string) (primary *server, cutOff string, _ error) {
 	const longestChain = 4
 	for range longestChain {
-		upstream, err := readServer(ctx, r.servers.Get(replica.upstream()))
+		upstream, err := readServer(ctx, r.servers.Get(address))
 		if err == nil {
 			err = driver.UnknownIn(upstream.checkReplication)
 		}
 		if err != nil {
-			why := unreachable("its primary", replica.upstream(), err)
-			if memberAfter(replica.upstream(), err).State == "" { // the primary may be sound
-				return nil, reason.New(record.ReasonQueryFailed, "%w", why).On("primary")
+			why := unreachable("its primary", address, err)
+			if memberAfter(address, err).State == "" { // the primary may be sound
+				return nil, "", reason.New(record.ReasonQueryFailed, "%w", why).On("primary")
 			}
-			return nil, reason.New(record.ReasonPrimaryLost, "%w", why)
+			return nil, "", reason.New(record.ReasonPrimaryLost, "%w", why)
 		}
 		if upstream.isPrimary() {
-			return upstream, nil
+			return upstream, cutOff, nil
 		}
-		replica = upstream
+		if !upstream.streams() {
+			cutOff = address
+		}
+		address = upstream.upstream()
 	}
-	return nil, reason.New(record.ReasonNoLeader, "none of the %d servers upstream of this replica is a primary", longestChain)
+	return nil, "", reason.New(record.ReasonNoLeader, "none of the %d servers upstream of this replica is a primary", longestChain)
 }
 
 // readInfo fails if the server has an unknown role, so that no caller takes such a server for a replica.

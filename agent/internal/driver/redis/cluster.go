@@ -161,7 +161,8 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing downReplicaSet) {
 	f.StoreID, f.Attributes["cluster_state"] = c.self.address, c.state
 	c.identify(f)
 	if len(c.members) == 1 && c.self.firstSlot < 0 {
-		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this server has not joined a Redis Cluster, and has no slots"))
+		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this server has not joined a Redis Cluster, and has no slots").
+			Advise("if it has lost its nodes.conf, add it with CLUSTER MEET and CLUSTER REPLICATE"))
 	} else if c.state != "ok" {
 		f.Degrade(wire.StatusUnhealthy, c.outage("cluster_state is %s, so clients get CLUSTERDOWN", c.state))
 	}

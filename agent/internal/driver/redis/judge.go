@@ -17,8 +17,9 @@ import (
 
 // answers holds everything that one status check has found out. The fields are exported so that tests can record them as JSON.
 type answers struct {
-	Own  *server
-	File fields `json:",omitempty"` // the settings in redis.conf; read only for a primary
+	Own    *server
+	File   fields                `json:",omitempty"` // the settings in redis.conf; read only for a primary
+	Former *driver.FormerReplica `json:",omitempty"` // nil unless a primary in plain replication was last seen as a replica
 
 	// These fields are set only for a replica.
 	Primary        *server      `json:",omitempty"` // nil if the primary is unreachable
@@ -28,6 +29,7 @@ type answers struct {
 	Lag            *agent.Lag   `json:",omitempty"` // nil if the lag is unknown
 	Behind         string       `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
 	LoginRejected  bool         `json:",omitempty"` // true if the primary rejects the replica's login
+	CutOff         string       `json:",omitempty"` // the address of a replica further up the chain that is not connected to its own source
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
@@ -153,8 +155,11 @@ func judgeReplica(a *answers, f *driver.Facts) {
 		}
 		f.Degrade(wire.StatusUnhealthy, reason.New(key, "it is not connected to its primary %s", reason.Named(own.upstream())))
 		if a.LoginRejected {
-			f.Degrade(wire.StatusUnhealthy, reason.New(key, "the primary refuses the login in masteruser and masterauth"))
+			f.Degrade(wire.StatusUnhealthy, reason.New(key, "the primary refuses the login in masteruser and masterauth").
+				Advise("correct them with CONFIG SET, and in its file"))
 		}
+	case a.CutOff != "": // while the primary is idle, the lag does not show that
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonPrimaryLost, "its source %s is not connected to its own source", reason.Unfit(a.CutOff)))
 	default:
 		f.Shards[0].Lag = a.Lag
 		if a.Behind != "" {

@@ -4,6 +4,7 @@ package redis
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -249,4 +250,33 @@ func TestASplitIsSeenAndRepaired(t *testing.T) {
 			wait.For(t, "it replicates", func() error { return l.clients[3].ClusterReplicate(t.Context(), l.nodeID(0)).Err() })
 		}, "CLUSTER MEET")
 	})
+}
+
+func TestAReplicaThatStartsWithoutItsSourceIsAPrimaryOnlyOnceItTakesWrites(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "appendonly yes", "")
+	middle, last := l.driver(1), l.driver(2)
+	l.Must(l.Write(t.Context(), 1))
+	earlier := middle.Await("is healthy", statustest.Free)
+
+	t.Log("the middle of a chain cannot log in, while the primary is idle")
+	l.do(2, fmt.Sprint("REPLICAOF 127.0.0.1 ", l.ports[1]))
+	last.Await("is healthy", statustest.Free)
+	l.do(1, "CONFIG SET masterauth wrong")
+	l.do(1, "CLIENT KILL TYPE master")
+	last.AwaitStatus("UNHEALTHY", "is not connected to its own source")
+
+	t.Log("it starts without replicaof, and has a new agent")
+	l.Must(l.servers[1].Stop())
+	file, err := os.ReadFile(l.servers[1].Command[1])
+	l.Must(err)
+	l.WriteFile("redis-2/redis.conf", strings.Replace(string(file), "\nreplicaof", "\n#", 1))
+	l.Must(l.servers[1].Start())
+	d := statustest.Open(t, Kind, driver.Config{TLS: l.ClientTLS(), Memory: func() string { return earlier.Memory },
+		Login: driver.Login{Address: middle.Address, User: "replicante", Password: drivertest.Password}})
+	if f := d.AwaitStatus("UNHEALTHY", "it was a replica of"); f.Role == record.RolePrimary || f.Side == nil {
+		t.Errorf("want no primary, but a side of a split; got %+v", f)
+	}
+	l.Must(l.WriteOn(t.Context(), l.servers[1], 2))
+	d.Await("is a primary", func(f driver.Facts) bool { return f.Role == record.RolePrimary && f.Side != nil })
 }

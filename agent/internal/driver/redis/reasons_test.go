@@ -144,7 +144,7 @@ func TestOnlyAProcessThatDoesNotAnswerIsDown(t *testing.T) {
 	} {
 		r := &redis{}
 		r.servers.Open = func(string) *goredis.Client { return failingClient(t, failure) }
-		_, primary := r.primaryOf(t.Context(), &server{Info: fields{"master_host": "a", "master_port": "1"}})
+		_, _, primary := r.primaryAbove(t.Context(), "a:1")
 		_, own := (&sentinel{client: failingClient(t, failure), address: "a:2"}).group(t.Context())
 		_, other := (&sentinel{client: failingClient(t, failure), address: "b:2"}).group(t.Context())
 		recorded.Values(t, []record.NodeReason{reason.Of(primary).Value(), reason.Of(own).Value()}, want)

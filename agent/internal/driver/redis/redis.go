@@ -65,6 +65,7 @@ type redis struct {
 	work       workWatch
 	heartbeat  heartbeat             // only Status uses it
 	rivalSince time.Time             // only Status uses it; see detectStray
+	changes    changeCount           // only Status uses it
 	promoted   map[string]time.Time  // when a former replica last answered as a primary; only Finish uses it
 	stall      atomic.Pointer[stall] // the latest reason to keep writes paused
 	known      atomic.Pointer[knownProcess]
@@ -177,6 +178,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 		r.addReturnCaveat(ctx, a.Own, &f)
 	}
 	judgeSide(a, &f)
+	a.Former.Judge(&f, followAgain)
 	f.Revision = a.Own.revision()
 	if r.handsOver(&f) && paused == nil {
 		if err := r.unmet(ctx, a); err != nil {
@@ -293,7 +295,7 @@ func (r *redis) checkOnlyPrimary(ctx context.Context, own *server, notes driver.
 			continue
 		}
 		if time.Since(r.promoted[addresses[i]]) < promotedTTL {
-			return reason.New(record.ReasonRoleConflict, "its replica %s has become a primary too", reason.Named(addresses[i])).
+			return reason.New(record.ReasonSecondPrimary, "its replica %s has become a primary too", reason.Named(addresses[i])).
 				Advise("make one of the two a replica of the other")
 		}
 		if err := driver.Warn(notes, reason.Errorf("its replica %s cannot be queried (%s)", reason.Named(addresses[i]), driver.Brief(err)).

@@ -12,10 +12,11 @@ import (
 // past is what the driver remembers of the server's files and its former peers. Redis itself forgets those peers: a primary
 // without replicas drops its replication IDs after repl-backlog-ttl, and CLUSTER RESET drops all members.
 type past struct {
-	Marks      []string  // the newest mark is last
-	Peers      []string  // the last known primary or replicas
-	Loaded     loaded    `json:",omitzero"`
-	RivalSince time.Time `json:",omitzero"` // see detectStray
+	Marks      []string      // the newest mark is last
+	Peers      []string      // the last known primary or replicas
+	Source     driver.Source `json:",omitzero"`
+	Loaded     loaded        `json:",omitzero"`
+	RivalSince time.Time     `json:",omitzero"` // see detectStray
 	// SentinelsNeeded is how many Sentinels a failover needed when the node's Sentinel last answered. It is 0 if that
 	// Sentinel did not list this server.
 	SentinelsNeeded int `json:",omitempty"`
@@ -87,7 +88,7 @@ func judgeSide(a *answers, f *driver.Facts) {
 			known.SentinelsNeeded = s.Group.needed()
 		}
 	}
-	if len(known.Marks) > 0 || known.Loaded.RunID != "" || known.SentinelsNeeded > 0 {
+	if len(known.Marks) > 0 || known.Loaded.RunID != "" || known.SentinelsNeeded > 0 || known.Source.Address != "" || a.Former != nil {
 		f.Remember(known)
 	}
 	var direct driver.Facts // f.Writes is nil if Sentinel sends clients elsewhere

@@ -20,7 +20,7 @@ func (r *redis) members(ctx context.Context, own *server) []string {
 	if own.isPrimary() {
 		addresses = append(addresses, recall(r.config).Peers...) // a promoted replica no longer knows its former primary
 	} else {
-		primary, err := r.primaryOf(ctx, own)
+		primary, _, err := r.primaryAbove(ctx, own.upstream())
 		if err != nil {
 			return nil
 		}
