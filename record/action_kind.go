@@ -30,6 +30,34 @@ func (c *Caveat) AppliesTo(kind string, effect Effect, status Status) bool {
 // ExcludesNode reports whether the built-in playbooks leave a node with this caveat out of their targets.
 func (c *Caveat) ExcludesNode() bool { return c.Code == CodeNoHandOver }
 
+// StartsServer reports whether a built-in action restarts the server, and starts it if it is down.
+func StartsServer(kind string) bool {
+	return kind == ActionRestart || kind == ActionUpgrade || kind == ActionReboot
+}
+
+// Installed returns the package changes that the action has made, such as "libssl3 3.0.15 -> 3.0.17". The second result is true if a
+// user's command has taken the place of the installer, so that the changes are unknown.
+func (a *Action) Installed() (changes []string, byCommand bool) {
+	if a.Kind != ActionUpgrade && a.Kind != ActionPatch {
+		return nil, false
+	}
+	listed, _ := a.Payload["changes"].([]any)
+	for _, item := range listed {
+		if change, is := item.(string); is {
+			changes = append(changes, change)
+		}
+	}
+	return changes, a.Payload["by_command"] == true
+}
+
+// LastingPayload returns the part of the payload that stays true after a later attempt of the step, or nil.
+func (a *Action) LastingPayload() Document {
+	if changes, byCommand := a.Installed(); changes == nil && !byCommand {
+		return nil
+	}
+	return a.Payload
+}
+
 // Postponed reports whether the agent has postponed the action, and so has not stopped its server.
 func (a *Action) Postponed() bool { return a.Error != nil && a.Error.Code == CodePostponed }
 

@@ -35,6 +35,9 @@ const (
 	// The server was stopped, and is known not to have started again. For example, its unit has failed.
 	// Data: message, proof, log_command.
 	CodeServerDown = "server_down"
+	// The server of a former primary was not started, because another member has been promoted, or cannot say that it has not.
+	// Data: node, primary or silent (that member), repair.
+	CodePrimaryReplaced = "primary_replaced"
 	// A hand-over has failed after it may have [stopped writes](../datastores/writes.md). The agent does not repeat the hand-over until
 	// a person retries the run. Data: message.
 	CodeHandOverFailed = "hand_over_failed"

@@ -107,7 +107,7 @@ const RoutineFor = 30 * time.Second
 // be nil.
 func (w *Wait) Routine(now time.Time) bool {
 	switch {
-	case w == nil:
+	case w == nil || w.NeedsPerson():
 		return false
 	case w.For == WaitGate, w.For == WaitStep, w.For == WaitEffect, w.FollowsHandOver():
 		return now.Sub(w.Since) < RoutineFor
@@ -136,9 +136,9 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	})
 }
 
-// AwaitsPerson reports whether an operator has to make a decision, restore writes, or check a node whose action may still be running.
+// AwaitsPerson reports whether an operator has to make a decision, restore writes, repair a node, or check a node whose action may still be running.
 func (r *Run) AwaitsPerson() bool {
 	return slices.Contains([]Activity{ActivityNeedsApproval, ActivityNeedsConfirmation, ActivityOverdue}, r.Doing()) || r.State == RunPaused ||
 		r.Campaign != nil && r.Campaign.AttentionTotal > 0 || r.Unsettled+r.Counts[NodeUnknown] > 0 ||
-		!r.State.Final() && r.Writes.Alarmed() || r.Waiting.OtherWorkOverdue() || r.Waiting.IsSplit()
+		!r.State.Final() && r.Writes.Alarmed() || r.Waiting.OtherWorkOverdue() || r.Waiting.IsSplit() || r.Waiting.NeedsPerson()
 }

@@ -151,6 +151,8 @@ type NodeStage struct {
 	// Resumed is true if the run has been paused since the batch opened. Windows and freezes then also block the step that takes
 	// the node out of service.
 	Resumed bool `json:"resumed,omitempty"`
+	// LeftOut is true if a retry has found the node still out of service, until the node's next action.
+	LeftOut bool `json:"left_out,omitempty"`
 	// Opened holds the node's facts that were used to evaluate the guard when the batch opened. They are kept until the node has
 	// passed.
 	Opened *Node `json:"opened,omitempty"`
@@ -335,6 +337,8 @@ type Action struct {
 	// Effect is the effect that the agent declared for the command when the action was saved. It is empty if the agent declared
 	// none.
 	Effect Effect `json:"effect,omitempty"`
+	// Facts has the node's facts that the step's condition has read, if the step takes the node out of service.
+	Facts Document `json:"facts,omitempty"`
 	// Warning is the agent's description of what the action skipped or could not verify.
 	Warning string `json:"warning,omitempty"`
 	// StartReport lists the settings that the action's restart has changed. If the action has failed with CodeBadStart, it lists only

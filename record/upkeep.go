@@ -96,6 +96,12 @@ type Upkeep struct {
 	GoesLate bool `json:"goes_late,omitempty" urgent:"no"`
 	// StopsInPlace is true for a primary that is stopped without a hand-over.
 	StopsInPlace bool `json:"stops_in_place,omitempty" urgent:"no"`
+	// ReturnsAsPrimary is true while a primary that cannot hand its role over does not answer. Nothing would make it a replica at its start.
+	ReturnsAsPrimary bool `json:"returns_as_primary,omitempty" urgent:"set"`
+	// FailedStart is set while the agent has proof that the server is down after a restart by a built-in action.
+	FailedStart *FailedStart `json:"failed_start,omitempty" urgent:"set"`
+	// LeftBehind says what the agent has changed for a stop, and will undo once the server is back. It changes only texts.
+	LeftBehind string `json:"left_behind,omitempty" urgent:"no"`
 	// Elects is true if the members or their manager assign the primary's role, so that a former primary returns as a replica.
 	Elects bool `json:"elects,omitempty" urgent:"no"`
 	// Switchover is nil unless the node is a primary whose agent supports switchovers.

@@ -30,6 +30,9 @@ var (
 	KeyOverdue    = plainKey[bool]("overdue")     // the wait has lasted long enough to notify a person
 	KeyUnsettled  = plainKey[bool]("unsettled")   // the split may still be a hand-over
 
+	// KeyNeedsPerson lists the IDs of the awaited nodes that no waiting will make healthy.
+	KeyNeedsPerson = plainKey[[]any]("needs_person")
+
 	KeyUnhealthy    = plainKey[int64]("unhealthy")    // how many nodes of a batch fail the health check
 	KeyClusterFault = plainKey[bool]("cluster_fault") // they fail it only because of a fault of the whole cluster
 	KeyInDoubt      = plainKey[bool]("in_doubt")      // the step's action was interrupted
@@ -114,6 +117,9 @@ func (w *Wait) IsForRun(id string) bool { return KeyRun.In(w.Data) && KeyRun.Get
 
 // OnlySettles reports whether a health check has found all its nodes healthy, so that they only have to stay so.
 func (w *Wait) OnlySettles() bool { return KeyUnhealthy.In(w.Data) && KeyUnhealthy.Get(w.Data) == 0 }
+
+// NeedsPerson reports whether the wait is for nodes that only a person can repair. The receiver may be nil.
+func (w *Wait) NeedsPerson() bool { return w != nil && KeyNeedsPerson.In(w.Data) }
 
 // HoldRun returns the run ID of the hold that the wait names, or "".
 func (w *Wait) HoldRun() string { return KeyRun.Get(KeyHold.Get(w.Data)) }

@@ -249,7 +249,7 @@ func explainError(e *record.Error) draft {
 	case explain == nil:
 		return explainUnknownCode(e.Code, e.Data)
 	}
-	return explain(v).causeLines(actionDetails(v)...)
+	return explain(v).causeLines(actionDetails(v)...).causeLines(leftBehindLines(v.object("left_behind"))...)
 }
 
 // explainUnknownCode shows the raw data of a code that this version does not know.

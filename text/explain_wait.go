@@ -104,6 +104,8 @@ func explainWaitWith(w *record.Wait, v values, now time.Time) draft {
 		return v.with("For", string(w.For)+optional(" of stage ", w.Stage)+optional(" on node ", w.Node)).headline("{For}").advice("The run waits until {Until}.")
 	case w.FollowsHandOver() && w.Routine(now):
 		return explainNewPrimary(v)
+	case w.NeedsPerson() && v.object("blocks") == nil:
+		return explainStuckNodes(explain(v), v)
 	case v.object("blocks") != nil:
 		return explain(v).causedBy(explainBlockedRollback(v.object("blocks")))
 	case v.hold() == nil || w.For == record.WaitHold:

@@ -24,7 +24,8 @@ func writesExplainers() map[string]explainer {
 			return v.headline("the hand-over failed").quoted("message").cause("The agent does not repeat the hand-over, because each attempt can stop writes.").
 				advice("Fix the cause, then retry the run.")
 		},
-		record.CodeServerDown: explainServerDown,
+		record.CodeServerDown:      explainServerDown,
+		record.CodePrimaryReplaced: explainPrimaryReplaced,
 	}
 }
 

@@ -14,6 +14,8 @@ func needsPerson(reason record.WaitReason, ends bool, about record.Document) boo
 		return true
 	case record.WaitPause, record.WaitUnsettled, record.WaitHold:
 		return !ends
+	case record.WaitGate, record.WaitHealth, record.WaitFinalCheck:
+		return record.KeyNeedsPerson.In(about)
 	case record.WaitChild:
 		return record.KeyNeeds.In(about)
 	case record.WaitMaintenance: // a deadline means that a node went down and needs repair

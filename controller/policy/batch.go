@@ -308,8 +308,12 @@ func (e *stager) enterBatch(g *group) (entered bool) {
 			continue
 		}
 		wasHealthy, opened := choose.Entering(e.view, n)
+		leftOut := choose.LeftOutOfService(r, n)
 		e.ledger.EnterBatch(g.Group, n, wasHealthy, choose.StartID(r, &n.Fact))
 		e.ledger.SetOpened(n, opened)
+		if leftOut {
+			e.resumeLeftOut(n)
+		}
 		e.cycle.entries++
 		e.worklist.add(n)
 		entered = true

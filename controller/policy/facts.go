@@ -37,6 +37,7 @@ const (
 	ForMaintenance                    // how to run the steps that enter and exit maintenance
 	ForStop                           // whether steps may take their nodes out of service
 	ForWrites                         // whether a shard takes writes
+	ForLeftBehind                     // what a run that ends with an error leaves behind
 )
 
 // FactKey names a request for facts. Fields that its purpose does not need are empty.

@@ -36,9 +36,28 @@ func (e *stager) checkHealth(g *group) bool {
 		}
 	}
 	if g.verdict == nil {
+		if e.failDead(g, members) {
+			return true
+		}
 		g.verdict = e.pollHealth(g, members)
 	}
 	return g.verdict != nil && e.endHealth(g, members)
+}
+
+// failDead fails a node whose server the latest poll proves dead, and reports whether there was one. The check goes on for the others.
+func (e *stager) failDead(g *group, members []*ledger.Node) bool {
+	key := e.stageKey(ForGate, g)
+	for _, n := range members {
+		if err := choose.FailedStart(e.Records(), n, e.facts.answers[key]); err != nil && !e.yield() {
+			e.failNode(n, err)
+			if len(members) == 1 {
+				e.facts.cancel(key)
+				e.ledger.SetGroupWait(g.Group, nil)
+			}
+			return true
+		}
+	}
+	return false
 }
 
 // pollHealth returns the final verdict of a health check, or nil while the check continues. At the timeout, one last poll decides.

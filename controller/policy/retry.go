@@ -92,3 +92,11 @@ func (e *Engine) putNodeBack(n *ledger.Node) {
 		e.disable(n)
 	}
 }
+
+// resumeLeftOut chooses the first step of a node that has just entered its batch, and that an earlier try has left out of service.
+func (e *stager) resumeLeftOut(n *ledger.Node) {
+	e.ledger.SetLeftOut(n)
+	if step := choose.StepToRepeat(e.Records(), n); step >= 0 {
+		e.ledger.SkipTo(n, step)
+	}
+}

@@ -97,7 +97,7 @@ func (e *Engine) nextPass() bool {
 
 // closePass gives all nodes their final state. Then it begins the rollback or the cleanup, or ends the run.
 func (e *Engine) closePass() bool {
-	if e.awaitsWrites() {
+	if e.awaitsWrites() || e.awaitsLastStatus() {
 		return false
 	}
 	outcome := cmp.Or(e.ledger.Run.Outcome, record.RunDone)
@@ -117,6 +117,12 @@ func (e *Engine) closePass() bool {
 	return true
 }
 
+// awaitsLastStatus reports whether the run still waits to hear what it leaves behind.
+func (e *Engine) awaitsLastStatus() bool {
+	nodes := choose.LastStatusDue(e.view)
+	return len(nodes) > 0 && e.facts.ask(FactKey{Purpose: ForLeftBehind}, factsEvery, false, ledger.IDs(nodes)...) == nil
+}
+
 func (e *Engine) endPass(outcome record.RunState) {
 	e.unlockUnused(e.ledger.DropChosen())
 	e.ledger.EndPass(outcome)
@@ -129,7 +135,7 @@ func (e *Engine) endRun(outcome record.RunState) {
 	if state == record.RunDone {
 		e.ledger.SetConclusion(choose.Conclusion(e.Records()))
 	}
-	e.ledger.End(state, err)
+	e.ledger.End(state, choose.WithLeftBehind(e.Records(), err))
 	e.stopAsking()
 }
 

@@ -117,7 +117,7 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	}
 	var vars playbook.Vars
 	if step.When != nil || step.Args != nil {
-		vars = e.view.Vars(n, seen)
+		vars = choose.StepVars(e.view, n, seen)
 	}
 	if runs, err := e.when(n, step, vars); err != nil {
 		e.awaitFact(n, "when", err)
@@ -132,9 +132,11 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	}
 	if choose.StopsUnheard(e.view, n) {
 		e.awaitAgent(n)
+	} else if replaced := choose.Replaced(e.view, n, seen); replaced != nil {
+		e.failNode(n, replaced)
 	} else if args, secrets, err := e.cycle.steps.Resolve(step.Args, vars); err != nil {
 		e.awaitFact(n, "args", err)
-	} else if failure := e.prepareStart(n, args, secrets, seen); failure != nil {
+	} else if failure := e.prepareStart(n, args, secrets, seen, vars); failure != nil {
 		e.failNode(n, failure)
 	}
 	return false
@@ -170,7 +172,8 @@ func (e *stepper) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.F
 
 func (e *stepper) stepNeedsAll(n *ledger.Node) bool {
 	step := e.ledger.Step(n)
-	return step.When.NeedsAllNodes() || step.Args.NeedsAllNodes() || e.ledger.StageSpec().Targets.NeedsAllNodes() && choose.Rechecks(e.view, n)
+	return step.When.NeedsAllNodes() || step.Args.NeedsAllNodes() || e.ledger.StageSpec().Targets.NeedsAllNodes() && choose.Rechecks(e.view, n) ||
+		choose.MayStartSecondPrimary(e.view, n)
 }
 
 // when reports whether a step runs on a node. The `when` condition is not evaluated again for a retry after a failed attempt.
@@ -265,8 +268,8 @@ func unsendable(n *ledger.Node, step *playbook.Step, args record.Document, secre
 }
 
 // prepareStart prepares the next attempt of a node's step, or returns why it can never start.
-func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []record.SecretRef, seen *choose.Facts) *record.Error {
-	step := e.ledger.Step(n)
+func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []record.SecretRef, seen *choose.Facts, vars playbook.Vars) *record.Error {
+	step := choose.StepToSend(e.Records(), n)
 	if err := unsendable(n, step, args, secrets); err != nil {
 		return err
 	}
@@ -296,17 +299,18 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 		args = n.Fact.WithUnpredicted(step.Action, args, choose.Unpredicted(e.view, n))
 		args = n.Fact.WithAnnounced(step.Action, args, choose.Announced(e.Records(), n))
 	}
-	action, err := e.ledger.NextAction(n, args, secrets)
+	action, err := e.ledger.NextActionOf(n, step, args, secrets)
 	if err != nil {
 		return err
 	}
+	action.Facts = choose.FactsToKeep(n, step, vars)
 	*e.worklist.starting.At(n) = true
 	e.cycle.entries++
 	e.cycle.reserved += record.Size(action.Args)
 	if !n.Changed() {
 		e.cycle.reserved += n.Size()
 	}
-	e.cycle.starts = append(e.cycle.starts, &start{n, step, action})
+	e.cycle.starts = append(e.cycle.starts, &start{n, e.ledger.Step(n), action})
 	return nil
 }
 
@@ -358,6 +362,9 @@ func (e *stepper) verify(n *ledger.Node) {
 		return
 	}
 	e.facts.dropAnswer(key)
+	if dead := choose.FailedStart(e.Records(), n, seen); dead != nil && e.endVerifying(n, seen, dead) {
+		return
+	}
 	why := choose.Unhealthy(e.view, n, seen)
 	if why == nil && n.Unsettled() {
 		why = &record.Error{Code: record.CauseNotEnded}
@@ -375,4 +382,19 @@ func (e *stepper) verify(n *ledger.Node) {
 	} else {
 		e.ledger.ExplainNodeWait(n, record.WaitData(record.Document{"error": ledger.ErrorData(why)}, record.KeyStep.Is(e.ledger.Step(n).Name)))
 	}
+}
+
+// endVerifying ends the wait for the health of a node whose server is dead, and reports whether it did. After a reboot, the step that
+// examines the start gives the better error. Any other action may still be running until its agent says otherwise.
+func (e *stepper) endVerifying(n *ledger.Node, seen *choose.Facts, dead *record.Error) bool {
+	switch a := e.lateReboot(n, seen); {
+	case a != nil:
+		e.rebooted(n, a)
+		e.passStep(n)
+	case n.Unsettled():
+		return false
+	default:
+		e.failNode(n, dead)
+	}
+	return true
 }

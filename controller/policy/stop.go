@@ -186,7 +186,7 @@ func (e *stepper) wouldStart(n *ledger.Node, seen *choose.Facts) bool {
 			return false
 		}
 	}
-	runs, err := e.when(n, e.ledger.Step(n), e.view.Vars(n, seen))
+	runs, err := e.when(n, e.ledger.Step(n), choose.StepVars(e.view, n, seen))
 	return err == nil && runs
 }
 

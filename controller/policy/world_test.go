@@ -561,7 +561,7 @@ func (w *world) take(commit record.Commit, effects policy.Effects) []policy.Inpu
 		}
 	}
 	for _, request := range effects.RequestFacts {
-		if p := request.Key.Purpose; p == policy.ForLasting || p == policy.ForStop || request.Last { // agents answer at once; other facts wait for the test to report them
+		if p := request.Key.Purpose; p == policy.ForLasting || p == policy.ForStop || p == policy.ForLeftBehind || request.Last { // agents answer at once; other facts wait for the test to report them
 			answers = append(answers, w.answer(request))
 		}
 	}

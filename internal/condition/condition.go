@@ -33,14 +33,16 @@ type Work struct {
 	Busy        bool                    // true if they have locked any node, if only for a hand-over
 	Holds       map[string]*record.Hold // by node
 	Holders     map[string]*record.Hold // by run, including the holds that are still taking their nodes out of service
+	Stuck       map[string]bool         // the nodes for which a run waits, and that only a person can repair
 	Announced   map[string]bool         // the shards whose downtime a run has announced
 	Maintenance bool                    // true while a run has changed the whole cluster, for example by pausing its failover
 }
 
-// Add adds the hold, the maintenance and the announced downtime of a run.
+// Add adds the hold, the stuck nodes, the maintenance and the announced downtime of a run.
 func (w *Work) Add(run *record.Run) {
 	if w.Holds == nil {
 		w.Holds, w.Holders, w.Announced = map[string]*record.Hold{}, map[string]*record.Hold{}, map[string]bool{}
+		w.Stuck = map[string]bool{}
 	}
 	if run.Hold != nil {
 		w.Holders[run.ID] = run.Hold
@@ -52,6 +54,12 @@ func (w *Work) Add(run *record.Run) {
 	}
 	if run.State.Final() {
 		return
+	}
+	if run.Waiting.NeedsPerson() {
+		for _, node := range record.KeyNeedsPerson.Get(run.Waiting.Data) {
+			id, _ := node.(string)
+			w.Stuck[id] = true
+		}
 	}
 	if m := run.Maintenance; m != nil && m.Rounds == 0 && m.State != record.MaintenanceOff && m.State != record.MaintenanceLeftOn {
 		w.Maintenance = true

@@ -24,7 +24,10 @@ func (j *judge) weighWork() {
 	}
 }
 
-func (j *judge) inWork(n *record.Node) bool { return j.Out[n.NodeID] || j.Holds[n.NodeID] != nil }
+// inWork reports whether a run or a hold explains why a node is out of service.
+func (j *judge) inWork(n *record.Node) bool {
+	return (j.Out[n.NodeID] || j.Holds[n.NodeID] != nil) && !j.Stuck[n.NodeID]
+}
 
 func (j *judge) anyWork() bool { return j.Maintenance || len(j.Out)+len(j.Holds) > 0 }
 
@@ -114,8 +117,11 @@ func (j *judge) judgeStatus(n *record.Node) bool {
 	if n.Status.ReasonKind() == record.ReasonNotChecked && !p.silencesMember() {
 		p.rank = record.RankVisibility
 	}
-	if !mayRecover(n) {
+	if !mayRecover(n) || j.Stuck[n.NodeID] {
 		return j.addIfLasting(p, 0, false)
+	}
+	if n.NeedsPerson() {
+		return j.addIfLasting(p, lastingAfter, j.interrupted[n.WriteShard()] || j.Announced[n.WriteShard()])
 	}
 	// A hand-over can make another replica copy all data again.
 	expected := j.interrupted[n.WriteShard()] || j.Announced[n.WriteShard()] || n.Status == record.StatusJoining && j.anyWork()

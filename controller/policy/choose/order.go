@@ -53,7 +53,7 @@ type TurnVerdict struct {
 }
 
 // Turn sorts idle groups by the order_by value of their first nodes. Ties go to a group that has already begun, then to the smaller
-// key. The argument seen contains the facts that an earlier call requested, or is nil.
+// key. A group with a node that is LeftOutOfService goes before all others. The argument seen contains the facts that an earlier call requested, or is nil.
 func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
 	t := TurnVerdict{Groups: slices.Clone(idle)}
 	if len(v.Groups) == 1 {
@@ -70,6 +70,10 @@ func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
 		}
 		first, values.err = firstValues(v, idle, seen)
 	}
+	left := map[*ledger.Group]bool{}
+	for _, g := range idle {
+		left[g] = v.Run.Retries > 0 && slices.ContainsFunc(v.Pending(g), func(n *ledger.Node) bool { return LeftOutOfService(v.Records, n) })
+	}
 	slices.SortStableFunc(t.Groups, func(a, b *ledger.Group) int {
 		valueA, knownA := first[a]
 		valueB, knownB := first[b]
@@ -77,7 +81,7 @@ func Turn(v *View, idle []*ledger.Group, seen *Facts) TurnVerdict {
 		if knownA && knownB {
 			by = values.compare(valueA, valueB)
 		}
-		return cmp.Or(by, trueFirst(v.GroupRecord(a).Batch > 0, v.GroupRecord(b).Batch > 0))
+		return cmp.Or(trueFirst(left[a], left[b]), by, trueFirst(v.GroupRecord(a).Batch > 0, v.GroupRecord(b).Batch > 0))
 	})
 	if values.err != nil {
 		return TurnVerdict{Outcome: Fail, Need: t.Need, Err: orderError(v, values.err)}

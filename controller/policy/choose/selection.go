@@ -203,9 +203,18 @@ func (s *selection) reachable(turn []candidate) (ready []candidate, unreachable 
 	return ready, unreachable
 }
 
-// sort returns the candidates in the order of their turns. A node that stays unhealthy until it is restarted goes first regardless of
-// order_by. Otherwise all other nodes would wait for a recovery that cannot happen.
+// sort returns the candidates in the order of their turns. Two kinds of nodes go first regardless of order_by: those that an earlier try
+// of the run has left out of service, and one that stays unhealthy until it is restarted. Otherwise all other nodes would wait for a
+// recovery that cannot happen.
 func (s *selection) sort(queue []candidate) (ordered []candidate, undecided []blockedNode, err error) {
+	for _, c := range queue {
+		if LeftOutOfService(s.view.Records, c.node) {
+			ordered = append(ordered, c)
+		}
+	}
+	if ordered != nil {
+		return s.ranked(ordered), nil, nil
+	}
 	at := slices.IndexFunc(queue, func(c candidate) bool { return canRepairByRestart(s.view, s.group, c.node) })
 	if at >= 0 {
 		return []candidate{queue[at]}, nil, nil // the node gets a batch of its own

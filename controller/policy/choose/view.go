@@ -11,11 +11,12 @@
 //	admission       whether the cluster can spare a node   admission.go, with copies.go, spread.go, failover.go and beside_hold.go
 //	Stops           whether a step may stop its node       stop.go, with effect.go, election.go and silence.go
 //	Health, Lasting whether nodes are and stay healthy     health.go
+//	FailedStart     what follows if a server is not back   failed_start.go
 //	FinalCheck      whether the job is done                final_check.go
-//	NodeEnd, RunEnd how nodes and the run end              end.go, with conclusion.go
+//	NodeEnd, RunEnd how nodes and the run end              end.go, with conclusion.go and left_behind.go
 //	Maintenance     whether to enter or exit maintenance   maintenance.go
 //	TraitsOf        how a hold differs from other runs     hold.go
-//	Waiting         which wait the run reports             waiting.go
+//	Waiting         which wait the run reports             waiting.go, with person.go
 package choose
 
 import (

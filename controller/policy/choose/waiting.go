@@ -24,11 +24,11 @@ func Waiting(v *View, queue Queue) *record.Wait {
 	next, old := keepSplitShown(v, withDisconnected(v, mostImportantWait(v, queue))), v.Run.Waiting
 	next = withBlockedRun(v, withBlockingHold(v.Records, next))
 	if next == nil || old == nil || next.For != old.For || next.Stage != old.Stage || next.Node != old.Node {
-		return next
+		return withPerson(v, next)
 	}
 	same := *next
 	same.Since = old.Since
-	return &same
+	return withPerson(v, &same)
 }
 
 func mostImportantWait(v *View, queue Queue) *record.Wait {

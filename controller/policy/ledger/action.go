@@ -94,7 +94,12 @@ func sameStep(a, b *record.Action) bool {
 
 // NextAction returns the next attempt of a node's step, without saving it. It fails if the node's record would become too large.
 func (r *Records) NextAction(n *Node, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
-	return r.nextAction(n, n.LastEntry(), r.Step(n), args, secrets)
+	return r.NextActionOf(n, r.Step(n), args, secrets)
+}
+
+// NextActionOf is NextAction for a step that stands in for the node's current step.
+func (r *Records) NextActionOf(n *Node, step *playbook.Step, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
+	return r.nextAction(n, n.LastEntry(), step, args, secrets)
 }
 
 func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.Step, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
@@ -131,6 +136,7 @@ func (l *Ledger) SaveAction(n *Node, action record.Action) {
 		action.HandOver = &record.HandOver{}
 	}
 	l.addAction(n, action)
+	n.LastEntry().LeftOut = false
 	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)
 }
 
@@ -148,12 +154,12 @@ func (l *nodeWriter) addAction(n *Node, action record.Action) {
 	l.ActionsInFlight++
 }
 
-// trim reduces an earlier attempt to its state, error, times and changed settings.
+// trim reduces an earlier attempt to its state, error, times, changed settings and replaced packages.
 func trim(a *record.Action) {
 	if a.StartReport != nil {
 		a.Changed = a.StartReport.Changes
 	}
-	a.Args, a.Secrets, a.Payload, a.StartReport, a.StdoutTail, a.StderrTail = nil, nil, nil, nil, "", ""
+	a.Args, a.Secrets, a.Payload, a.StartReport, a.StdoutTail, a.StderrTail = nil, nil, a.LastingPayload(), nil, "", ""
 }
 
 // AcceptAction records that the agent has accepted the node's action, and restarts the action's timeout.
@@ -286,7 +292,7 @@ func (n *Node) Size() int {
 func (n *Node) Changed() bool { return n.dirty }
 
 func contentSize(a *record.Action) int {
-	return record.Size(a.Args) + record.Size(a.Payload) + len(a.StdoutTail) + len(a.StderrTail)
+	return record.Size(a.Args) + record.Size(a.Facts) + record.Size(a.Payload) + len(a.StdoutTail) + len(a.StderrTail)
 }
 
 // larger reports whether a record exceeds the given size as JSON. It estimates the size first, to avoid encoding small records.

@@ -15,8 +15,8 @@ const maxDifferences = 10
 
 // digestKey identifies the digests of a step that may be compared with each other. See record.Digest.Compared.
 type digestKey struct {
-	stage, step, part, scope string
-	rollback                 bool
+	stage, step, kind, part, scope string
+	rollback                       bool
 }
 
 // nodeDigest is one part of a digest, with the node that reported it.
@@ -70,7 +70,7 @@ func (l *Ledger) setDigest(n *Node, digest record.Digest) {
 func (r *Records) firstDigests(n *Node, a *record.Action) (first []nodeDigest) {
 	for _, part := range record.DigestParts {
 		scope, hash := a.Digest.Compared(part)
-		key := digestKey{a.Stage, a.Step, part, scope, a.Pass == record.PassRollback}
+		key := digestKey{a.Stage, a.Step, a.Kind, part, scope, a.Pass == record.PassRollback}
 		if r.digests[key].digest == "" {
 			r.digests[key] = nodeDigest{n.ID(), hash}
 		}

@@ -251,6 +251,12 @@ func (l *nodeWriter) SetHeld(n *Node, held bool) {
 	}
 }
 
+// SetLeftOut records that a retry has found a node of its batch out of service. See record.NodeStage.
+func (l *nodeWriter) SetLeftOut(n *Node) {
+	n.LastEntry().LeftOut = true
+	l.mark(n)
+}
+
 // SetResumed records that the run was paused and resumed while the node was in its batch.
 func (l *nodeWriter) SetResumed(n *Node) {
 	n.LastEntry().Resumed = true

@@ -149,6 +149,19 @@ func (n *Node) BeforeRetry() *record.NodeChange {
 	return nil
 }
 
+// Requeued reports whether a retry has requeued the node, and no batch has taken it since.
+func (n *Node) Requeued() bool { return n.lastCause() == record.CauseRetried }
+
+// LastFailure returns the error with which the node has last failed, even if a retry has requeued it since. It may be nil.
+func (n *Node) LastFailure() *record.Error {
+	for _, change := range slices.Backward(n.History) {
+		if change.State.Failed() {
+			return change.Cause
+		}
+	}
+	return nil
+}
+
 // LastCause returns why the node is in its state, or nil.
 func (n *Node) LastCause() *record.Error {
 	if len(n.History) == 0 {

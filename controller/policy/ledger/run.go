@@ -227,7 +227,7 @@ func (l *runWriter) AddRequesters(names ...string) {
 	}
 }
 
-// SetRunWait records what the run waits for. A new wait causes an event, and so does a wait that becomes overdue. Other new
+// SetRunWait records what the run waits for. A new wait causes an event, and so does a wait that becomes overdue or needs a person. Other new
 // details of the same wait do not.
 func (l *runWriter) SetRunWait(next *record.Wait) {
 	old := l.Run.Waiting
@@ -236,7 +236,8 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 		return
 	}
 	old, next = l.worthAnEvent(old), l.worthAnEvent(next)
-	if old.Same(next) && (old == nil || record.KeyOverdue.Get(old.Data) == record.KeyOverdue.Get(next.Data) && old.IsSplit() == next.IsSplit()) ||
+	if old.Same(next) && (old == nil || record.KeyOverdue.Get(old.Data) == record.KeyOverdue.Get(next.Data) && old.IsSplit() == next.IsSplit() &&
+		old.NeedsPerson() == next.NeedsPerson()) ||
 		next == nil && l.Ended() && old.For != record.WaitUnsettled {
 		return
 	}

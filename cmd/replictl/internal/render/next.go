@@ -110,7 +110,8 @@ func nodeToAccept(v View) string {
 // server. Such a node should not be resolved as DONE just because it is healthy.
 func leftUndone(n *record.RunNode) bool {
 	last := &n.Actions[len(n.Actions)-1]
-	if last.Error != nil && slices.Contains([]string{record.CodeHandOverFailed, record.CodePostponed, record.CodeServerDown}, last.Error.Code) {
+	undone := []string{record.CodeHandOverFailed, record.CodePostponed, record.CodeServerDown, record.CodePrimaryReplaced}
+	if last.Error != nil && slices.Contains(undone, last.Error.Code) || n.Error != nil && slices.Contains(undone, n.Error.Code) {
 		return true
 	}
 	return last.State == record.ActionFailed && slices.Contains(record.AptActions, last.Kind)
