@@ -50,8 +50,9 @@ type CodedError struct {
 	ExitCode      *int // of the command that has caused the error; may be nil
 	// Err, which may be nil, has Message as its text, and keeps the parts of that message.
 	Err error
-	// LogCommand is the command that reads the log of a server that has not started.
-	LogCommand string
+	// LogCommand is the command that reads the log of a server that has not started. If LogPlace is set, the command prints only the entry
+	// that ended the server, and LogPlace says where that entry is. LogEntry is its text, if the agent's file allows that.
+	LogCommand, LogPlace, LogEntry string
 }
 
 // Coded returns an error with a code.
@@ -104,6 +105,7 @@ func (c *Call) result(ctx context.Context, err error) wire.State {
 	if coded, _ := errors.AsType[*CodedError](err); code == record.CodeServerDown {
 		proof := why.Value().Storable()
 		state.Details.Logged, state.Details.Proof, state.Details.LogCommand = proof.Logged, record.Reason{Cause: proof.Cause, Advice: proof.Advice}.String(), coded.LogCommand
+		state.Details.LogPlace, state.Details.LogEntry = coded.LogPlace, coded.LogEntry
 		if coded.LogCommand != "" {
 			why = why.Advise("see %s", coded.LogCommand) // released control planes look for "; see "
 		}

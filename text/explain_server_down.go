@@ -1,6 +1,10 @@
 package text
 
-import "github.com/replicante-io/playbooks/record"
+import (
+	"strings"
+
+	"github.com/replicante-io/playbooks/record"
+)
 
 // explainServerDown gives the command that reads the log a line of its own, so that the command can be copied.
 func explainServerDown(v values) draft {
@@ -10,9 +14,14 @@ func explainServerDown(v values) draft {
 	}
 	d := v.headline("the server did not start").
 		causeLines(values{"Logged": proof.Logged, "Proof": proof.Cause}.sentences("Its log reports {Logged}.", "The agent reports: {Proof}.")...)
-	if command != "" {
+	switch place, entry := v.text("log_place"), v.text("log_entry"); {
+	case entry != "":
+		d = d.causeLines("The error that ended it is in " + place + ":").causeLines(strings.Split(entry, "\n")...).causeLines("Print it on the node: " + command)
+	case place != "":
+		d = d.causeLines("The error that ended it is in "+place+".", "Print it on the node: "+command)
+	case command != "":
 		d = d.causeLines("Read its log on the node: " + command)
-	} else {
+	default:
 		d = d.advice("Read its log on the node. The agent does not know where that log is, because datastore.log_file is not set.")
 	}
 	return d.advice("Fix the cause, then retry the run. The retry starts the server.")

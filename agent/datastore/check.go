@@ -34,7 +34,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 		}
 	}
 	status, err := d.server.check(ctx)
-	d.server.log.explain(ctx, &status)
+	d.server.explain(ctx, &status)
 	problems := []error{err, status.files.Invalid}
 	line("Driver", d.kind.Name)
 	describe(&status, line)

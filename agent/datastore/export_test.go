@@ -17,3 +17,6 @@ func (d *Datastore) UseDriver(fake driver.Driver) { d.server.driver = fake }
 
 // LagGrace returns driver.Config.LagGrace.
 func (d *Datastore) LagGrace() *driver.LagGrace { return d.server.config.LagGrace }
+
+// ShowLog sets datastore.show_log.
+func (d *Datastore) ShowLog(on bool) { d.file.ShowLog = on }

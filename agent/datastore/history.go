@@ -24,6 +24,9 @@ const warmingUp record.ObstacleKind = "learning"
 type history struct {
 	PrimaryMode driver.HandOverMode `json:"primary_duty,omitempty"` // see serverStatus
 	TookWrites  bool                `json:"took_writes,omitempty"`  // see writesMemory
+	// Logs and SentinelLogs let the next agent read the logs of a process that is down.
+	Logs         logPlaces `json:"logs,omitzero"`
+	SentinelLogs logPlaces `json:"sentinel_logs,omitzero"`
 
 	// The fields below describe the server process with this start ID, as it last answered.
 	StartID  string   `json:"start_id,omitempty"`
@@ -48,6 +51,7 @@ const stallDetectionTime = 5 * time.Second
 // restoreHistory loads the history that the previous agent has saved.
 func (s *server) restoreHistory(l history) {
 	s.history, s.primaryMode, s.writes.tookWrites, s.side = l, l.PrimaryMode, l.TookWrites, l.Side
+	s.log.places, s.sentinelLog.places = l.Logs, l.SentinelLogs
 	maps.Copy(s.workAges, l.WorkAges)
 	s.beginWatch()
 }

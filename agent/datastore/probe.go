@@ -22,7 +22,7 @@ const afterStartPause = 15 * time.Second
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
 	status, err := d.server.check(ctx)
-	d.server.log.explain(ctx, &status)
+	d.server.explain(ctx, &status)
 	if status.answers() {
 		status = d.completePending(ctx, status, began)
 	}

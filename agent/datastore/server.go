@@ -35,6 +35,8 @@ type server struct {
 	timeout     time.Duration
 	files       *watched.Files
 	log         *logSearch
+	sentinelLog *logSearch
+	struggle    atomic.Pointer[struggle]     // the last one since the server was healthy, or nil
 	latest      atomic.Pointer[serverStatus] // the result of the last status check; nil before the first
 
 	// using guards the driver. It is read-locked while the driver is in use, and write-locked to replace the driver. Lock order:
@@ -117,8 +119,8 @@ func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy |
 
 func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendingFile) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
-		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir),
-		log: newLogSearch(&c.File, c.Reaper)}
+		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
+	s.openLogs(c)
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
 		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir}
@@ -152,6 +154,7 @@ func (s *server) with(do func(driver.Driver) error) error {
 
 func (s *server) close() {
 	s.log.close()
+	s.sentinelLog.close()
 	_ = s.with(func(d driver.Driver) error {
 		d.Close()
 		return nil
@@ -182,6 +185,7 @@ func (s *server) reopenDriver() error {
 func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	s.checking.Lock()
 	defer s.checking.Unlock()
+	observeLogs := s.markLogs()
 	var lagUnknown bool
 	status.Facts, lagUnknown, err = s.askWithLagGrace(ctx)
 	switch {
@@ -218,8 +222,8 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	}
 	s.writes.complete(&status, &s.kind)
 	s.history.PrimaryMode, s.history.TookWrites = s.primaryMode, s.writes.tookWrites
+	observeLogs(ctx, &status)
 	status.history = s.history
-	s.log.observe(&status)
 	s.latest.Store(new(status))
 	return status, err
 }

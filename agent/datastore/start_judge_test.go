@@ -88,14 +88,6 @@ func TestTheProgressLineDoesNotFollowACounter(t *testing.T) {
 	})
 }
 
-func TestAnExcerptOfALogIsShortAndLacksLikelyPasswords(t *testing.T) {
-	got := excerpt(strings.Repeat(strings.Repeat("x", 9000)+"\n", 50) + ">>> 'requirepass hunter2 x'\n>>> 'user app on >hunter2 +gte'\n" +
-		"conninfo \"host=a password=hunter2\"\ndial mongodb://app:hunter2@db\nBad directive\n")
-	if strings.Contains(got, "hunter2") || !strings.HasSuffix(got, "Bad directive") || len(got) > maxLogLines*maxLogLine {
-		t.Errorf("want the last lines, without the password; got %s", got)
-	}
-}
-
 func TestTheProgressLineOfAStartedServerSaysWhatIsLeft(t *testing.T) {
 	is := func(status string) *serverStatus {
 		return &serverStatus{Facts: driver.Facts{Info: agent.Info{Status: status}}}

@@ -17,7 +17,6 @@ import (
 // stoppedProcess describes the last server process that an action has stopped. A retry needs these details while the server is down.
 type stoppedProcess struct {
 	program string
-	stderr  string // the file that received the standard error, or ""
 }
 
 // startWatch observes one restart of the server. start_judge.go judges the observations.
@@ -30,7 +29,6 @@ type startWatch struct {
 	oldInvocation string   // of the unit
 	byHand        bool     // true after a reboot, if the agent's file accepts a manual start
 	programs      []string // the names that the server's process may have
-	log           serverLog
 
 	ordering atomic.Bool // true until the command, the driver or systemd has finished the restart
 
@@ -45,9 +43,9 @@ func (a *attempt) watchStart(ctx context.Context, before start) {
 	const tick = 10 * time.Millisecond // the kernel rounds the start time of a process down
 	s := &startWatch{d: a.Datastore, began: time.Now().Add(-tick), before: before, old: machine.Find(before.pid)}
 	if s.old.Runs() {
-		a.lastStopped = stoppedProcess{machine.Name(s.old.PID), machine.Stderr(s.old.PID)}
+		a.lastStopped = stoppedProcess{machine.Name(s.old.PID)}
 	}
-	s.programs, s.log = append([]string{a.lastStopped.program}, a.Datastore.kind.Programs...), a.markLog()
+	s.programs = append([]string{a.lastStopped.program}, a.Datastore.kind.Programs...)
 	if a.underWay {
 		a.server.log.skip()
 	}
@@ -105,7 +103,7 @@ func (s *startWatch) describe(ctx context.Context) *reason.Reason {
 	if o.stopping() || !status.answers() && s.before.startID != "" {
 		o.waitsFor = s.d.stopWaitsFor(ctx, s.old)
 	}
-	return o.line(s.d.server.log.reason(ctx, status), s.log.command())
+	return o.line(s.d.server.log.reason(ctx, status), s.d.server.log.command())
 }
 
 // followProcess remembers the new process while it answers, and notes in the observation when that process has exited.

@@ -39,6 +39,8 @@ type Trial struct {
 	// slice.
 	Unit     string
 	Packages []string
+	// LogFile is the file that the server logs to, or "" if there is none with a lasting name.
+	LogFile string
 	// Restarts is true if the driver needs neither a unit nor a command for a restart.
 	Restarts bool
 	// InPlace is true if the server is a primary that cannot hand its role over, or would be one after a failover.
@@ -87,6 +89,7 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
 	own, _ := machine.Listener(d.file.Address)
 	t.Unit, t.Packages = d.unitOf(ctx, own), d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
+	t.LogFile = d.server.log.known().lastingFile()
 	return t, nil
 }
 

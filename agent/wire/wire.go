@@ -238,6 +238,10 @@ type Details struct {
 	Logged     string `json:"logged,omitempty"`
 	Proof      string `json:"proof,omitempty"`
 	LogCommand string `json:"log_command,omitempty"`
+	// LogPlace is set if LogCommand prints the entry that ended the server, and is for example "line 12 of /var/log/db.log". LogEntry has
+	// the lines of that entry, if the agent's file allows that.
+	LogPlace string `json:"log_place,omitempty"`
+	LogEntry string `json:"log_entry,omitempty"`
 }
 
 // TailBytes limits how many bytes from the end of a command's stdout and stderr are reported.

@@ -516,6 +516,11 @@ func (d *dispatcher) failure(raw json.RawMessage, details *wire.Details) *record
 		if known.Code == record.CodeServerDown && details != nil && failure.Data != nil {
 			proof := record.NodeReason{Key: record.ReasonServerDown, Cause: d.nameMembers(details.Proof, details), Logged: details.Logged}
 			failure.Data.WithNodeReason("proof", proof.Storable())["log_command"] = record.CleanText(details.LogCommand, record.MaxName)
+			for key, text := range map[string]string{"log_place": details.LogPlace, "log_entry": details.LogEntry} {
+				if text != "" {
+					failure.Data[key] = record.CleanText(text, record.MaxReason)
+				}
+			}
 		}
 		return failure
 	}

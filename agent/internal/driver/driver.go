@@ -237,6 +237,8 @@ type Kind struct {
 	AdmitsSystemUsers bool
 	// OwnLogin returns what the files of a server or a companion offer for a login. It may be nil. See Borrowed.
 	OwnLogin func(*needs.Process) OwnLogin
+	// LogName matches the base name of the server's log among the files that the server keeps open. It may be nil. See also LogFinder.
+	LogName *regexp.Regexp
 	// LocalLogin is true if the driver sends its password only to the node's own server.
 	LocalLogin bool
 	// Programs are the process, script or class names by which repliagent join finds the server.

@@ -3,6 +3,7 @@ package driver
 import (
 	"context"
 
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -58,4 +59,12 @@ type Cleaner interface {
 	// CleanUp undoes such a change that another node has left behind. The agent calls it after periodic status checks of a server that
 	// answers. It must cost nothing unless there is something to undo.
 	CleanUp(ctx context.Context) error
+}
+
+// LogFinder is a Driver whose server logs to a file that is neither its standard error nor a file that it keeps open.
+type LogFinder interface {
+	Driver
+	// LogFile returns the absolute path of the log of the server, or of a companion, or "". If the name of the log changes, LogFile returns
+	// a pattern with *, of which the newest file counts. The agent asks once for each process.
+	LogFile(ctx context.Context, p *needs.Process) string
 }

@@ -1,8 +1,9 @@
-// Package logcause finds in a server's log why that server has not come back. The result is one of a few fixed phrases, so it may
-// leave the node, although the log may not.
+// Package logcause finds in a server's log why that server has not come back. It finds two things. A Cause is one of a few fixed
+// phrases, so it may leave the node. An Ending is the entry that ended the process, and is text of the log.
 package logcause
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -16,63 +17,104 @@ const (
 	UntrustedCertificate Cause = "a certificate that is not trusted"
 	RefusedLogin         Cause = "a refused login between members (failed authentication)"
 	MissingSegment       Cause = "a missing segment of the replication log, such as WAL that was removed"
-	FullDisk             Cause = "a full disk"
-	AddressInUse         Cause = "an address that is already in use"
-	MissingPermission    Cause = "a missing permission on a file or a port"
-	LowMemory            Cause = "too little memory"
 	BadSetting           Cause = "a bad setting"
+
+	FullDisk          Cause = "a full disk"
+	AddressInUse      Cause = "an address that is already in use"
+	MissingAddress    Cause = "an address that this machine does not have"
+	MissingPermission Cause = "a missing permission on a file or a port"
+	OpenFilesLimit    Cause = "too many open files"
+	LowMemory         Cause = "too little memory"
+	BrokenStorage     Cause = "an I/O error"
+	FileSizeLimit     Cause = "a file that exceeds the size limit"
+	MissingLibrary    Cause = "a missing or incompatible library"
+	ForeignProgram    Cause = "a program that this machine cannot run"
+	WrongFileType     Cause = "a path with the wrong type of file"
+	MissingFile       Cause = "a missing file or directory"
+	UnknownHost       Cause = "a host name that cannot be resolved"
+	FailedConnection  Cause = "a failed connection to another server"
+	BusyResource      Cause = "a locked file, or a limit on processes"
 )
 
-// Finding is what the lines of a log report.
+// Finding is what a log reports.
 type Finding struct {
-	// Down explains a server that does not answer, and Running explains one that answers. Each is the cause of the last line that
-	// counts for such a server, or "".
+	// Down explains a server that does not answer, and Running explains one that answers. Each may be "".
 	Down, Running Cause
+	// Ending is the entry that ended the process, provided that the process has ended. The log alone cannot tell that.
+	Ending Ending
 }
 
-// Find matches the lines of a log against the table of causes.
-func Find(log string) (found Finding) {
-	for line := range strings.Lines(log) {
-		at := slices.IndexFunc(signs, func(s sign) bool { return s.matches(line) })
-		if at < 0 || isAboutClient(line) {
-			continue
-		}
-		if signs[at].cause == UntrustedCertificate && found.Down == ExpiredCertificate {
-			continue // the other end of a connection often logs only that the expired certificate was rejected
-		}
-		found.Down = signs[at].cause
-		if !signs[at].fatal {
-			found.Running = signs[at].cause
+// Log is the entries of a log, or of a part of it.
+type Log []entry
+
+// Find looks for the entry that ended the process, and matches the log against the table of causes. If there is such an entry, only
+// that entry and its causes explain a server that is down. Otherwise the last entry with a sign does.
+func (l Log) Find() (found Finding) {
+	for _, e := range l {
+		if cause := e.cause(func(s sign) bool { return !s.fatal }); !e.client {
+			found.Running = followedBy(found.Running, cause)
 		}
 	}
+	entries := l.ending()
+	if len(entries) == 0 {
+		found.Down = found.Running
+		return found
+	}
+	var telling entry
+	for _, e := range entries {
+		if cause := e.cause(func(sign) bool { return true }); cause != "" {
+			found.Down, telling = followedBy(found.Down, cause), e
+		}
+	}
+	found.Ending = newEnding(entries, telling)
 	return found
+}
+
+// followedBy returns the cause that counts if one is logged after another. The other end of a connection often logs only that an expired
+// certificate was rejected.
+func followedBy(earlier, later Cause) Cause {
+	if earlier == ExpiredCertificate && later == UntrustedCertificate {
+		return earlier
+	}
+	return cmp.Or(later, earlier)
 }
 
 // LastStart returns the part of a log that begins with the last start of the server. If the log shows no start, it returns the whole
 // log and false.
-func LastStart(log string) (part string, found bool) {
-	part, rest := log, log
-	for line := range strings.Lines(log) {
-		if matchesAny(line, banners) && !isAboutClient(line) {
-			part, found = rest, true
+func (l Log) LastStart() (part Log, found bool) {
+	for i, e := range slices.Backward(l) {
+		if e.event == started {
+			return l[i:], true
 		}
-		rest = rest[len(line):]
 	}
-	return part, found
+	return l, false
 }
 
 // sign is one way in which servers report a cause.
 type sign struct {
 	cause Cause
-	// fatal is true if the line counts only for a server that does not answer, and only if it is not marked as a warning. A server
-	// that answers has survived the problem.
+	// fatal is true if the sign counts only in the entry that ended the process, and in its causes. A server survives these problems
+	// elsewhere.
 	fatal bool
-	// patterns are texts of which a line must contain one. A * stands for any text.
+	// patterns are texts of which a line must contain one, in any case. A * stands for any text.
 	patterns []string
 }
 
-func (s sign) matches(line string) bool {
-	return matchesAny(line, s.patterns) && (!s.fatal || !matchesAny(line, harmless))
+// cause returns the cause of the entry's first sign among those that count, or "".
+func (e entry) cause(counts func(sign) bool) Cause {
+	lines := make([]string, len(e.lines))
+	for i, line := range e.lines {
+		lines[i] = strings.ToLower(line.Text)
+	}
+	for _, s := range signs {
+		if counts(s) && slices.ContainsFunc(s.patterns, func(pattern string) bool {
+			pattern = strings.ToLower(pattern)
+			return slices.ContainsFunc(lines, func(line string) bool { return inOrder(line, pattern) })
+		}) {
+			return s.cause
+		}
+	}
+	return ""
 }
 
 // inOrder reports whether a line contains the parts of a pattern, one after another.
@@ -89,10 +131,4 @@ func inOrder(line, pattern string) bool {
 
 func matchesAny(line string, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return inOrder(line, pattern) })
-}
-
-// isAboutClient reports whether a line must not count, because a client can choose its text or cause it. In PostgreSQL, an ERROR
-// ends only a statement. A standby quotes the ERROR of its source in a FATAL line.
-func isAboutClient(line string) bool {
-	return matchesAny(line, aboutClients) || strings.Contains(line, "ERROR:  ") && !inOrder(line, "FATAL:  *ERROR:  ")
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 )
 
+const start = "Starting db.service...\n"
+
 // Real servers have written the lines of testdata/lines.txt. A heading names their cause, or is "start" or "nothing".
 func TestRealLinesHaveTheirCause(t *testing.T) {
 	lines, err := os.ReadFile("testdata/lines.txt")
@@ -19,8 +21,8 @@ func TestRealLinesHaveTheirCause(t *testing.T) {
 			want = strings.TrimSpace(heading)
 			continue
 		}
-		got := string(Find(line).Down)
-		if _, starts := LastStart(line); starts {
+		got := string(Parse(start + line).Find().Down)
+		if _, starts := Parse(line).LastStart(); starts {
 			got += "start"
 		} else if got == "" {
 			got = "nothing"
@@ -40,41 +42,145 @@ func TestOnlyALoginBetweenMembersCounts(t *testing.T) {
 		`INFO Failed authentication with /10.0.0.7 (Authentication failed: Invalid username or password)`:     "",
 		`{"level":"warn","msg":"failed to apply request","error":"auth: permission denied"}`:                  "",
 	} {
-		if got := Find(line).Down; got != want {
+		if got := Parse(line).Find().Down; got != want {
 			t.Errorf("want %q; got %q for %s", want, got, line)
 		}
 	}
 }
 
-func TestTheLastLineCountsAndARunningServerHasSurvivedFatalOnes(t *testing.T) {
-	got := Find("Unable to AUTH to MASTER\nPANIC:  could not write: No space left on device\nbind: Address already in use\nbye\n")
-	if want := (Finding{Down: AddressInUse, Running: FullDisk}); got != want {
-		t.Errorf("want %+v; got %+v", want, got)
+// recording is a shortened log of a real server.
+type recording struct {
+	name, log string
+	cause     Cause
+	ending    []string
+}
+
+// recordings reads testdata/endings.txt. A heading names the failure and its cause, and > marks the lines of the ending.
+func recordings(t testing.TB) (all []recording) {
+	text, err := os.ReadFile("testdata/endings.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimSuffix(line, "\n")
+		if heading, is := strings.CutPrefix(line, "== "); is {
+			name, cause, _ := strings.Cut(heading, ": ")
+			all = append(all, recording{name: name, cause: Cause(strings.TrimPrefix(cause, "no known cause"))})
+			continue
+		}
+		r := &all[len(all)-1]
+		r.log += line[min(2, len(line)):] + "\n"
+		if marked, is := strings.CutPrefix(line, "> "); is {
+			marked, _, hasStack := strings.Cut(marked, `,"stacktrace":`)
+			if hasStack {
+				marked += "}"
+			}
+			r.ending = append(r.ending, marked)
+		}
+	}
+	return all
+}
+
+func texts(lines []Line) (all []string) {
+	for _, line := range lines {
+		all = append(all, line.Text)
+	}
+	return all
+}
+
+func TestTheEndingOfARealLogIsFoundWhateverCameBefore(t *testing.T) {
+	all := recordings(t)
+	for _, r := range all {
+		before := map[string]string{"alone": "", "after the same failure": r.log}
+		for _, clean := range all {
+			if server, is := strings.CutSuffix(clean.name, "-clean"); is && strings.HasPrefix(r.name, server) {
+				before["after a clean stop"] = clean.log
+			}
+		}
+		for when, earlier := range before {
+			found := Parse(earlier + r.log).Find()
+			if got := texts(found.Ending.Lines); found.Down != r.cause || !slices.Equal(got, r.ending) {
+				t.Errorf("%s, %s: want %q in\n%s\ngot %q in\n%s", r.name, when, r.cause, strings.Join(r.ending, "\n"), found.Down, strings.Join(got, "\n"))
+			}
+		}
+	}
+}
+
+func TestWhatAServerHasSurvivedDidNotEndIt(t *testing.T) {
+	const postmaster = "12:00 [7] LOG:  starting PostgreSQL 15\n"
+	for name, log := range map[string]string{
+		"an early client":         postmaster + "12:00 [9] FATAL:  the database system is starting up\n",
+		"a client's setting":      postmaster + `12:00 [9] FATAL:  unrecognized configuration parameter "x"` + "\n",
+		"a client's name":         `FATAL:  role "No space left on device" does not exist` + "\n",
+		"a client's statement":    postmaster + "12:00 [9] LOG:  could not: No space left on device\n12:00 [9] CONTEXT:  PL/pgSQL function f() at RAISE\n",
+		"a client's application":  `{"s":"I","ctx":"conn7","msg":"client metadata","attr":{"name":"No space left on device"}}` + "\n",
+		"a notice":                start + "12:00 0 [Note] InnoDB: Cannot open 'ib_buffer_pool': No such file or directory\n",
+		"an error while it ran":   "7:S 01 Jan 2027 12:00:00.000 # Error condition on socket for SYNC: Connection refused\n",
+		"an error before it ran":  start + "12:00 0 [ERROR] Can't open shared library: No such file or directory\n12:00 0 [Note] mariadbd: ready for connections.\n",
+		"an error during a stop":  "Stopping db.service...\n[main] ERROR Log - java.nio.file.NoSuchFileException: /a\nStopped db.service.\n" + start,
+		"what systemd says later": start + "db.service: Main process exited, code=killed, status=9/KILL\ndb.service: Failed with result 'signal'.\n",
+	} {
+		if found := Parse(log).Find(); found.Down != "" || found.Ending.Lines != nil {
+			t.Errorf("%s: want nothing; got %+v", name, found)
+		}
+	}
+}
+
+func TestAnErrorOfTheSystemHasOneCauseInAllLanguages(t *testing.T) {
+	for want, lines := range map[Cause][]string{
+		OpenFilesLimit: {"open: Too many open files", "panic: open db: too many open files", "java.nio.file.FileSystemException: /a: Too many open files"},
+		MissingFile:    {"open: No such file or directory", "panic: open db: no such file or directory", "java.nio.file.NoSuchFileException: /a"},
+		MissingAddress: {"bind: Cannot assign requested address", "panic: bind: cannot assign requested address"},
+		BrokenStorage:  {"read: Input/output error", "panic: read db: input/output error", "java.io.IOException: Input/output error"},
+		MissingLibrary: {"db: error while loading shared libraries: libz.so.1: cannot open shared object file: No such file or directory"},
+		LowMemory:      {"db.service: A process of this unit has been killed by the OOM killer.", "Terminating due to java.lang.OutOfMemoryError: Java heap space"},
+	} {
+		for _, line := range lines {
+			if got := Parse(line + "\ndb.service: Main process exited, code=exited, status=1/FAILURE\n").Find(); got.Down != want || len(got.Ending.Lines) != 1 {
+				t.Errorf("want %q; got %+v for %s", want, got, line)
+			}
+		}
+	}
+}
+
+func TestTheEndingCountsAndARunningServerHasSurvivedFatalSigns(t *testing.T) {
+	got := Parse("Unable to AUTH to MASTER\nWARN write: No space left on device\nFATAL bind: Address already in use\nINFO bye\n").Find()
+	if got.Down != AddressInUse || got.Running != FullDisk {
+		t.Errorf("want the address for a dead server, and the disk for a running one; got %+v", got)
 	}
 }
 
 func TestAnExpiryExplainsTheRejectionsThatFollow(t *testing.T) {
-	if got := Find("x509: certificate has expired\nremote error: tls: bad certificate\n").Running; got != ExpiredCertificate {
+	if got := Parse("x509: certificate has expired\nremote error: tls: bad certificate\n").Find().Running; got != ExpiredCertificate {
 		t.Errorf("want the expiry; got %q", got)
 	}
 }
 
 func TestLastStartDropsTheLinesOfEarlierStarts(t *testing.T) {
-	const last = "[Note] Starting MariaDB 11\nnew\n"
-	if got, found := LastStart("[Note] Starting MariaDB 10\nold\n" + last); got != last || !found {
-		t.Errorf("want %q; got %q", last, got)
+	got, found := Parse("[Note] Starting MariaDB 10\nold\n[Note] Starting MariaDB 11\nnew\n").LastStart()
+	if want := []Line{{3, "[Note] Starting MariaDB 11"}, {4, "new"}}; !slices.Equal(got.Tail(), want) || !found {
+		t.Errorf("want %v; got %v", want, got.Tail())
 	}
 }
 
 func FuzzNothingButAKnownCauseComesOut(f *testing.F) {
 	f.Add("a-secret: No space left on device\n")
+	for _, r := range recordings(f) {
+		f.Add(r.log)
+	}
 	f.Fuzz(func(t *testing.T, log string) {
-		part, _ := LastStart(log)
-		found := Find(part)
+		found := Parse(log).Find()
 		for _, cause := range []Cause{found.Down, found.Running} {
 			if cause != "" && !slices.ContainsFunc(signs, func(s sign) bool { return s.cause == cause }) || strings.Contains(string(cause), ";") {
 				t.Errorf("want a cause of the table, without a semicolon; got %q", cause)
 			}
+		}
+		last := 0
+		for _, line := range found.Ending.Lines {
+			if line.Number <= last || line.Number > strings.Count(log, "\n")+1 || len(found.Ending.Lines) > maxLines {
+				t.Fatalf("want a few lines of the log, in their order; got %v", found.Ending.Lines)
+			}
+			last = line.Number
 		}
 	})
 }

@@ -1,8 +1,41 @@
 package logcause
 
-// signs is the table of causes. If a line has several signs, the first counts. A server that cannot open a file often calls that a
+import "slices"
+
+// signs is the table of causes. If an entry has several signs, the first counts. A server that cannot open a file often calls that a
 // bad setting too, so the bad settings come last.
-var signs = []sign{
+var signs = slices.Concat(serverSigns, systemErrors, badSettings)
+
+// systemErrors are the errors of the operating system, which all servers pass on. C and Go have the same texts but for their case. Java
+// has some as exceptions.
+var systemErrors = []sign{
+	{cause: FullDisk, patterns: []string{"no space left on device", "disk quota exceeded"}},
+	{cause: AddressInUse, fatal: true, patterns: []string{"address already in use", "address in use"}},
+	{cause: MissingAddress, fatal: true, patterns: []string{"cannot assign requested address", "address not available", "address family not supported"}},
+	{cause: MissingPermission, fatal: true, patterns: []string{"permission denied", "operation not permitted", "read-only file system", "AccessDeniedException"}},
+	{cause: OpenFilesLimit, fatal: true, patterns: []string{"too many open files", "no file descriptors available"}},
+	{cause: LowMemory, fatal: true, patterns: []string{"cannot allocate memory", "out of memory", "OutOfMemoryError", "std::bad_alloc"}},
+	{cause: BrokenStorage, fatal: true, patterns: []string{
+		"input/output error", "structure needs cleaning", "stale file handle", "stale NFS file handle", "no such device", "transport endpoint is not connected",
+	}},
+	{cause: FileSizeLimit, fatal: true, patterns: []string{"file too large", "file size limit exceeded"}},
+	{cause: MissingLibrary, fatal: true, patterns: []string{
+		"error while loading shared libraries", "cannot open shared object file", "error loading shared library", "undefined symbol: ", "version `*' not found",
+		"invalid ELF header", "UnsatisfiedLinkError", "ClassNotFoundException", "NoClassDefFoundError", "ModuleNotFoundError",
+	}},
+	{cause: ForeignProgram, fatal: true, patterns: []string{"exec format error", "illegal instruction", "status=4/ILL", "UnsupportedClassVersionError"}},
+	{cause: WrongFileType, fatal: true, patterns: []string{"is a directory", "not a directory", "too many levels of symbolic links", "NotDirectoryException"}},
+	{cause: MissingFile, fatal: true, patterns: []string{"no such file or directory", "NoSuchFileException", "FileNotFoundException"}},
+	{cause: UnknownHost, fatal: true, patterns: []string{
+		"name or service not known", "failure in name resolution", "no address associated with hostname", "no such host", "UnknownHostException",
+		"UnresolvedAddressException",
+	}},
+	{cause: FailedConnection, fatal: true, patterns: []string{"connection refused", "connection timed out", "no route to host", "network is unreachable"}},
+	{cause: BusyResource, fatal: true, patterns: []string{"resource temporarily unavailable", "device or resource busy", "no locks available"}},
+}
+
+// serverSigns are the words that single servers have for a cause.
+var serverSigns = []sign{
 	{cause: ExpiredCertificate, patterns: []string{
 		"certificate has expired", "certificate expired", "certificate is not yet valid", "tls: expired certificate", // OpenSSL and Go
 		"CertificateExpiredException", "CertificateNotYetValidException", "validity check failed", "certificate_expired", // Java
@@ -30,54 +63,32 @@ var signs = []sign{
 		"too stale to use candidate as a sync source", "Too stale to catch up", // MongoDB
 		"wal: file not found", // etcd
 	}},
-	{cause: FullDisk, patterns: []string{"No space left on device", "no space left on device", "Disk quota exceeded", "disk quota exceeded"}},
 	{cause: MissingPermission, patterns: []string{"synchronization: Permission denied"}}, // a Redis replica cannot store the data of its primary
 
-	{cause: AddressInUse, fatal: true, patterns: []string{"Address already in use", "address already in use", "Address in use"}},
 	{cause: MissingPermission, fatal: true, patterns: []string{
-		"Permission denied", ": permission denied", "AccessDeniedException", "Read-only file system", "read-only file system",
 		"data directory*has invalid permissions", "data directory*has wrong ownership", "private key file*has group or world access", // PostgreSQL
 		"permissions on*are too open", "on a read-only directory", // MongoDB
 	}},
 	{cause: LowMemory, fatal: true, patterns: []string{
-		"Cannot allocate memory", "Out Of Memory allocating", "Out of memory", "fatal error: *out of memory", // C and Go
-		"OutOfMemoryError", "insufficient memory for the Java Runtime", "Could not reserve enough space", // Java
+		"insufficient memory for the Java Runtime", "Could not reserve enough space", // Java
 		"killed by the OOM killer", "Failed with result 'oom-kill'", // systemd
 	}},
+	{cause: OpenFilesLimit, fatal: true, patterns: []string{"'ulimit -n' of * is not enough", "max file descriptors * is too low"}}, // Redis and OpenSearch
+	{cause: BusyResource, fatal: true, patterns: []string{"unable to create*native thread"}},                                        // Java, which calls this OutOfMemoryError
+}
+
+var badSettings = []sign{
 	{cause: BadSetting, fatal: true, patterns: []string{
-		"FATAL CONFIG FILE ERROR", "Aborting Redis startup because of ACL errors", // Redis
+		"FATAL CONFIG FILE ERROR", "Aborting * startup because of ACL errors", // Redis and Valkey
 		"unrecognized configuration parameter", "LOG: *invalid value for parameter", "LOG: *is outside the valid range for parameter", // PostgreSQL
-		"LOG: *parameter * requires a ", "syntax error in file", "FATAL: *could not load pg_hba.conf", "FATAL: *requires wal_level", "FATAL: *exists, but wal_level <",
+		"LOG: *parameter * requires a ", "syntax error in file", "FATAL: *could not load *hba.conf",
+		"FATAL: *requires *wal_level", "FATAL: *exists, but *wal_level* <", "FATAL: *configuration file * contains errors",
 		"FATAL: *because of insufficient parameter settings",
 		"[ERROR]*unknown variable", "[ERROR]*unknown option", "[ERROR]*Error while setting value", "Fatal error in defaults handling", // MariaDB and MySQL
 		"Unrecognized option", "Error parsing YAML config", "Error parsing command line", "Error parsing option", // MongoDB
 		"flag provided but not defined", "invalid value*for flag", "error verifying flags", "failed to verify flags", // etcd
 		"kafka.common.config.ConfigException", "kafka.common.InconsistentNodeIdException", // Kafka
 		"SettingsException", "unknown setting [", // OpenSearch
+		"Unrecognized VM option", "Improperly specified VM option", // Java
 	}},
-}
-
-// aboutClients marks the lines that quote a client, or that are about its connection.
-var aboutClients = []string{
-	"STATEMENT:  ", "statement: ", "DETAIL:  parameters", "LOG: * execute ", "QUERY:  ", "CONTEXT:  ", "could not accept SSL connection", // PostgreSQL
-	"Error accepting a client connection",                                                                // Redis
-	`"Slow query"`,                                                                                       // MongoDB
-	"auth: permission denied", "etcdserver: permission denied", "rejected connection on client endpoint", // etcd
-}
-
-// harmless marks the lines about a problem that does not keep the server from starting.
-var harmless = []string{
-	"# WARNING", "Failed to write PID file", // Redis
-	"WARNING:  ",          // PostgreSQL
-	"[Warning]", "[Note]", // MariaDB and MySQL
-	`"s":"W"`,                          // MongoDB
-	`"level":"info"`, " W | ", " I | ", // etcd, whose JSON log has some fatal errors as warnings
-	" WARN ", "[WARN ", // Java
-}
-
-// banners are the patterns of the line with which a server, or systemd, reports a start.
-var banners = []string{
-	"oO0OoO0OoO0Oo * is starting", "LOG: *starting PostgreSQL", "Starting MariaDB", "mysqld*starting as process", `"MongoDB starting"`,
-	"etcdmain: etcd Version", `"starting an etcd server"`, "Registered*kafka:type=kafka.Log4jController", "version[*pid[",
-	"Starting *.service",
 }

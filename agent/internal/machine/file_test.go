@@ -14,7 +14,6 @@ func TestOnlyTheNewLinesOfARegularFileAreRead(t *testing.T) {
 		"echo x >log":                   "x\n",
 		"mv log old; echo rotated >log": "rotated\n",
 		"echo a-very-long-line >>log; echo end >>log": "end\n",
-		"mv log old; ln -s old log":                   "error",
 		"rm log; mkfifo log":                          "error",
 	} {
 		change := exec.Command("/bin/sh", "-c", script)
@@ -27,7 +26,7 @@ func TestOnlyTheNewLinesOfARegularFileAreRead(t *testing.T) {
 		if err := change.Run(); err != nil {
 			t.Fatal(err)
 		}
-		got, err := ReadAppended(path, earlier, 10)
+		got, _, err := View{}.ReadAppended(path, earlier, 10)
 		if err != nil {
 			got = []byte("error")
 		}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -271,9 +272,27 @@ func (v View) ReadFile(path string) ([]byte, fs.FileInfo, error) {
 	return c.text, c.info, err
 }
 
-// ReadAppended is like the function ReadAppended.
-func (v View) ReadAppended(path string, earlier fs.FileInfo, limit int64) ([]byte, error) {
-	return Read(v, path, func(file *os.File, info fs.FileInfo) ([]byte, error) { return readAppended(file, info, earlier, limit) })
+// ReadAppended returns the lines that a regular file has gained since an earlier Stat, which may be nil, and their offset in the file. If
+// the file was replaced or truncated, all its lines count. It reads at most the last limit bytes, and returns no line whose beginning is
+// missing.
+func (v View) ReadAppended(path string, earlier fs.FileInfo, limit int64) (text []byte, offset int64, err error) {
+	type part struct {
+		text   []byte
+		offset int64
+	}
+	p, err := Read(v, path, func(file *os.File, info fs.FileInfo) (part, error) {
+		from := max(0, info.Size()-limit)
+		if os.SameFile(earlier, info) && earlier.Size() <= info.Size() {
+			from = max(from, earlier.Size())
+		}
+		content, err := io.ReadAll(io.NewSectionReader(file, max(0, from-1), limit+1))
+		if from == 0 {
+			return part{content, 0}, err
+		}
+		skipped, lines, _ := bytes.Cut(content, []byte("\n")) // the extra byte shows whether a line begins at from
+		return part{lines, from + int64(len(skipped))}, err
+	})
+	return p.text, p.offset, err
 }
 
 // Dial connects to a Unix socket. The server sees the View's user as its peer.

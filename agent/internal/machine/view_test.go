@@ -32,7 +32,7 @@ func TestAViewLendsRootsRightsToNobody(t *testing.T) {
 					t.Errorf("want %s refused; got %q", path, text)
 				}
 			}
-			if _, err := nobody.ReadAppended(secret, nil, 10); !errors.Is(err, fs.ErrPermission) {
+			if _, _, err := nobody.ReadAppended(secret, nil, 10); !errors.Is(err, fs.ErrPermission) {
 				t.Errorf("want a log of root refused; got %v", err)
 			}
 			if _, _, err := nobody.ReadFile(open); err != nil {

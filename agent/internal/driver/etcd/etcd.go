@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"strings"
 	"sync/atomic"
 
@@ -17,6 +18,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []string{"etcd"},
+	LogName: regexp.MustCompile(`\.log$`),
 	Options: []string{"voters"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin, PeersVerify: true,
 	Individual: []string{"db_bytes", "member"}}
 

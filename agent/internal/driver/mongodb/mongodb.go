@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"sync/atomic"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"},
+	LogName: regexp.MustCompile(`\.log$`),
 	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin,
 	Individual: []string{"net.port", "net.bindIp"}}
 

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"sync/atomic"
 	"time"
 
@@ -22,6 +23,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "opensearch", Address: "127.0.0.1:9200", LocalLogin: true, Programs: []string{"org.opensearch.bootstrap.OpenSearch"},
+	LogName: regexp.MustCompile(`\.log$`),
 	Options: []string{"allocation_timeout"}, Elects: true, PeersVerify: true, Rights: rights, Open: open,
 	Individual: []string{"shards", "network.host", "network.bind_host", "network.publish_host", "http.port", "transport.port", "discovery.seed_hosts"}}
 

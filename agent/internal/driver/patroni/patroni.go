@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -62,9 +63,13 @@ type patroni struct {
 var (
 	_ driver.Switcher    = (*patroni)(nil)
 	_ driver.Restarter   = (*patroni)(nil)
+	_ driver.LogFinder   = (*patroni)(nil)
 	_ driver.Predictor   = (*patroni)(nil)
 	_ driver.Snapshotter = (*patroni)(nil)
 )
+
+// LogFile implements driver.LogFinder.
+func (*patroni) LogFile(_ context.Context, p *needs.Process) string { return pg.LogFile(p) }
 
 func open(c driver.Config) (driver.Driver, error) {
 	if _, _, err := net.SplitHostPort(c.Address); err != nil || strings.Contains(c.Address, "/") {

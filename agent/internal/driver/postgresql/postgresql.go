@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
+	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -53,6 +54,7 @@ type postgresql struct {
 }
 
 var (
+	_ driver.LogFinder   = (*postgresql)(nil)
 	_ driver.Predictor   = (*postgresql)(nil)
 	_ driver.Snapshotter = (*postgresql)(nil)
 )
@@ -196,3 +198,6 @@ func (p *postgresql) Peers(ctx context.Context) (map[string]error, error) {
 	}
 	return peers, nil
 }
+
+// LogFile implements driver.LogFinder.
+func (*postgresql) LogFile(_ context.Context, p *needs.Process) string { return pg.LogFile(p) }

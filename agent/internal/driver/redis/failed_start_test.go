@@ -64,7 +64,7 @@ func TestAFailedStartEndsTheStepAndARetryStartsTheServer(t *testing.T) {
 		l.WriteFile("pid", "") // another process could get the dead server's PID
 		says(f, 0, "run get last", texts...)
 	}
-	fails("Its log reports a bad setting.", "which has exited with status 1", "tail -n 50 "+log)
+	fails("Its log reports a bad setting.", "which has exited with status 1", "sed -n", log)
 	says(f, 0, "run nodes last -o json", record.CodeServerDown)
 	hides("maxmemroy")
 

@@ -154,6 +154,25 @@ func (r *redis) sentinelNeeds(ctx context.Context, version conf.Version) *needs.
 	if err != nil || !runsSentinel(pid) {
 		return nil
 	}
+	files, path := r.sentinelFiles(ctx, process, version)
+	next := files.Settings()
+	if port, known := next["port"]; known && !port.Set {
+		next["port"] = conf.Value{Text: "26379"}
+	}
+	l := commonNeeds(process, files, next)
+	l.Companion = "its Sentinel"
+	l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "sentinel"}, Path: path, Access: needs.Update, What: "the configuration file"})
+	if dir, at := files.Last("dir"); dir != "" {
+		l.Need(placeOf("dir", at), files.Dir, needs.Read)
+	}
+	if problem := files.SentinelProblem(); problem != nil {
+		l.Faults = append(l.Faults, needs.Fault{Place: placeOf("sentinel", problem.Place), Cause: problem.Place.String() + " " + problem.What, Advice: "correct that line"})
+	}
+	return &l
+}
+
+// sentinelFiles reads the files of this node's Sentinel, and returns the path of the main one.
+func (r *redis) sentinelFiles(ctx context.Context, process *needs.Process, version conf.Version) (*conf.Files, string) {
 	ctx, cancel := briefContext(ctx)
 	defer cancel()
 	start := conf.Start{Version: version, View: process.View, Dir: process.Next.Dir}
@@ -162,21 +181,7 @@ func (r *redis) sentinelNeeds(ctx context.Context, version conf.Version) *needs.
 	} else if info, err := r.sentinel.client.Info(ctx, "server").Result(); err == nil {
 		start.File = parseFields(info, "\n", ":").text("config_file")
 	}
-	files := conf.Read(start)
-	next := files.Settings()
-	if port, known := next["port"]; known && !port.Set {
-		next["port"] = conf.Value{Text: "26379"}
-	}
-	l := commonNeeds(process, files, next)
-	l.Companion = "its Sentinel"
-	l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "sentinel"}, Path: start.File, Access: needs.Update, What: "the configuration file"})
-	if dir, at := files.Last("dir"); dir != "" {
-		l.Need(placeOf("dir", at), files.Dir, needs.Read)
-	}
-	if problem := files.SentinelProblem(); problem != nil {
-		l.Faults = append(l.Faults, needs.Fault{Place: placeOf("sentinel", problem.Place), Cause: problem.Place.String() + " " + problem.What, Advice: "correct that line"})
-	}
-	return &l
+	return conf.Read(start), start.File
 }
 
 func runsSentinel(pid int) bool {

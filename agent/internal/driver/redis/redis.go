@@ -78,6 +78,7 @@ type redis struct {
 
 var (
 	_ driver.Switcher    = (*redis)(nil)
+	_ driver.LogFinder   = (*redis)(nil)
 	_ driver.Predictor   = (*redis)(nil)
 	_ driver.Snapshotter = (*redis)(nil)
 )

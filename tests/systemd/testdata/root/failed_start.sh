@@ -11,6 +11,12 @@ retry() { replictl run retry last >&2; }
 answer() { if "$@"; then echo yes; else echo no; fi; }
 shows() { replictl run get last | tr -s ' \n' ' ' | grep -qF -- "$1"; }
 stored() { { replictl run nodes last -o json; replictl run events last -o json; replictl run logs last redis; } 2>&1 | grep -qF -- "$1"; }
+# prints TEXT runs the command in the error, which has to print the text, and only the four lines of Redis's entry.
+prints() {
+  replictl run nodes last -o json | sed -n 's/.*"log_command": "\(.*\)",*$/\1/p' | head -n 1 | sh >/root/entry
+  cat /root/entry >&2
+  grep -qF -- "$1" /root/entry && [ "$(wc -l </root/entry)" = 4 ]
+}
 node_is() { replictl node get redis | grep -qw "$1"; }
 # unit LINE… replaces the drop-in of Redis's unit.
 unit() {
@@ -35,7 +41,7 @@ wait_for replictl plan restart # until there is a leader
 
 echo 'first-typo 1' >>/etc/redis/redis.conf
 replictl run start restart --yes --override bad_start --reason test >&2
-echo "failed_unit=$(outcome) code=$(answer stored server_down) cause=$(answer shows 'Its log reports a bad setting') command=$(answer shows 'journalctl -u redis-server.service') lines=$(answer stored "'first-typo 1'")"
+echo "failed_unit=$(outcome) code=$(answer stored server_down) cause=$(answer shows 'Its log reports a bad setting') command=$(answer prints "'first-typo 1'") lines=$(answer stored "'first-typo 1'")"
 
 systemctl stop redis-server
 sed -i s/first-typo/second-typo/ /etc/redis/redis.conf
