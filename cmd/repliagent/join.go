@@ -12,6 +12,7 @@ import (
 
 func joinCommand() *cobra.Command {
 	o := join.Options{Secret: new(readers).of}
+	var showLog bool
 	cmd := &cobra.Command{Use: "join URL[,URL…] --token TOKEN", Short: "Make this machine a node: configure the agent and start it",
 		Long: `Make this machine a node, using the command line that replictl node invite prints. The command detects the datastore, prompts
 for missing settings, and tests the credentials. If they work, it gets a certificate, writes the agent's config file, and starts
@@ -31,6 +32,9 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
   repliagent join https://core.example:16016 --token-file token --user replicante --password-file pw --allow restart,patch`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("show-log") {
+				o.ShowLog = &showLog
+			}
 			return join.Run(cmd.Context(), args, o, os.Stdin, cmd.OutOrStdout())
 		}}
 	flags := cmd.Flags()
@@ -45,6 +49,7 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
 	flags.StringVar(&o.RestartCommand, "restart-command", "", "the shell `command` that restarts the server if it has no systemd unit")
 	flags.StringSliceVar(&o.Packages, "packages", nil, "the datastore's `packages`, or none (default: found)")
 	flags.StringVar(&o.Primary, "primary", "", "what to do with a primary that cannot hand over its role: `in_place` stops it, skip leaves it out")
+	flags.BoolVar(&showLog, "show-log", false, "let runs quote the log entry that ends a failed start, which can contain passwords or data")
 	flags.StringVar(&o.Dir, "dir", "", "keep all files in this `directory`, and do not use a systemd service")
 	flags.BoolVar(&o.NoStart, "no-start", false, "do not start the service")
 	return cmd

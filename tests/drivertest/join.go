@@ -73,9 +73,15 @@ func (i *Invitation) Check(s *Server) (printed string, ok bool) {
 func (i *Invitation) JoinInPlace(s *Server, driver, address string) {
 	i.lab.Helper()
 	i.Join(s, driver, address)
-	if file, err := os.ReadFile(i.file(s)); !strings.Contains(string(file), "primary: in_place") {
-		i.lab.Errorf("want primary: in_place in the file of %s; got %v and:\n%s", s.Name, err, file)
+	if file := i.File(s); !strings.Contains(file, "primary: in_place") || strings.Contains(file, "show_log") {
+		i.lab.Errorf("want primary: in_place, and no show_log, in the file of %s; got:\n%s", s.Name, file)
 	}
+}
+
+// File returns the text of the file that Join has written, or "".
+func (i *Invitation) File(s *Server) string {
+	text, _ := os.ReadFile(i.file(s))
+	return string(text)
 }
 
 func (i *Invitation) file(s *Server) string { return filepath.Join(i.home, s.Name, "repliagent.yaml") }

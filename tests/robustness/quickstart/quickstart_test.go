@@ -21,7 +21,7 @@ func TestThePageRestartsARedisCluster(t *testing.T) {
 func TestThePageRestartsAPatroniCluster(t *testing.T) {
 	t.Parallel()
 	restart(t, boot(t, "patroni.sh", "core-2", "pg-1", "pg-2", "pg-3"), "Password: secret",
-		"found Redis 7.0 Cluster on 127.0.0.1:6379, unit redis-server, packages redis-server redis-tools",
+		"found Redis 7.0 Cluster on 127.0.0.1:6379, unit redis-server, packages redis-server redis-tools, log /var/log/redis/redis-server.log",
 		`this machine has 2 datastores, and a node is one of them:
   1  --driver etcd --address 127.0.0.1:2379
   2  --driver patroni --address 127.0.0.1:8008
@@ -30,7 +30,7 @@ Which one is node db-1? [1-2] 2
 …
 User in patroni (Enter for none): patroni
 Password:
-found Patroni 3.0 with PostgreSQL 15 on 127.0.0.1:8008, unit patroni, packages patroni postgresql-15 postgresql-client-15`,
+found Patroni 3.0 with PostgreSQL 15 on 127.0.0.1:8008, unit patroni, packages patroni postgresql-15 postgresql-client-15…`,
 		"repliagent.yaml", "repliagent.yaml, /etc/replicante/datastore.pw")
 }
 

@@ -79,6 +79,24 @@ func (i *interview) askForActions(ctx context.Context) error {
 	return nil
 }
 
+// askToShowLog asks whether the error of a failed start may leave the node, if a run can start the server and its log is known.
+func (i *interview) askToShowLog(ctx context.Context) error {
+	store := &i.file.datastore
+	known := store.Unit != "" || store.LogFile != ""
+	switch {
+	case i.ShowLog != nil && *i.ShowLog && !known:
+		return errors.New("--show-log: the server has no unit, and its log was not found\n  Join without that flag, then set datastore.log_file and show_log")
+	case i.ShowLog != nil:
+		store.ShowLog = *i.ShowLog
+		return nil
+	case !i.Interactive || !known || !store.Allows("restart", "upgrade", "reboot"):
+		return nil
+	}
+	i.Say("If the server does not start, a run can quote the error from the server's log. Such an entry can contain passwords or data.")
+	store.ShowLog, _ = i.Confirm(ctx, "Show that entry in runs?") // the end of the input means no, for scripts that type fixed answers
+	return ctx.Err()
+}
+
 func (i *interview) askForRestartCommand(ctx context.Context) (err error) {
 	const why = "the server has no systemd unit of its own"
 	if !i.Interactive {

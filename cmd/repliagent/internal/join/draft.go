@@ -88,6 +88,10 @@ func (d *draft) text() string {
 		line("    "+quote(name), store.Options[name])
 	}
 	line("  unit", store.Unit)
+	line("  log_file", store.LogFile)
+	if store.ShowLog {
+		b.WriteString("  show_log: true\n")
+	}
 	if store.Packages != nil {
 		fmt.Fprintf(&b, "  packages: [%s]\n", cmp.Or(quote(store.Packages...), none))
 	}

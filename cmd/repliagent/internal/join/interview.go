@@ -61,6 +61,9 @@ func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) 
 	if err := i.askWhatIsAllowed(ctx, &trial); err != nil {
 		return trial, err
 	}
+	if err := i.askToShowLog(ctx); err != nil {
+		return trial, err
+	}
 	if trial, _, err = dialog.Try(ctx); err != nil {
 		return trial, err
 	}
@@ -104,10 +107,10 @@ func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int,
 	}
 }
 
-// show prints what the test connection has detected. It also copies the detected unit and packages to the draft, unless flags set them.
+// show prints what the test connection has detected. It also copies the detected unit, packages and log to the draft, unless flags set them.
 func (i *interview) show(trial *datastore.Trial) {
 	store := &i.file.datastore
-	store.Unit = cmp.Or(store.Unit, trial.Unit)
+	store.Unit, store.LogFile = cmp.Or(store.Unit, trial.Unit), trial.LogFile
 	if store.Packages == nil {
 		store.Packages = trial.Packages
 	}
@@ -120,6 +123,9 @@ func (i *interview) show(trial *datastore.Trial) {
 	}
 	if len(store.Packages) > 0 {
 		text += ", packages " + strings.Join(store.Packages, " ")
+	}
+	if store.LogFile != "" {
+		text += ", log " + store.LogFile
 	}
 	i.Say("%s", text)
 }
