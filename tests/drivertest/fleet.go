@@ -153,6 +153,9 @@ func (f *Fleet) restart(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		err = s.Start()
 	}
+	if err == nil && s.doomed.Load() {
+		err = s.awaitExit(r.Context())
+	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,13 +42,14 @@ type Server struct {
 	log     string
 	mu      sync.Mutex // no other lock is acquired while mu is held
 	process *cluster.Process
-	stopped func() // called once, after the next Stop
+	doomed  atomic.Bool // true if the next start will fail, so that the restart command waits for that
+	stopped func()      // called once, after the next Stop
 }
 
 // Server starts s, and kills it when the test ends. It does not wait for the server to be ready.
 func (l *Lab) Server(s *Server) *Server {
 	l.Helper()
-	s.log = filepath.Join(l.Dir, s.Name+".log")
+	s.log = l.WriteFile(s.Name+".log", "") // the agent reads it as the server's user
 	l.Servers = append(l.Servers, s)
 	l.Must(s.Start())
 	l.Cleanup(func() {

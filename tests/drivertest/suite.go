@@ -48,7 +48,7 @@ func Run(t *testing.T, topology Topology) {
 	if !topology.NoPassword {
 		trials = append(trials, named{"wrong password", (*trial).wrongPassword})
 	}
-	trials = append(trials, named{"findings", (*trial).findings})
+	trials = append(trials, named{"findings", (*trial).findings}, named{"failed start", (*trial).failedStart})
 	if len(topology.Only) > 0 && !testenv.FullMatrix() {
 		trials = slices.DeleteFunc(trials, func(one named) bool { return !slices.Contains(topology.Only, one.name) })
 		if len(trials) != len(topology.Only) {

@@ -32,6 +32,7 @@ func TestRepeatedFailedStartsEndTheStepAndARetryGoesOn(t *testing.T) {
 	f.AwaitNode(replica.Server, "needs a restart", func(n record.Node) bool { return n.Attributes["pending_restart"] == true })
 	ends("run start "+drivertest.Quick+" --yes --override bad_start --reason test --node "+replica.Name, record.RunFailed, "restart failed")
 	ends("run retry last", record.RunFailed, "exits each time it is started")
+	f.JudgeLogEntry(replica.Server, "no_such_library")
 	l.members[0].configure(`{"postgresql": {"parameters": {"shared_preload_libraries": null}}}`)
 	ends("run retry last", record.RunDone, "1 DONE")
 }
