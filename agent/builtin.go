@@ -53,6 +53,8 @@ type CodedError struct {
 	// LogCommand is the command that reads the log of a server that has not started. If LogPlace is set, the command prints only the entry
 	// that ended the server, and LogPlace says where that entry is. LogEntry is its text, if the agent's file allows that.
 	LogCommand, LogPlace, LogEntry string
+	// Instead says in whole sentences what helps, if starting the server again cannot.
+	Instead string
 }
 
 // Coded returns an error with a code.
@@ -105,7 +107,7 @@ func (c *Call) result(ctx context.Context, err error) wire.State {
 	if coded, _ := errors.AsType[*CodedError](err); code == record.CodeServerDown {
 		proof := why.Value().Storable()
 		state.Details.Logged, state.Details.Proof, state.Details.LogCommand = proof.Logged, record.Reason{Cause: proof.Cause, Advice: proof.Advice}.String(), coded.LogCommand
-		state.Details.LogPlace, state.Details.LogEntry = coded.LogPlace, coded.LogEntry
+		state.Details.LogPlace, state.Details.LogEntry, state.Details.Instead = coded.LogPlace, coded.LogEntry, coded.Instead
 		if coded.LogCommand != "" {
 			why = why.Advise("see %s", coded.LogCommand) // released control planes look for "; see "
 		}

@@ -782,3 +782,43 @@ func TestAHoldCallsAPersonOnlyWhenItIsOverdue(t *testing.T) {
 		t.Errorf("want the expiry and its cure; got %s", first)
 	}
 }
+
+func TestARestoredRunAndALostHoldOnOneNodeNameEachOther(t *testing.T) {
+	const slowly = `  defaults: 2
+  stages: [{name: s, health: {settle: 20s, timeout: 1h}, steps: [{name: wait, sleep: 10s}, {name: restart, action: x/restart, args: {delay: 3s}}]}]
+`
+	for _, backupAfter := range []time.Duration{5 * time.Second, 20 * time.Second} { // before the stop, and in the health check
+		withHolds(t, 3, slowly, func(t *testing.T, h *holds) {
+			run := h.start(record.Request{}, record.RunRequest{})
+			h.pass(backupAfter)
+			cancel, lost := "replictl run cancel "+run.ID, &holding{node: record.NodeKey{Cluster: "c", Node: "node-1"}}
+			command := func(verb record.Verb) {
+				if err := commandOf(h.installation, run.ID, verb); err != nil {
+					t.Fatal(err)
+				}
+				h.pass(time.Minute)
+			}
+			command(record.VerbPause) // as a restore does
+			h.leaveFor("node-1", "lost-1")
+			h.pass(5 * time.Second)
+			var err error
+			if lost.run, err = h.current.Release(t.Context(), record.Request{Actor: "cy"}, lost.node, record.ReleaseRequest{}); err != nil {
+				t.Fatal(err)
+			}
+			h.pass(5 * time.Second)
+			h.want(lost, record.HoldReleased, "That run is paused", cancel)
+
+			_, before := h.fleet.starts()
+			command(record.VerbResume)
+			h.wantRun(run.ID, record.RunRunning, "a hold that waits for this run", cancel)
+			h.want(lost, record.HoldReleased, "only a person can repair", cancel)
+			if _, after := h.fleet.starts(); !maps.Equal(before, after) || !h.read(run.ID).NeedsPerson {
+				t.Fatalf("want the run to need a person, and to stop no held node; got %v", after)
+			}
+
+			h.leaveFor("node-1", "")
+			command(record.VerbCancel)
+			h.want(lost, record.RunDone)
+		})
+	}
+}

@@ -30,7 +30,7 @@ func (f *FailedStart) Storable() *FailedStart {
 	if f == nil {
 		return nil
 	}
-	return &FailedStart{Proof: CleanCause(f.Proof, MaxName), Logged: storableID(f.Logged), Advice: storableName(f.Advice),
+	return &FailedStart{Proof: CleanCause(f.Proof, MaxReason), Logged: storableID(f.Logged), Advice: storableName(f.Advice),
 		LogCommand: storableName(f.LogCommand), LogPlace: storableName(f.LogPlace)}
 }
 

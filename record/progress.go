@@ -136,6 +136,23 @@ func (r *Run) stoppedBy(w *Wait) bool {
 	})
 }
 
+// PausedForGone returns the node whose disappearance has paused the run, or "".
+func (r *Run) PausedForGone() (node string) {
+	if (r.State == RunPaused || r.State == RunPausing) && r.Error != nil && r.Error.Code == CodeNodeRemoved {
+		node, _ = r.Error.Data["node"].(string)
+	}
+	return node
+}
+
+// HeldUpBy returns what the runs that wait for this one are told about it: WaitPause or WaitApproval, WaitHealth if a person has to
+// repair one of its nodes, or "" if it goes on by itself.
+func (r *Run) HeldUpBy() WaitReason {
+	if r.Waiting.NeedsPerson() {
+		return WaitHealth
+	}
+	return r.NeedsOperator()
+}
+
 // AwaitsPerson reports whether an operator has to make a decision, restore writes, repair a node, or check a node whose action may still be running.
 func (r *Run) AwaitsPerson() bool {
 	return slices.Contains([]Activity{ActivityNeedsApproval, ActivityNeedsConfirmation, ActivityOverdue}, r.Doing()) || r.State == RunPaused ||

@@ -27,13 +27,14 @@ const (
 	// A batch has not passed its health check.
 	// Cure: Repair the nodes within `health.timeout`. If the check is already true, the run is only waiting for the `settle` time to pass.
 	// If only a fault of the whole cluster is in the way, and the cure is a restart of all nodes, use `--override cluster_fault`.
+	// Data: needs_person (the nodes that no waiting will make healthy; also in the waits `health` and `final_check`).
 	WaitGate WaitReason = "gate"
 	// The primary store does not answer.
 	// Cure: Repair the store. The run then continues by itself.
 	WaitStore WaitReason = "store"
 	// Another run of the cluster has to end first.
 	// Cure: Let the other run finish, or cancel one of the two runs.
-	// Data: run, needs (`pause` or `approval`, if the other run waits for a person), unbroken (if the other run is in maintenance,
+	// Data: run, needs (`pause`, `approval` or `health`, if the other run waits for a person), unbroken (if the other run is in maintenance,
 	// in a rollback, or in stages listed in `together`).
 	WaitQueue WaitReason = "queue"
 	// The run needs an approval. If `stage` is set, the approval is for that stage.
@@ -54,7 +55,7 @@ const (
 	// A node is gone, is locked by another run, or cannot be stopped safely.
 	// Cure: If the node is gone, start its agent. If it is locked, wait for the other run's batch to end. Otherwise [repair a node,
 	// or override the rule](overrides.md).
-	// Data: code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if a
+	// Data: run and needs (as for `queue`, if the node is locked), code (with [its data](codes.md#why-a-run-waits-for-a-node); also `data_loss`, `shared_machine` or `unsupported`), step (if a
 	// step is blocked), handed_over (true if the node has just handed its role over), overdue (true if that was over 30 s ago).
 	WaitNode WaitReason = "node"
 	// An action has ended, but the condition in its step's `wait_for` is not met yet.

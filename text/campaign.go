@@ -17,8 +17,11 @@ func (v values) noun() string {
 
 // needsText says why a child run needs an operator: "is paused" or "waits for an approval".
 func needsText(v values) string {
-	if v.text("needs") == string(record.WaitApproval) {
+	switch record.WaitReason(v.text("needs")) {
+	case record.WaitApproval:
 		return "waits for an approval"
+	case record.WaitHealth:
+		return "waits for a node that only a person can repair"
 	}
 	return "is paused"
 }

@@ -46,6 +46,8 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 		return left + working, pastRule(c.Override[0])
 	case c.Verb == record.VerbResume && run.Error != nil && run.Error.Code == record.CodeUnpredicted:
 		return left + working, "the run accepts the change that nobody predicted, also on later nodes, and continues" + leftText(run)
+	case c.Verb == record.VerbResume && run.PausedForGone() != "":
+		return left + working, "if " + run.PausedForGone() + " is still gone, it stops counting as down, and the run may stop another node at once"
 	case c.Verb == record.VerbResume:
 		return left + working, "the run continues where each node was" + leftText(run) + withoutFailed(run)
 	case c.Verb == record.VerbPause:

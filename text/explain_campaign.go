@@ -96,3 +96,14 @@ func explainChildWait(v values) draft {
 	return v.headline("run {run} in cluster {Node} {Needs}").
 		cause(when(v.text("max_failures") != "", "That run may still fail, so no further cluster begins."), more).advice(decideAbout(v))
 }
+
+// decideAbout tells the operator what to do about a child run that waits for a person.
+func decideAbout(v values) string {
+	switch record.WaitReason(v.text("needs")) {
+	case record.WaitPause:
+		return "Resume or cancel that run."
+	case record.WaitApproval:
+		return "Approve or reject that run."
+	}
+	return ""
+}

@@ -1,6 +1,8 @@
 package text
 
 import (
+	"slices"
+
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -153,11 +155,15 @@ func explainPrimaryDown(v values) draft {
 func explainNodeWait(v values) draft {
 	switch v.text("code") {
 	case record.CauseLocked:
-		return v.headline("another run is working on node {Node}").cause("Run {run} has the node locked for a batch.").advice(continuesAfterwards)
+		return v.headline("another run is working on node {Node}").cause("Run {run} has the node locked for a batch.").behindRun(v)
 	case record.CauseKeyGone, "":
 		return v.headline("the agent of node {Node} is no longer registered").advice(checkAgent, "The node counts as removed at {Until}.")
 	}
-	d := explainError(&record.Error{Code: v.text("code"), Data: record.Document(v)}).cause(blockedStep)
+	d := explainError(&record.Error{Code: v.text("code"), Data: record.Document(v)})
+	if at := slices.IndexFunc(v.objects("named"), func(node values) bool { return node.text("needs") != "" }); at >= 0 {
+		d = d.behindRun(v.objects("named")[at])
+	}
+	d = d.cause(blockedStep)
 	if v.text("goes_on_ts") != "" {
 		return d
 	}

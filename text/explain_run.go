@@ -53,7 +53,7 @@ func runExplainers() map[string]explainer {
 		},
 		record.CodeNodeRemoved: func(v values) draft {
 			return v.headline("node {node} disappeared during the run").cause("The playbook sets membership.removed to {policy}.").
-				advice(when(v.text("policy") == "pause", "Check the node's agent, then resume the run. If the agent is still gone, the run continues without the node.")).defaultAdvice(checkAgent)
+				advice(when(v.text("policy") == "pause", "Check the node and its agent, then resume the run. "+stopsCounting)).defaultAdvice(checkAgent)
 		},
 		record.CodeHoldWithdrawn: explainWithdrawn,
 
@@ -156,3 +156,6 @@ func budgetText(v values) string {
 
 // endByHand is the advice for maintenance that a run cannot end.
 const endByHand = "run the commands of maintenance.exit by hand"
+
+// stopsCounting warns of a resume after a node has disappeared.
+const stopsCounting = "If {node} is still gone then, it stops counting as down, and the run may stop another node at once."

@@ -12,7 +12,7 @@ func explainServerDown(v values) draft {
 	if v["proof"] == nil {
 		proof, command = record.ReleasedLogCommand(v.text("message"))
 	}
-	d := v.headline("the server did not start").
+	d := v.headline(when(v["after_step"] == true, "the server did not stay up after step {step}"), "the server did not start").
 		causeLines(values{"Logged": proof.Logged, "Proof": proof.Cause}.sentences("Its log reports {Logged}.", "The agent reports: {Proof}.")...)
 	switch place, entry := v.text("log_place"), v.text("log_entry"); {
 	case entry != "":
@@ -24,5 +24,6 @@ func explainServerDown(v values) draft {
 	default:
 		d = d.advice("Read its log on the node. The agent does not know where that log is, because datastore.log_file is not set.")
 	}
-	return d.advice("Fix the cause, then retry the run. The retry starts the server.")
+	return d.advice("{instead}").advice(when(v.text("instead") == "", "Fix the cause, then retry the run. The retry starts the server."),
+		when(v["primary"] == true, "It was the primary, and may have lost writes that its replicas have. To keep those, promote a replica instead."))
 }

@@ -6,8 +6,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-const continuesAfterwards = "This run continues by itself afterwards."
-
 // waitExplainers maps each wait reason to its explainer. Besides the wait's data, an explainer gets the values that waitValues adds.
 var waitExplainers = map[record.WaitReason]explainer{
 	record.WaitQueue:       explainQueue,
@@ -119,20 +117,24 @@ func explainWaitWith(w *record.Wait, v values, now time.Time) draft {
 }
 
 func explainQueue(v values) draft {
-	return v.with("Needs", needsText(v)).headline(when(v["unbroken"] == true, "run {run} must not be interrupted"), "run {run} of the same cluster has to end first").
-		cause(when(v["unbroken"] == true, "That run has the cluster in maintenance, is rolling back, or is in stages that run together."),
-			when(v.text("needs") != "", "That run {Needs}.")).advice(decideAbout(v)).defaultAdvice(continuesAfterwards)
+	return v.headline(when(v["unbroken"] == true, "run {run} must not be interrupted"), "run {run} of the same cluster has to end first").
+		cause(when(v["unbroken"] == true, "That run has the cluster in maintenance, is rolling back, or is in stages that run together.")).behindRun(v)
 }
 
-// decideAbout tells the operator what to do about another run that blocks this run.
-func decideAbout(v values) string {
-	switch record.WaitReason(v.text("needs")) {
-	case record.WaitPause:
-		return "Resume or cancel that run."
+// behindRun adds the state of the run that is in the way, and the command that ends that run.
+func (d draft) behindRun(other values) draft {
+	state, advice := needsText(other), "Resume that run if it should go on. Otherwise cancel it."
+	switch record.WaitReason(other.text("needs")) {
 	case record.WaitApproval:
-		return "Approve or reject that run."
+		advice = "Approve that run if it should go on. Otherwise cancel it."
+	case record.WaitHealth:
+		advice = "Repair the node that it names, if that is possible. Otherwise cancel that run."
+	case "":
+		state, advice = "is under way", "This run continues by itself afterwards. If it cannot wait, cancel that run."
 	}
-	return ""
+	d = d.causeLines("That run " + state + ".").adviceText(advice)
+	d.Command = "replictl run cancel " + other.text("run")
+	return d
 }
 
 func explainPause(v values) draft {

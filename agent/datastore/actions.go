@@ -137,6 +137,7 @@ func (d *Datastore) asBuiltin(kind string, run func(*attempt, context.Context) e
 		defer a.progress.publish(ctx, call.WaitFor)()
 		began := time.Now()
 		err := run(a, ctx)
+		a.keepWatching()
 		if err == nil && !a.closing() {
 			a.passOnWarnings(began)
 		}

@@ -62,6 +62,7 @@ type Datastore struct {
 	acting      sync.Mutex
 	blockage    blockage       // guarded by acting
 	lastStopped stoppedProcess // guarded by acting
+	lastStart   lastStart      // guarded by acting
 	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]
 

@@ -94,6 +94,11 @@ func (a *attempt) install(ctx context.Context, plan installer.Plan) error {
 	return errors.Join(err, a.call.SetPayload(map[string]any{"changes": listed(changes)}))
 }
 
+// installByCommand runs a command in place of the installer. The action's payload says so, because the changes are unknown.
+func (a *attempt) installByCommand(ctx context.Context, name string) error {
+	return errors.Join(a.call.Command(ctx, name), a.call.SetPayload(map[string]any{"by_command": true}))
+}
+
 // upgrade installs the datastore's packages. It then restarts the datastore, unless the package scripts have already restarted it.
 func (a *attempt) upgrade(ctx context.Context) error {
 	if name := a.file.Replace.Upgrade; name != "" {
@@ -104,7 +109,9 @@ func (a *attempt) upgrade(ctx context.Context) error {
 		return err
 	}
 	before, _ := a.server.check(ctx)
-	if todo, _ := a.pending.read(); len(plan.Changes) == 0 && a.checkVersion(plan, &before, &before) == nil && !a.continues(todo.Stop) {
+	todo, _ := a.pending.read()
+	leftDown := a.ordered(todo.Stop) && !before.answers() // an earlier attempt has installed the packages, and the server has not come back
+	if len(plan.Changes) == 0 && a.checkVersion(plan, &before, &before) == nil && !a.continues(todo.Stop) && !leftDown {
 		a.call.Say("there is nothing to install")
 		return a.install(ctx, plan) // there is nothing to install; this call only sets the payload
 	}
@@ -131,7 +138,7 @@ func (a *attempt) upgrade(ctx context.Context) error {
 // the datastore then reports a different version, the action only warns.
 func (a *attempt) upgradeByCommand(ctx context.Context, name string) error {
 	after, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
-		return a.installAndRestart(ctx, before, func() error { return a.call.Command(ctx, name) })
+		return a.installAndRestart(ctx, before, func() error { return a.installByCommand(ctx, name) })
 	})
 	if err != nil {
 		return err
@@ -242,7 +249,7 @@ func (a *attempt) preparePatch(ctx context.Context) error {
 // patch installs the system's updates. The datastore stays in service.
 func (a *attempt) patch(ctx context.Context) error {
 	if name := a.file.Replace.Patch; name != "" {
-		return a.call.Command(ctx, name)
+		return a.installByCommand(ctx, name)
 	}
 	plan, err := a.planPatch(ctx)
 	if err == nil {

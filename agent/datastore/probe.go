@@ -22,6 +22,7 @@ const afterStartPause = 15 * time.Second
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
 	status, err := d.server.check(ctx)
+	failedStart := d.followStart(ctx, &status)
 	d.server.explain(ctx, &status)
 	if status.answers() {
 		status = d.completePending(ctx, status, began)
@@ -42,6 +43,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	// Ignore a read error here, because completePending() reports it.
 	todo, _ := d.pending.read()
 	info.Upkeep.NeedsRestart = agent.JoinReasons(info.Upkeep.NeedsRestart, todo.Runtime.reason())
+	info.Upkeep.FailedStart, info.Upkeep.LeftBehind = failedStart, d.leftBehind(&todo)
 	info.Upkeep.Unpredicted = todo.Unpredicted.export("")
 	if todo.Stop.pending(status.StartID) {
 		info.Upkeep.LeftFor = todo.Stop.RunID
@@ -65,6 +67,7 @@ func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Up
 	u.UnfinishedPackages, u.NeedsReboot, u.Updates = packages.Unfinished, packages.NeedsReboot, d.updates.Latest()
 	u.WatchesFiles, u.RestartUnknown = len(d.file.WatchFiles) > 0, status.files.Unknown
 	u.Switchover, u.StopsInPlace = d.switchoverLimits(status), status.Role == record.RolePrimary && d.stopsInPlace(status)
+	u.ReturnsAsPrimary = !status.answers() && status.primaryMode == driver.CannotHandOver
 	u.Individual = slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })
 	u.NextStart, u.Certificates = d.predictions.report(status)
 	return &u

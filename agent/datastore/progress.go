@@ -84,7 +84,11 @@ func (a *attempt) moveRoleWithProgress(ctx context.Context, status *serverStatus
 		}
 		return reason.Text(line)
 	})()
-	return a.moveRole(ctx, status)
+	err := a.moveRole(ctx, status)
+	if err == nil {
+		a.server.forgetPrimary()
+	}
+	return err
 }
 
 // stopWaitsFor asks the driver what keeps the old server process from stopping. The result is nil or empty if that is unknown.

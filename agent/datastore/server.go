@@ -242,6 +242,13 @@ func (s *server) rememberPrimary(handOverMode driver.HandOverMode) {
 	}
 }
 
+// forgetPrimary notes a hand-over. The server may be down afterwards, and so cannot report its new role.
+func (s *server) forgetPrimary() {
+	s.checking.Lock()
+	defer s.checking.Unlock()
+	s.primaryAt, s.primaryMode = time.Time{}, driver.NoHandOverNeeded
+}
+
 // compareFiles adds the state of the watched files to a status.
 func (s *server) compareFiles(status *serverStatus) {
 	server := watched.Server{Down: s.down, Rewrites: slices.Concat(s.kind.Rewrites, status.Rewrites),

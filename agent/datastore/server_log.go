@@ -20,13 +20,10 @@ func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
 	// All tries since the restart count, because the last try of a crash loop may not have reached its error yet.
 	logs := a.server.log.read(ctx, a.server.log.position())
 	found := search(logs)
-	if last := a.server.struggle.Load(); last != nil && last.at.After(a.watch.began) && !last.why.Empty() {
-		if seen := last.why.Consequence(last.why.Value().Cause); !strings.Contains(proof.Error(), seen.Error()) {
-			proof = reason.Errorf("%w; its last status before that was: %w", proof, seen)
-		}
-	}
+	proof = a.server.withStruggle(proof, a.watch)
 	err := agent.Coded(record.CodeServerDown, reason.Wrap(withCause(found.Down, []record.NodeReason{proof.Value()})...))
 	err.LogCommand, err.LogPlace = cmp.Or(found.command, a.server.log.command()), found.place
+	err.Instead = found.Down.Instead()
 	// The agent writes to the standard output, because a run quotes the standard error as what a command has printed.
 	for _, log := range logs {
 		if log.err != nil {
@@ -40,6 +37,16 @@ func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
 		a.call.Say("the error in %s:\n%s", found.place, err.LogEntry)
 	}
 	return err
+}
+
+// withStruggle adds to a proof the last status that the server had during the watch, before it was down.
+func (s *server) withStruggle(proof *reason.Reason, watch *startWatch) *reason.Reason {
+	if last := s.struggle.Load(); last != nil && last.at.After(watch.began) && !last.why.Empty() {
+		if seen := last.why.Consequence(last.why.Value().Cause); !strings.Contains(proof.Error(), seen.Error()) {
+			return reason.Errorf("%w; its last status before that was: %w", proof, seen)
+		}
+	}
+	return proof
 }
 
 // syncJournal waits until the journal has stored the lines that it has received. After an error, the last lines may be missing.

@@ -132,6 +132,13 @@ func (s *startWatch) follow(pid int) {
 	}
 }
 
+// judge takes the next status, and returns the proof that the server is down, or nil.
+func (s *startWatch) judge(ctx context.Context, status *serverStatus) (o *observation, proof *reason.Reason) {
+	o = s.observe(ctx, status)
+	s.followProcess(o)
+	return o, s.evidence.add(o, time.Now())
+}
+
 // awaitServer polls the status of a restarting server until check() returns an error or an empty wait reason. It fails with
 // record.CodeServerDown as soon as there is proof that the server is down.
 func (a *attempt) awaitServer(ctx context.Context, check func(*serverStatus) (waitsFor *reason.Reason, err error)) (serverStatus, error) {
@@ -139,9 +146,7 @@ func (a *attempt) awaitServer(ctx context.Context, check func(*serverStatus) (wa
 		a.watchStart(ctx, start{})
 	}
 	return a.await(ctx, func(status *serverStatus) (*reason.Reason, error) {
-		o := a.watch.observe(ctx, status)
-		a.watch.followProcess(o)
-		proof := a.watch.evidence.add(o, time.Now())
+		_, proof := a.watch.judge(ctx, status)
 		waitsFor, err := check(status)
 		if proof != nil && !waitsFor.Empty() && err == nil && ctx.Err() == nil {
 			err = a.serverDown(ctx, proof)

@@ -162,9 +162,12 @@ func (a *attempt) noteStopSeen() error {
 	})
 }
 
+// ordered reports whether an attempt of this step has ordered the stop s. It returns false for nil.
+func (a *attempt) ordered(s *stop) bool { return s != nil && s.Step != "" && s.Step == a.call.Step() }
+
 // continues reports whether an earlier, interrupted attempt of this step ordered the stop s. It returns false for nil.
 func (a *attempt) continues(s *stop) bool {
-	return s != nil && s.Step != "" && s.Step == a.call.Step() && (s.SeenBy == "" || a.call.WasLost(s.SeenBy))
+	return a.ordered(s) && (s.SeenBy == "" || a.call.WasLost(s.SeenBy))
 }
 
 // restartedBefore reports whether an earlier attempt of this step has already restarted the server. If that restart is still in

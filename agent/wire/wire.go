@@ -238,6 +238,8 @@ type Details struct {
 	Logged     string `json:"logged,omitempty"`
 	Proof      string `json:"proof,omitempty"`
 	LogCommand string `json:"log_command,omitempty"`
+	// Instead says what helps, if starting the server again cannot.
+	Instead string `json:"instead,omitempty"`
 	// LogPlace is set if LogCommand prints the entry that ended the server, and is for example "line 12 of /var/log/db.log". LogEntry has
 	// the lines of that entry, if the agent's file allows that.
 	LogPlace string `json:"log_place,omitempty"`

@@ -180,3 +180,19 @@ func TestARunShowsItsNodesAtWorkAndWhatToDoAboutThoseThatAreGone(t *testing.T) {
 	}
 	d.matches("Renamed: .* node-1", "node get node-2")
 }
+
+func TestAResumeWithoutANodeThatIsGoneAsksFirst(t *testing.T) {
+	d := newOperator(t)
+	run := d.start()
+	gone := record.Node{ClusterID: run.Cluster, NodeID: "gone", AgentURL: "http://gone", Status: record.StatusUnreachable}
+	d.Know(gone)
+	d.Move(run.ID, apitest.Change{State: record.RunPaused, Event: record.EventRunPaused,
+		Error: &record.Error{Code: record.CodeNodeRemoved, Data: record.Document{"node": gone.NodeID, "policy": "pause"}}})
+	d.matches(`stops\s+counting\s+as\s+down`, "run get "+run.ID)
+	for sent, answer := range []string{"\n", "y\n"} {
+		s := d.runAt(t.Context(), console.Terminal{Asks: true, In: strings.NewReader(answer)}, "run", "resume", run.ID)
+		if _, _, commands := d.Received(); len(commands) != sent || !strings.Contains(s.err, "stops counting as down") {
+			t.Errorf("answer %q: want the warning and %d commands; got %+v and %+v", answer, sent, s, commands)
+		}
+	}
+}

@@ -31,9 +31,12 @@ A paused campaign starts no new child runs. Its existing child runs continue, un
 }
 
 func (t *tool) runResume() *cobra.Command {
-	command := record.Command{Verb: record.VerbResume}
+	command, yes := record.Command{Verb: record.VerbResume}, false
 	cmd := &cobra.Command{Use: "resume RUN", Short: "Continue a run that is paused, or is waiting because nodes are down", Args: usage.Needs("RUN"),
 		Long: `Continue a paused run.
+
+If the run has paused because a node is gone, that node stops counting as down, and the run may stop another node at once.
+replictl says so first and, on a terminal, asks you to confirm.
 
 --override lets the run ignore the named rule. --override-limit overrides four rules at once: limit, copies, guard and
 window. Both flags also work on a run that is blocked by a rule but not paused.`,
@@ -41,12 +44,31 @@ window. Both flags also work on a run that is blocked by a rule but not paused.`
 			if err := checkOverride(command.OverrideLimit, command.Override, command.Reason); err != nil {
 				return err
 			}
-			return t.command(cmd.Context(), args[0], command)
+			return t.resume(cmd.Context(), args[0], command, yes)
 		}}
+	yesFlag(cmd, &yes)
 	cmd.Flags().StringVar(&command.Reason, "reason", "", "the reason, recorded with the event")
 	cmd.Flags().BoolVar(&command.All, "all", false, "also resume the child runs that were paused with --all")
 	overrideFlags(cmd, &command.OverrideLimit, &command.Override)
 	return t.complete.Args(cmd, lookup.Runs)
+}
+
+// resume sends a resume. It first warns if that makes a node which is still gone stop counting. A caller that may not read the run or
+// the node gets no warning, and the command decides about its rights.
+func (t *tool) resume(ctx context.Context, name string, command record.Command, yes bool) error {
+	return t.withRun(ctx, name, func(c *client.Client, runID string) error {
+		if run, err := c.Run(ctx, runID); err == nil && run.PausedForGone() != "" {
+			if n, err := c.Node(ctx, run.Cluster, run.PausedForGone()); err == nil && !n.Present && !n.Disabled {
+				t.NoteWrapped("Node " + n.NodeID + " is still gone. After the resume it stops counting as down, and the run may stop another node at once.")
+				if t.Asks && !yes {
+					if err := t.Ask(ctx, "Resume without "+n.NodeID+"? [y/N] ", "nothing was changed"); err != nil {
+						return err
+					}
+				}
+			}
+		}
+		return t.send(ctx, c, runID, command)
+	})
 }
 
 // overrideFlags adds the flags that override safety rules.

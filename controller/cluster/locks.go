@@ -45,7 +45,7 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 	if ahead := state.ahead(place); ahead != nil {
 		holders := make(map[string]reservation.Holder, len(nodes))
 		for _, node := range nodes {
-			holders[node] = reservation.Holder{RunID: ahead.id, Ahead: true, Hold: ahead.hold}
+			holders[node] = reservation.Holder{RunID: ahead.id, Ahead: true, Needs: ahead.needs, Hold: ahead.hold}
 		}
 		place.wants = append(without(place.wants, nodes), nodes...)
 		return reservation.Answer{Holders: holders}
@@ -107,7 +107,7 @@ func (state *clusterState) outOfService() map[string]reservation.Holder {
 	nodes := make(map[string]reservation.Holder, len(state.locks))
 	for node, held := range state.locks {
 		if !held.idle {
-			nodes[node] = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
+			nodes[node] = state.holderOf(held)
 		}
 	}
 	for _, p := range state.places {
@@ -116,6 +116,15 @@ func (state *clusterState) outOfService() map[string]reservation.Holder {
 		}
 	}
 	return nodes
+}
+
+// holderOf describes the run that has a lock.
+func (state *clusterState) holderOf(held *lock) reservation.Holder {
+	holder := reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
+	if p := state.place(held.runID); p != nil {
+		holder.Needs = p.needs
+	}
+	return holder
 }
 
 // waiting returns the index of a run in waiters, or -1.
@@ -143,7 +152,7 @@ func (state *clusterState) holders(runID string, nodes []string) map[string]rese
 	}
 	for _, node := range nodes {
 		if held := state.locks[node]; held != nil && held.runID != runID {
-			holders[node] = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
+			holders[node] = state.holderOf(held)
 		}
 	}
 	return holders

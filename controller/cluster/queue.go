@@ -47,8 +47,7 @@ func yields(r *record.Run) bool {
 	return r.State == record.RunRunning && w != nil && (w.For == record.WaitWindow || w.For == record.WaitFreeze) && !r.Touched()
 }
 
-// Before identifies the run that blocks a queued run. If the blocking run waits for an operator, Needs is record.WaitPause or
-// record.WaitApproval. Otherwise it is empty.
+// Before identifies the run that blocks a queued run. Needs is the blocking run's HeldUpBy.
 type Before struct {
 	Run   string
 	Needs record.WaitReason
@@ -129,7 +128,7 @@ func (c *Capacity) Restore(r *record.Run) {
 func (c *Capacity) restore(r *record.Run) {
 	state := c.stateOf(r.Cluster)
 	p := newPlace(r, r.CreatedTS)
-	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.NeedsOperator(), yields(r), r.Touched()
+	p.admitted, p.needs, p.yields, p.touched = r.State != record.RunPending, r.HeldUpBy(), yields(r), r.Touched()
 	// Assume that an admitted run must not overlap with a hold, until its runner reports otherwise.
 	p.unbroken = p.admitted && p.hold == nil
 	if r.QueuedTS != nil {
@@ -262,7 +261,7 @@ func (c *Capacity) Committed(r *record.Run) {
 
 // committed reports whether the run has just begun to let other runs overtake it.
 func (c *Capacity) committed(r *record.Run) (yielded bool) {
-	needs, yields := r.NeedsOperator(), yields(r)
+	needs, yields := r.HeldUpBy(), yields(r)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state := c.clusters[r.Cluster]
@@ -280,6 +279,7 @@ func (c *Capacity) committed(r *record.Run) (yielded bool) {
 	} else if p != nil && (p.needs != needs || p.yields != (yields && !p.touched)) {
 		yielded, p.needs, p.yields = yields && !p.touched && !p.yields, needs, yields && !p.touched
 		state.admit()
+		wakeWaiters(state.waiters, state.lockedBy(r.ID)) // their waits show the state of this run
 	}
 	return yielded
 }

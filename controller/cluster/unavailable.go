@@ -63,7 +63,7 @@ func (state *clusterState) listOut(limit *reservation.Limit) []reservation.Out {
 			o.Status = seen.Status
 		}
 		if held := state.locks[node]; held != nil {
-			o.Holder = reservation.Holder{RunID: held.runID, Unsettled: held.unsettled}
+			o.Holder = state.holderOf(held)
 		}
 		list = append(list, o)
 	}

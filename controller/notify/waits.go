@@ -9,13 +9,14 @@ import (
 // needsPerson reports whether only an operator can end a wait. The argument ends is true if the wait has a deadline. The argument
 // about holds the wait's data.
 func needsPerson(reason record.WaitReason, ends bool, about record.Document) bool {
+	if record.KeyNeedsPerson.In(about) {
+		return true
+	}
 	switch reason {
 	case record.WaitApproval, record.WaitLeader:
 		return true
 	case record.WaitPause, record.WaitUnsettled, record.WaitHold:
 		return !ends
-	case record.WaitGate, record.WaitHealth, record.WaitFinalCheck:
-		return record.KeyNeedsPerson.In(about)
 	case record.WaitChild:
 		return record.KeyNeeds.In(about)
 	case record.WaitMaintenance: // a deadline means that a node went down and needs repair

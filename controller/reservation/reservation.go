@@ -70,6 +70,8 @@ type Holder struct {
 	// Ahead is true if this run has priority over the requesting run. Either it began while the requesting run waited for a window or
 	// a freeze, or one of the two runs is a hold.
 	Ahead bool
+	// Needs says why the run waits for a person, or is empty. See record.Run.HeldUpBy.
+	Needs record.WaitReason
 	// Hold is set if the run is a hold, and is either ahead or passed to Admit.
 	Hold *record.Hold
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"strconv"
 	"strings"
 	"time"
@@ -514,12 +515,11 @@ func (d *dispatcher) failure(raw json.RawMessage, details *wire.Details) *record
 	if json.Unmarshal(raw, &known) == nil && known.Code != "" {
 		failure := &record.Error{Code: record.CleanText(known.Code, maxCode), Data: d.agentWords(known.Message, known.Reason, details)}
 		if known.Code == record.CodeServerDown && details != nil && failure.Data != nil {
-			proof := record.NodeReason{Key: record.ReasonServerDown, Cause: d.nameMembers(details.Proof, details), Logged: details.Logged}
-			failure.Data.WithNodeReason("proof", proof.Storable())["log_command"] = record.CleanText(details.LogCommand, record.MaxName)
-			for key, text := range map[string]string{"log_place": details.LogPlace, "log_entry": details.LogEntry} {
-				if text != "" {
-					failure.Data[key] = record.CleanText(text, record.MaxReason)
-				}
+			failed := record.FailedStart{Proof: d.nameMembers(details.Proof, details), Logged: details.Logged, Advice: details.Instead,
+				LogCommand: details.LogCommand, LogPlace: details.LogPlace}
+			maps.Copy(failure.Data, failed.Storable().Data())
+			if details.LogEntry != "" {
+				failure.Data["log_entry"] = record.CleanText(details.LogEntry, record.MaxReason)
 			}
 		}
 		return failure

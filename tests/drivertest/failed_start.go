@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// failedStart restarts a replica with an option that no server knows. It leaves that server down, so it has to be the last trial.
+// failedStart restarts a replica with an option that no server knows. After the repair, a retry alone has to finish.
 func (tr *trial) failedStart() {
 	const option = "no-such-option"
 	primaries := tr.AwaitPrimaries(tr.cluster)
@@ -19,13 +19,24 @@ func (tr *trial) failedStart() {
 	if s.OwnRestart {
 		return // such a driver has a test of its own
 	}
-	s.Command = append(slices.Clip(s.Command), "--"+option+"=1")
-	s.doomed.Store(true)
+	sound := s.Command
+	s.Command = append(slices.Clip(sound), "--"+option+"=1")
+	s.Doom()
 	var run record.Run
 	tr.Read(&run, "run", "start", Quick, "--yes", "--node", s.Name)
 	tr.AwaitState(run.ID, record.RunFailed)
 	tr.JudgeLogEntry(s, option)
+	if message := tr.Run(run.ID).Error.Message; !strings.Contains(message, "the server on "+s.Name+" is down") {
+		tr.T.Errorf("want the error to say what the run has left behind; got %s", message)
+	}
+	s.Command = sound
+	s.doomed.Store(false)
+	tr.Do("run", "retry", run.ID)
+	tr.AwaitDone(run.ID)
 }
+
+// Doom says that the server's next start will fail. The restart command then waits for that, as systemd does.
+func (s *Server) Doom() { s.doomed.Store(true) }
 
 // JudgeLogEntry checks the error of a server that has not started in the last run. The command in that error must print a short entry with
 // the given text, and the text must have stayed on the node.

@@ -129,6 +129,9 @@ type Notes interface {
 // PersistentPrefix begins the key of a note that is kept after Finish, because a later stop depends on it.
 const PersistentPrefix = "lasting."
 
+// NoteLeft is the key of a clause about what Prepare has changed beyond its own server. A run that fails before Finish shows it.
+const NoteLeft = "left"
+
 // The keys of the notes that Warn writes. The last two have one item per line.
 const (
 	NoteWarning = "warning"

@@ -18,6 +18,8 @@ const (
 	RefusedLogin         Cause = "a refused login between members (failed authentication)"
 	MissingSegment       Cause = "a missing segment of the replication log, such as WAL that was removed"
 	BadSetting           Cause = "a bad setting"
+	LostMember           Cause = "a member that has lost its data, or was removed from its cluster"
+	UnformattedStorage   Cause = "a data directory that is empty or not formatted"
 
 	FullDisk          Cause = "a full disk"
 	AddressInUse      Cause = "an address that is already in use"
@@ -35,6 +37,19 @@ const (
 	FailedConnection  Cause = "a failed connection to another server"
 	BusyResource      Cause = "a locked file, or a limit on processes"
 )
+
+// Instead says in whole sentences what helps, if no start can succeed with this cause. It returns "" for the other causes.
+func (c Cause) Instead() string {
+	const volume = "If its volume is only not mounted, mount it and retry. "
+	switch c {
+	case LostMember:
+		return volume + "Otherwise a retry cannot help. On another member, run etcdctl member remove, if it is still listed, and member add. " +
+			"Then start it with an empty data directory and the settings that member add prints, and retry."
+	case UnformattedStorage:
+		return volume + "Otherwise format the directory with kafka-storage format and the cluster's ID, and retry. The broker then copies its partitions again."
+	}
+	return ""
+}
 
 // Finding is what a log reports.
 type Finding struct {

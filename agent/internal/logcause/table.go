@@ -63,7 +63,11 @@ var serverSigns = []sign{
 		"too stale to use candidate as a sync source", "Too stale to catch up", // MongoDB
 		"wal: file not found", // etcd
 	}},
-	{cause: MissingPermission, patterns: []string{"synchronization: Permission denied"}}, // a Redis replica cannot store the data of its primary
+	{cause: LostMember, fatal: true, patterns: []string{
+		"member * has already been bootstrapped", "tocommit(*) is out of range", "the member has been permanently removed from the cluster", // etcd
+	}},
+	{cause: UnformattedStorage, fatal: true, patterns: []string{"No readable meta.properties files found"}}, // Kafka
+	{cause: MissingPermission, patterns: []string{"synchronization: Permission denied"}},                    // a Redis replica cannot store the data of its primary
 
 	{cause: MissingPermission, fatal: true, patterns: []string{
 		"data directory*has invalid permissions", "data directory*has wrong ownership", "private key file*has group or world access", // PostgreSQL

@@ -133,7 +133,7 @@ func (p *Planner) Turns(ctx context.Context, runID string) (map[string]record.Tu
 			continue
 		}
 		if other, _ := p.Runners.Get(record.KeyRun.Get(turn.Wait.Data)); other != nil {
-			record.KeyNeeds.Set(turn.Wait.Data, new(other.Committed()).NeedsOperator())
+			record.KeyNeeds.Set(turn.Wait.Data, new(other.Committed()).HeldUpBy())
 		}
 	}
 	return turns, nil

@@ -206,7 +206,7 @@ func limitData(v *View, g *ledger.Group, why *shortage, locked map[string]reserv
 	for _, id := range out[:min(len(out), MaxNamed)] {
 		item := map[string]any{"node": id}
 		if holder, held := locked[id]; held {
-			item["run"], item["unsettled"] = holder.RunID, holder.Unsettled
+			withHolder(item, holder)["unsettled"] = holder.Unsettled
 		} else if n := v.Node(id); v.HoldOn(n) != nil && n.Steady() {
 			item["run"] = v.HoldOn(n).RunID
 		} else {

@@ -243,21 +243,31 @@ func lockedForBatch(holders map[string]reservation.Holder, id string) bool {
 // node while that node stays locked.
 func HeldWait(r *ledger.Records, g *ledger.Group, ids []string, holders map[string]reservation.Holder) *record.Wait {
 	w := r.GroupRecord(g).Waiting
-	if w != nil && w.For == record.WaitNode && lockedForBatch(holders, w.Node) && w.IsForRun(holders[w.Node].RunID) && slices.Contains(ids, w.Node) {
+	if w != nil && w.For == record.WaitNode && lockedForBatch(holders, w.Node) && w.IsForRun(holders[w.Node].RunID) && slices.Contains(ids, w.Node) &&
+		record.KeyNeeds.Get(w.Data) == holders[w.Node].Needs {
 		return w
 	}
 	for _, id := range ids {
-		if holder := holders[id]; holder.Ahead && w != nil && w.For == record.WaitQueue && w.IsForRun(holder.RunID) {
+		if holder := holders[id]; holder.Ahead && w != nil && w.For == record.WaitQueue && w.IsForRun(holder.RunID) && record.KeyNeeds.Get(w.Data) == holder.Needs {
 			return w
 		} else if holder.Ahead {
 			return aheadWait(r, holder)
 		}
 		if lockedForBatch(holders, id) {
 			return &record.Wait{For: record.WaitNode, Since: r.Now, Stage: r.StageSpec().Name, Node: id,
-				Data: record.WaitData(nil, record.KeyCause.Is(record.CauseLocked), record.KeyRun.Is(holders[id].RunID))}
+				Data: withHolder(record.WaitData(nil, record.KeyCause.Is(record.CauseLocked)), holders[id])}
 		}
 	}
 	return nil
+}
+
+// withHolder adds to data the run that is in the way, and why that run waits for a person. It returns data.
+func withHolder(data record.Document, holder reservation.Holder) record.Document {
+	record.KeyRun.Set(data, holder.RunID)
+	if holder.Needs != "" {
+		record.KeyNeeds.Set(data, holder.Needs)
+	}
+	return data
 }
 
 // BatchPause returns the wait of a group that pauses after a batch, or nil.

@@ -180,7 +180,7 @@ func copiesData(v *View, id string, locked map[string]reservation.Holder) record
 			item["disabled"] = true
 		}
 		if held {
-			item["run"] = holder.RunID
+			withHolder(item, holder)
 		}
 		named = append(named, item)
 	}

@@ -40,7 +40,7 @@ func startStep(r *ledger.Records, n *ledger.Node, entry *record.NodeStage) int {
 // It returns nil without such proof, and in a playbook without start_check.
 func FailedStart(r *ledger.Records, n *ledger.Node, seen *Facts) *record.Error {
 	failed := seen.Node(n.ID()).FailedStart()
-	if failed == nil || !r.Spec.StartCheck {
+	if failed == nil || !r.Spec.StartCheck || seen.Node(n.ID()).Status == record.StatusHealthy {
 		return nil
 	}
 	step := startStep(r, n, n.LastEntry())

@@ -208,7 +208,7 @@ func isHold(holder reservation.Holder) bool { return holder.Hold != nil }
 
 // aheadWait returns a wait that names another run with priority over this run. The wait also shows if either run is a hold.
 func aheadWait(r *ledger.Records, holder reservation.Holder) *record.Wait {
-	data := record.WaitData(nil, record.KeyRun.Is(holder.RunID))
+	data := withHolder(record.Document{}, holder)
 	if holder.Hold != nil {
 		record.KeyHold.Set(data, holder.Hold.Data())
 	} else if r.Run.Hold != nil {

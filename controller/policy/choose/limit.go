@@ -176,7 +176,7 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 			item["restart_cures"] = true
 		}
 		if o.Holder.RunID != "" {
-			item["run"], item["unsettled"] = o.Holder.RunID, o.Holder.Unsettled
+			withHolder(item, o.Holder)["unsettled"] = o.Holder.Unsettled
 		}
 		named = append(named, item)
 	}

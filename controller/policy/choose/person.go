@@ -15,19 +15,19 @@ const personAfter = 10 * time.Second
 
 // withPerson marks a wait for the health of nodes if only a person can end it, and lists those nodes. The wait may be nil.
 func withPerson(v *View, w *record.Wait) *record.Wait {
-	if w == nil || !slices.Contains([]record.WaitReason{record.WaitGate, record.WaitHealth, record.WaitFinalCheck}, w.For) {
+	forHealth := w != nil && slices.Contains([]record.WaitReason{record.WaitGate, record.WaitHealth, record.WaitFinalCheck}, w.For)
+	if !forHealth && w.Cause() != record.CauseLocked {
 		return w
 	}
 	var stuck []string
 	var hold *ledger.Node
 	for _, n := range v.Named(append(w.NamedNodes(), w.Node)) {
-		lasts := v.Now.Sub(w.Since) >= personAfter
 		switch {
 		case v.HoldOn(n) != nil: // the holder is the person
-		case n.Fact.FailedStart() != nil, lasts && n.Fact.NeedsPerson():
-			stuck = append(stuck, n.ID())
-		case lasts && blocksItsHold(v.Records, n):
+		case blocksItsHold(v.Records, n):
 			stuck, hold = append(stuck, n.ID()), n
+		case forHealth && (n.Fact.FailedStart() != nil || n.Fact.NeedsPerson() && v.Now.Sub(w.Since) >= personAfter):
+			stuck = append(stuck, n.ID())
 		}
 	}
 	if stuck == nil {
@@ -47,4 +47,13 @@ func withPerson(v *View, w *record.Wait) *record.Wait {
 // of the store brings such a batch back.
 func blocksItsHold(r *ledger.Records, n *ledger.Node) bool {
 	return n.Fact.LeftFor() != "" && n.BatchEntry() != nil && !TraitsOf(r).ExternalWork
+}
+
+// heldElsewhere returns the wait of a stop step whose node blocksItsHold. It has no deadline, because only a person can end it.
+func heldElsewhere(v *View, n *ledger.Node, since *record.Wait) *record.Wait {
+	if since.Cause() == record.CauseLocked {
+		return since
+	}
+	return &record.Wait{For: record.WaitNode, Since: v.Now, Stage: v.StageSpec().Name, Node: n.ID(),
+		Data: atStep(v, n, record.WaitData(nil, record.KeyCause.Is(record.CauseLocked), record.KeyRun.Is(n.Fact.LeftFor())))}
 }

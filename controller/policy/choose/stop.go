@@ -193,6 +193,9 @@ func (s *Stops) PutsOff(n *ledger.Node) *record.Error {
 // reason is unchanged, the new wait keeps the previous deadline.
 func (s *Stops) BlockedBy(n *ledger.Node, since *record.Wait) *record.Wait {
 	v, g := s.view, s.view.Group(n.LastEntry().Group)
+	if blocksItsHold(v.Records, n) { // the holder may still be at work
+		return heldElsewhere(v, n, since)
+	}
 	was := n.LastEntry().WasHealthy
 	healthy := n.Healthy() || !knownNotServing(n) && (was == nil || *was)
 	timeout, onTimeout := WaitTimeout(v.Records)

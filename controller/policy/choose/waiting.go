@@ -15,7 +15,7 @@ import (
 // Queue names the run that is ahead of a queued run. It is empty if that run is not known.
 type Queue struct {
 	Behind string
-	// Needs is record.WaitPause or record.WaitApproval if that run waits for an operator.
+	// Needs says why that run waits for a person, or is empty.
 	Needs record.WaitReason
 }
 

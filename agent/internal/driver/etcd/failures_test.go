@@ -5,13 +5,17 @@ package etcd
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/driver/statustest"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
 )
 
 func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
@@ -57,4 +61,19 @@ func TestAMoveOfTheLeaderThatFailsIsReported(t *testing.T) {
 			t.Fatalf("want %s as the leader; got %v", other.Name, now)
 		}
 	})
+}
+
+func TestTheErrorOfAMemberWithoutItsDataSaysWhatHelps(t *testing.T) {
+	t.Parallel()
+	l := start(drivertest.NewLab(t), testenv.Program(t, "etcd", "etcd"), 3)
+	fleet := l.Attach()
+	defer fleet.ShowIfFailed()
+	fleet.AwaitHealthy()
+	_, others := l.roles()
+	others[0].OnStop(func() { l.Must(os.RemoveAll(filepath.Join(l.Dir, others[0].Name))) })
+	others[0].Doom()
+	message := fleet.AwaitState(fleet.RestartOnly(others[0]), record.RunFailed).Error.Message
+	if !strings.Contains(message, "member add") || strings.Contains(message, "The retry starts the server") {
+		t.Errorf("want the advice to add the member again, and no promise of a retry; got %s", message)
+	}
 }

@@ -197,6 +197,10 @@ func (o *opensearch) Prepare(ctx context.Context, notes driver.Notes) error {
 	failpoint.Point(failpoint.HandingOver)
 	defer failpoint.Point(failpoint.HandingOver)
 	until := time.Now().Add(o.allocationTimeout).UTC().Truncate(time.Second)
+	left := fmt.Sprintf("%s is limited to %s until the node is back, or until %s", enableKey, limited, until.Format(time.RFC3339))
+	if err := notes.Set(driver.NoteLeft, left); err != nil {
+		return err
+	}
 	if err := o.change(ctx, now, now.acquireLease(lease{Owner: id, Name: s.name(id), Process: s.Nodes[id].Process, Until: until})); err != nil {
 		return fmt.Errorf("limit allocation before the stop: %w", err)
 	}

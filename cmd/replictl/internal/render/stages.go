@@ -31,7 +31,7 @@ func stageLines(run *record.Run, width int, wide bool) []string {
 		if stage := &run.Stages[i]; width < longest+stageColumns+20 { // too narrow for columns
 			lines = append(lines, fmt.Sprintf("%s %s %s %s", mark(stage.State), stageName(stage), stage.State, batchText(stage)))
 		} else {
-			lines = append(lines, stageLine(stage, longest))
+			lines = append(lines, stageLine(stage, longest, run.Counts[record.NodeRemoved]))
 		}
 	}
 	if width < minBarLine {
@@ -73,12 +73,18 @@ func batchText(stage *record.RunStage) string {
 	return fmt.Sprintf("batch %d/%d", stage.Batch, max(stage.Batches, stage.Batch))
 }
 
-func stageLine(stage *record.RunStage, longest int) string {
+// stageLine describes a stage. A stage counts a removed node as skipped, so the line takes the number of removed nodes from the run.
+func stageLine(stage *record.RunStage, longest, removed int) string {
 	line := fmt.Sprintf("%s %-*s  %-11s", mark(stage.State), longest, stageName(stage), stage.State)
 	if stage.State == record.StagePending || stage.State == record.StageNotReached {
 		return line
 	}
-	return fmt.Sprintf("%s  %-11s %s", line, batchText(stage), counts(stage.Counts))
+	shown := stage.Counts
+	if removed = min(removed, shown[record.NodeSkipped]); removed > 0 {
+		shown = maps.Clone(shown)
+		shown[record.NodeSkipped], shown[record.NodeRemoved] = shown[record.NodeSkipped]-removed, removed
+	}
+	return fmt.Sprintf("%s  %-11s %s", line, batchText(stage), counts(shown))
 }
 
 // stageErrorLines lists the stage errors that differ from the run's error. It marks errors that occurred before the last retry.
