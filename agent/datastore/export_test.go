@@ -20,3 +20,8 @@ func (d *Datastore) LagGrace() *driver.LagGrace { return d.server.config.LagGrac
 
 // ShowLog sets datastore.show_log.
 func (d *Datastore) ShowLog(on bool) { d.file.ShowLog = on }
+
+// UseSecondDriver replaces the driver with which the agent logs in afresh.
+func (d *Datastore) UseSecondDriver(open func(driver.Config) (driver.Driver, error)) {
+	d.server.kind.Open = open
+}

@@ -120,6 +120,9 @@ func (a *attempt) prepareHandOver(ctx context.Context, status *serverStatus) err
 			return reason.Wrap(caveat)
 		}
 	}
+	if err := a.refuseStaleLogin(ctx); err != nil {
+		return err
+	}
 	if err := a.refuseBadStart(ctx, status); err != nil {
 		return err
 	}

@@ -52,6 +52,7 @@ func (d *stopPreparation) runPhases(ctx context.Context) error {
 	for _, phase := range []func(context.Context) error{
 		d.checkAllowed,
 		d.yieldToOtherWork,
+		d.refuseStaleLogin,
 		d.runBeforeStop,
 		d.awaitSettledPrimary,
 		d.giveUpRole,

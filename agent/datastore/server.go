@@ -302,7 +302,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 		if err == nil {
 			return f, nil
 		}
-		if time.Until(deadline) < s.timeout/20 {
+		if s.outOfTime(deadline) {
 			err = noAnswerWithin(s.timeout)
 			break
 		}
@@ -311,7 +311,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 		return s.unavailable(), nil
 	}
 	why := reason.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
-	if invalid, is := errors.AsType[x509.CertificateInvalidError](err); is && invalid.Reason == x509.Expired {
+	if hasExpired(err) {
 		return f, reason.New(record.ReasonCertificateExpired, "%w", why)
 	}
 	if why.Value().Key == "" { // client libraries repeat the address, which would make one wrong password a different cause on each node
@@ -319,6 +319,15 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 		why = why.On(strings.NewReplacer(s.config.Address, "", host, "", port, "").Replace(err.Error()))
 	}
 	return f, why
+}
+
+// outOfTime reports whether a query with this deadline has timed out. Some client libraries give up a little early, in their own words.
+func (s *server) outOfTime(deadline time.Time) bool { return time.Until(deadline) < s.timeout/20 }
+
+// hasExpired reports whether a query has failed because the server's certificate has expired.
+func hasExpired(err error) bool {
+	invalid, is := errors.AsType[x509.CertificateInvalidError](err)
+	return is && invalid.Reason == x509.Expired
 }
 
 // askProbe returns the facts from the probe, unless the driver reports a problem with the unit. A probe cannot hand over the primary

@@ -35,6 +35,8 @@ type Rotation struct {
 	Written func(ctx context.Context, as Login) (map[int]bool, error)
 	// Adapt returns pairs of old and new text that fit the page's commands to a server.
 	Adapt func(*Server) []string
+	// SetAgentPassword changes the password of the agents' user in the datastore, and leaves their connections open. It may be nil.
+	SetAgentPassword func(password string)
 	// OnEach is true if the commands for the password run on each server, and not only on the first.
 	OnEach bool
 	// Restarts is true if a change of the trusted roots needs a restart. The client may see errors during that restart.
@@ -82,6 +84,7 @@ func RunRotation(t *testing.T, start func(*Lab) Rotation) {
 	r.AwaitWrites(client)
 
 	r.renew()
+	r.outdateAgentPassword()
 	r.changePassword(client)
 	r.WantNoErrors(client)
 	r.replaceAuthority(client)
@@ -158,6 +161,24 @@ func (r *rotator) renew() {
 	}
 	l.install(l.Dir, renewed, renewed)
 	r.AwaitDone(r.FollowCommands(commands))
+}
+
+// outdateAgentPassword demands that a run stops no server while only the agents' open connections work.
+func (r *rotator) outdateAgentPassword() {
+	if r.SetAgentPassword == nil {
+		return
+	}
+	replica := r.Lab.Servers[2]
+	r.AwaitHealthy()
+	before := r.Node(replica).StartID
+	r.SetAgentPassword("another-one")
+	id := r.RestartOnly(replica)
+	r.AwaitState(id, record.RunFailed)
+	if said := oneLine(r.Do("run", "get", id)); !strings.Contains(said, "cannot log in again") || r.Node(replica).StartID != before {
+		r.T.Errorf("want no stop, and the cause; got: %s", said)
+	}
+	r.SetAgentPassword(Password)
+	r.AwaitHealthy()
 }
 
 // changePassword kills a replica after the switch, unless that would disturb the client by itself.

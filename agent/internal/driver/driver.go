@@ -269,10 +269,12 @@ type Kind struct {
 	Elects bool
 	// PeersVerify is true if the driver may set Presented.PeersVerify. Each start check then reads the certificates.
 	PeersVerify bool
+	// IsFull reports whether an error of Status means that the server has no free connection. It may be nil.
+	IsFull func(error) bool
 	// Rights returns the commands that grant a user the minimum rights for the driver. PASSWORD is a placeholder in these commands.
 	Rights func(c Config) string
 	// Open validates the configuration, and returns a driver that has not connected yet. The agent calls Open again when a password
-	// or a certificate changes.
+	// or a certificate changes. Before a hand-over or a stop, it also opens a second driver for a single call of Status.
 	Open func(c Config) (Driver, error)
 }
 

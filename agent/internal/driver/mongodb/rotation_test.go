@@ -34,6 +34,9 @@ func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
 			return use(&lab{set: client})
 		}
 		return drivertest.Rotation{Heading: "MongoDB", Old: drivertest.Login{User: "app", Password: "OLD"}, NewUser: "app-2",
+			SetAgentPassword: func(password string) {
+				l.do(l.Servers[0], &root, "updateUser", "replicante", bson.M{"pwd": password, "writeConcern": bson.M{"w": len(l.Servers)}})
+			},
 			Write: func(ctx context.Context, as drivertest.Login, n int) error {
 				return with(as, func(l *lab) error { return l.Write(ctx, n) })
 			},

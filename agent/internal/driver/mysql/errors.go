@@ -19,6 +19,12 @@ func deniesAccess(err error) bool {
 	return isMissingRight(err) || hasNumber(err, denied, hostNotAllowed, deniedByPlugin, mustChangePassword, passwordExpired, locked, needsTLS, lockedInMariaDB)
 }
 
+// isFull reports whether the server has no free connection for the login.
+func isFull(err error) bool {
+	const tooManyConnections, tooManyOfUser, limitOfUser = 1040, 1203, 1226
+	return hasNumber(err, tooManyConnections, tooManyOfUser, limitOfUser)
+}
+
 // hasNumber reports whether err is a server's error with one of these numbers.
 func hasNumber(err error, numbers ...uint16) bool {
 	refusal, answered := errors.AsType[*gomysql.MySQLError](err)

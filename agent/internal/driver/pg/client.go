@@ -73,7 +73,7 @@ func (c *Client) Run(ctx context.Context, statement string) ([]byte, error) {
 // user lacks the right, no connection is free, or somebody cancels the statement.
 func (c *Client) Checkpoint(ctx context.Context) error {
 	conn, err := c.connect(ctx, map[string]string{"search_path": "pg_catalog", "statement_timeout": "0"})
-	if WithCode(err, tooManyClients) != nil {
+	if IsFull(err) {
 		return nil
 	}
 	if err != nil {
@@ -197,3 +197,6 @@ func WithCode(err error, code string) *pgconn.PgError {
 	}
 	return nil
 }
+
+// IsFull reports whether the server has no free connection for the login.
+func IsFull(err error) bool { return WithCode(err, tooManyClients) != nil }

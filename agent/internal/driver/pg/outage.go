@@ -74,7 +74,7 @@ func CommitsWait(setting string, standbys *reason.Reason) *reason.Reason {
 
 // Failed is like driver.Failed, but a member that is starting, is full or drops the connection is unfit.
 func Failed(name string, err error) reason.Member {
-	if WithCode(err, CannotConnectNow) != nil || WithCode(err, tooManyClients) != nil ||
+	if WithCode(err, CannotConnectNow) != nil || IsFull(err) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
 		return reason.Unfit(name)
 	}

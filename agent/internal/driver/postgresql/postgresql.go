@@ -23,7 +23,7 @@ import (
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: pg.SocketName, AdmitsSystemUsers: true,
 	Programs: []string{"postgres", "postmaster"},
-	Options:  []string{"database", "peers", "shard"}, Rights: rights, Open: open,
+	Options:  []string{"database", "peers", "shard"}, Rights: rights, IsFull: pg.IsFull, Open: open,
 	Rewrites:   []string{"postgresql.auto.conf"},
 	Individual: []string{"replicas", "wal_bytes", "primary", "upstream", "port", "listen_addresses"}}
 

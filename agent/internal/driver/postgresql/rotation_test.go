@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver/pg"
 	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
@@ -29,6 +30,11 @@ func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
 		}
 		l.withAgents(", primary: in_place")
 		return drivertest.Rotation{Heading: "PostgreSQL", Old: drivertest.Login{User: "app", Password: "OLD"}, NewUser: "app_2",
+			SetAgentPassword: func(password string) {
+				primary.sql("ALTER ROLE replicante PASSWORD '" + password + "'")
+				const stored = "SELECT rolpassword FROM pg_authid WHERE rolname = 'replicante'"
+				wait.Until(t, "the standby has the password", func() bool { return l.members[2].sql(stored) == primary.sql(stored) })
+			},
 			Write: func(ctx context.Context, as drivertest.Login, n int) error {
 				config, err := pgconn.ParseConfig(conninfoOf(primary.address) + " dbname=postgres")
 				if err != nil {

@@ -198,6 +198,9 @@ func rejectsLogin(err error) bool {
 	return goredis.HasErrorPrefix(err, "NOAUTH") || goredis.HasErrorPrefix(err, "WRONGPASS") || goredis.HasErrorPrefix(err, "AUTH <password>")
 }
 
+// isFull reports whether the server has reached maxclients. With TLS, it drops the connection without a word.
+func isFull(err error) bool { return goredis.IsMaxClientsError(err) }
+
 // withKeys extends an authentication error with the config keys that the operator should check. Other errors pass unchanged.
 func withKeys(err error, below string) error {
 	if rejectsLogin(err) {

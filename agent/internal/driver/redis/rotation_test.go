@@ -24,6 +24,7 @@ func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
 			return goredis.NewClient(&goredis.Options{Addr: fmt.Sprint("127.0.0.1:", l.ports[0]), Password: as.Password, TLSConfig: as.TLS, MaxRetries: -1, DialerRetries: 1})
 		}
 		return drivertest.Rotation{Heading: "Redis", Old: drivertest.Login{Password: adminPassword}, OnEach: true,
+			SetAgentPassword: func(password string) { l.do(2, "ACL SETUSER replicante resetpass >"+password) },
 			Write: func(ctx context.Context, as drivertest.Login, n int) error {
 				client := connect(as)
 				defer client.Close()
