@@ -41,6 +41,9 @@ const (
 	// A hand-over has failed after it may have [stopped writes](../datastores/writes.md). The agent does not repeat the hand-over until
 	// a person retries the run. Data: message.
 	CodeHandOverFailed = "hand_over_failed"
+	// The datastore has neither carried out a hand-over nor given it up, so the role [may still move](../datastores/writes.md#a-hand-over-with-an-unknown-result).
+	// The agent does not repeat the hand-over until a person retries the run. Data: message.
+	CodeHandOverUnknown = "hand_over_unknown"
 	// The action did not stop the server, because other work was under way, the hand-over could not begin, or the command in
 	// `replace.restart` asked for a later try. The run waits, and uses up no attempt. The node fails only if its step is
 	// postponed 60 times. Data: message.

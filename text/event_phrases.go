@@ -229,6 +229,8 @@ func (e event) stepFailed() string {
 		return step + " could not begin"
 	case record.CodeHandOverFailed:
 		return step + " failed"
+	case record.CodeHandOverUnknown:
+		return step + " has no result"
 	default:
 		return "attempt " + e.text("attempt") + " of " + step + " failed"
 	}

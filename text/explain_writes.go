@@ -24,6 +24,11 @@ func writesExplainers() map[string]explainer {
 			return v.headline("the hand-over failed").quoted("message").cause("The agent does not repeat the hand-over, because each attempt can stop writes.").
 				advice("Fix the cause, then retry the run.")
 		},
+		record.CodeHandOverUnknown: func(v values) draft {
+			return v.headline("the result of the hand-over is unknown").quoted("message").
+				cause("The role may still move. The agent has not stopped the server, and does not repeat the hand-over.").
+				advice("See which node is the primary, then retry the run.", "If the role has moved by then, the run goes on without another hand-over.")
+		},
 		record.CodeServerDown:      explainServerDown,
 		record.CodePrimaryReplaced: explainPrimaryReplaced,
 	}

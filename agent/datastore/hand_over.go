@@ -19,6 +19,7 @@ type handOverRecord struct {
 	Begun      int    `json:"begun,omitempty"`
 	Failure    string `json:"failure,omitempty"` // empty if the agent was stopped or killed before the hand-over ended
 	savedParts        // of Failure
+	Unknown    bool   `json:"unknown,omitempty"` // true if the role could still move when the agent gave up
 }
 
 // maxInterrupted is how many hand-overs may be interrupted by a stop or a crash of the agent. One crash says nothing about the
@@ -39,19 +40,27 @@ func (a *attempt) earlierHandOvers() (handOverRecord, error) {
 		earlier.Failure = fmt.Sprintf("the agent was stopped or killed during %d hand-overs", earlier.Begun)
 	}
 	if earlier.Failure != "" {
-		return earlier, a.handOverFailed(earlier.restore(earlier.Failure))
+		return earlier, a.handOverError(&earlier)
 	}
 	return earlier, err
 }
 
-func (a *attempt) handOverFailed(why *reason.Reason) error {
-	if a.args.RunRetries == nil { // an older control plane does not say when a person retries the run
-		return reason.Errorf("%s%s", failedPrefix, why).Advise("to repeat the hand-over, start a new run")
+// handOverError returns the error of a hand-over that only a person may repeat.
+func (a *attempt) handOverError(r *handOverRecord) error {
+	why, prefix, code := r.restore(r.Failure), failedPrefix, record.CodeHandOverFailed
+	if r.Unknown {
+		prefix, code = unknownPrefix, record.CodeHandOverUnknown
 	}
-	return agent.Coded(record.CodeHandOverFailed, why)
+	if a.args.RunRetries == nil { // an older control plane does not say when a person retries the run
+		return reason.Errorf("%s%s", prefix, why).Advise("to repeat the hand-over, start a new run")
+	}
+	return agent.Coded(code, why)
 }
 
-const failedPrefix = "the hand-over has failed, and nothing was stopped: "
+const (
+	failedPrefix  = "the hand-over has failed, and nothing was stopped: "
+	unknownPrefix = "the hand-over may still happen, and nothing was stopped: "
+)
 
 // moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
 func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
@@ -84,24 +93,37 @@ func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
 	if err == nil {
 		return remember(nil)
 	}
+	if driver.IsUnconfirmed(failed) {
+		_, _ = a.await(ctx, electionUnderWay) // the next check shows how it has ended
+	}
 	checking, cancel := a.call.Outlast(ctx)
 	defer cancel()
 	after, _ := a.server.check(checking) // if the check fails, the status is UNKNOWN
 	byCommand := a.file.Replace.HandOver != ""
+	moved := after.answers() && after.HandOverMode == driver.NoHandOverNeeded
 	switch {
-	case !byCommand && unfinished == nil && ctx.Err() == nil && after.answers() && after.HandOverMode == driver.NoHandOverNeeded:
+	case !byCommand && unfinished == nil && ctx.Err() == nil && moved:
 		a.call.Say("the role has moved after all, although: %s", err)
 		return remember(nil)
 	case byCommand && after.writesDownAt.Before(began): // the step's attempts apply to a command that was not seen to stop writes
 		this = earlier
 	case !a.closing():
 		this.Failure, this.savedParts = save(err)
-		return errors.Join(a.handOverFailed(this.restore(this.Failure)), remember(&this))
+		this.Unknown = driver.IsUnconfirmed(failed) || !byCommand && unfinished != nil && !moved // Finish is still waiting for the result
+		return errors.Join(a.handOverError(&this), remember(&this))
 	}
 	if failed != nil || unfinished != nil {
 		err = fmt.Errorf("%s%w", failedPrefix, err)
 	}
 	return errors.Join(err, remember(&this))
+}
+
+// electionUnderWay returns a reason to wait if the server has given up its role, and no member has taken it yet.
+func electionUnderWay(status *serverStatus) (*reason.Reason, error) {
+	if status.answers() && status.HandOverMode == driver.NoHandOverNeeded && status.Writes.Is(record.WritesDown) {
+		return reason.Text("no member has taken over yet"), nil
+	}
+	return nil, nil
 }
 
 func (a *attempt) closing() bool {

@@ -280,3 +280,33 @@ func TestAHoldThatWouldSkipTheHooksIsAnnounced(t *testing.T) {
 		}
 	}
 }
+
+func TestAHandOverThatMayStillHappenIsNeitherAFailureNorRepeated(t *testing.T) {
+	for name, p := range map[string]*primary{
+		"the driver says so":      {failure: driver.Unconfirmed(errors.New("no answer"))},
+		"Finish is still waiting": {failure: errors.New("no replica was promoted"), unfinished: errors.New("a failover is under way")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p.start(t).want(record.ActionHandOver, firstTry, record.CodeHandOverUnknown, 1)
+			p.with(func() { p.unfinished = nil })
+			p.want(record.ActionLeave, firstTry, record.CodeHandOverUnknown, 1)
+			p.with(func() { p.moved = true })
+			p.want(record.ActionLeave, `{"run_retries": 1}`, "", 1)
+		})
+	}
+}
+
+func TestAPrimaryThatHasSteppedDownIsNotStoppedBeforeAnotherHasTakenOver(t *testing.T) {
+	p, checks := &primary{failure: driver.Unconfirmed(errors.New("no other member has taken over")), movesLate: true}, 0
+	p.adjust = func(f *driver.Facts) {
+		if !p.moved {
+			return
+		}
+		if checks++; checks < 5 {
+			f.WritesDown(reason.New(record.ReasonNoLeader, "There is no primary."))
+		} else { // it has won the election itself
+			f.Role, f.HandOverMode = record.RolePrimary, driver.CanHandOver
+		}
+	}
+	p.start(t).want(record.ActionHandOver, firstTry, record.CodeHandOverUnknown, 1)
+}

@@ -71,7 +71,8 @@ func (p *progress) publish(ctx context.Context, report func(error)) (stop func()
 // moveRoleWithProgress hands the primary's role over, and describes the server meanwhile. Some datastores restart a primary to demote it.
 func (a *attempt) moveRoleWithProgress(ctx context.Context, status *serverStatus) error {
 	const line = "the primary is handing its role over"
-	old := machine.Find(status.PID)
+	const slowHandOver = 30 * time.Second
+	old, began := machine.Find(status.PID), time.Now()
 	defer a.progress.show(func(ctx context.Context) *reason.Reason {
 		if whom := a.stopWaitsFor(ctx, old); !whom.Empty() {
 			return reason.Errorf(line+", and its shutdown is waiting for %w", whom)
@@ -81,6 +82,9 @@ func (a *attempt) moveRoleWithProgress(ctx context.Context, status *serverStatus
 			return reason.Then("the server no longer serves as the primary, and has to rejoin", latest.WhyStatus())
 		case !latest.answers() || latest.Status == wire.StatusJoining:
 			return reason.Then(line, latest.WhyStatus())
+		}
+		if time.Since(began) > slowHandOver {
+			return reason.Text(line + "; that takes longer than usual, and may still happen")
 		}
 		return reason.Text(line)
 	})()

@@ -14,8 +14,8 @@ import (
 type Switcher interface {
 	Driver
 	// HandOver makes another member the primary without losing an acknowledged write. It is called only after Status has reported
-	// CanHandOver. It never forces a failover, and returns a NotBegunError if no member can take over. Before it pauses
-	// anything, it records the pause in the notes, so that Finish can undo it.
+	// CanHandOver. It never forces a failover, and returns a NotBegunError if no member can take over, and an
+	// UnconfirmedError if it does not know the result. Before it pauses anything, it records the pause in the notes, so that Finish can undo it.
 	HandOver(ctx context.Context, notes Notes) error
 	// SwitchOver is a HandOver whose result must last. The argument "to" is the successor's MemberID. If it is empty, the driver chooses.
 	SwitchOver(ctx context.Context, notes Notes, to string) error

@@ -1,6 +1,8 @@
 package driver
 
 import (
+	"errors"
+
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -37,4 +39,24 @@ func NotBegun(err error) error {
 		return nil
 	}
 	return &NotBegunError{err}
+}
+
+// UnconfirmedError is the error of a HandOver whose request may still take effect, because the datastore has neither carried it out nor
+// given it up.
+type UnconfirmedError struct{ error }
+
+func (e *UnconfirmedError) Unwrap() error { return e.error }
+
+// Unconfirmed wraps err in an UnconfirmedError. It returns nil for nil.
+func Unconfirmed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &UnconfirmedError{err}
+}
+
+// IsUnconfirmed reports whether err is or wraps an UnconfirmedError.
+func IsUnconfirmed(err error) bool {
+	_, unconfirmed := errors.AsType[*UnconfirmedError](err)
+	return unconfirmed
 }

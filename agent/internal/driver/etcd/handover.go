@@ -32,13 +32,13 @@ func (e *etcd) SwitchOver(ctx context.Context, _ driver.Notes, to string) error 
 	if err := e.moveLeader(ctx, successor); err != nil {
 		return err
 	}
-	return driver.Await(ctx, timeout, func(ctx context.Context) error {
+	return driver.Unconfirmed(driver.Await(ctx, timeout, func(ctx context.Context) error {
 		now, _, err := e.own.status(ctx)
 		if err == nil && (now.Leader == 0 || leads(now)) {
 			return errNoSuccessor
 		}
 		return err
-	})
+	}))
 }
 
 var errNoSuccessor = reason.Errorf("no other member has taken over").Advise("see the logs of the voters")
@@ -82,9 +82,9 @@ func (e *etcd) moveLeader(ctx context.Context, to *pb.Member) error {
 	case errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrBadLeaderTransferee):
 		return driver.NotBegun(err)
 	case !errors.As(err, new(rpctypes.EtcdError)):
-		return reason.Errorf("%w; this member has not confirmed the move, so check whether it or %s hangs", err, reason.Named(name(to)))
+		err = reason.Errorf("%w; this member has not confirmed the move, so check whether it or %s hangs", err, reason.Named(name(to)))
 	}
-	return err
+	return driver.Unconfirmed(err) // a successor that hangs starts its election when it wakes up, even if this member has given up
 }
 
 // awaitCandidates gives every other voter a few seconds to catch up with this leader.

@@ -82,7 +82,7 @@ func (m *mongodb) handOver(ctx context.Context, notes driver.Notes, resign func(
 	if err := resign(primary, own, s); err != nil {
 		return err
 	}
-	return m.awaitTakeover(ctx, s)
+	return driver.Unconfirmed(m.awaitTakeover(ctx, s))
 }
 
 // CheckHandOver implements driver.Switcher.
@@ -146,6 +146,9 @@ func (m *mongodb) resign(ctx context.Context, primary *client) error {
 	}
 	if hasCode(err, codeTooSlow) { // MongoDB's message recommends force
 		return fmt.Errorf("%w A forced step-down can lose writes, so first check whether the secondaries hang, lag or are frozen by replSetFreeze", err)
+	}
+	if !isRefusal(err) { // a server that hangs steps down when it wakes up
+		return driver.Unconfirmed(err)
 	}
 	return err
 }

@@ -19,8 +19,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// noteAsked records the time at which the driver requested a switchover. Patroni completes the switchover even if the agent dies.
-const noteAsked = "switchover"
+// Patroni completes a switchover even if the agent dies, so the driver notes these times.
+const (
+	noteAsked    = "switchover"          // when the driver requested the switchover
+	noteAccepted = "switchover_accepted" // when Patroni answered that it had stored the request, and was still waiting for its result
+)
+
+// Patroni does not show a pending switchover. So Finish assumes that one is under way for beginsWithin after a request that may have been
+// lost, and for endsWithin after an accepted one. The leader first writes a checkpoint, and looks like any primary meanwhile.
+const beginsWithin, endsWithin = 40 * time.Second, 5 * time.Minute
 
 // askTimeout limits each round of queries in a hand-over.
 const askTimeout = 8 * time.Second
@@ -98,6 +105,9 @@ func (p *patroni) requestSwitchover(ctx context.Context, notes driver.Notes, fro
 		return errors.Join(driver.NotBegun(failed), notes.Set(noteAsked, ""))
 	case answered && refused.text == "Switchover failed": // the request is gone from the DCS, but the leader may have stopped for it
 		return errors.Join(failed, notes.Set(noteAsked, ""))
+	case answered && refused.text == "Switchover status unknown":
+		_ = notes.Set(noteAccepted, time.Now().Format(time.RFC3339)) // after an error, the shorter wait applies
+		fallthrough
 	case answered || asking.Err() != nil: // the request may be in the DCS, even if Patroni says that it could not write it
 		_ = noteNow(notes) // after an error, the earlier note remains
 	}
@@ -106,7 +116,7 @@ func (p *patroni) requestSwitchover(ctx context.Context, notes driver.Notes, fro
 	checking, stop := context.WithTimeout(ctx, askTimeout)
 	defer stop()
 	if own, _ := p.api.ownStatus(checking); err != nil && own.servesAsPrimary() {
-		return failed
+		return driver.Unconfirmed(failed)
 	}
 	return unfinished
 }
@@ -183,12 +193,15 @@ func (p *patroni) ready(ctx context.Context, c *cluster, m *member) error {
 	})
 }
 
-// Finish returns an error until a requested switchover has ended. Patroni does not show a pending switchover, so if this member is
-// still the primary, Finish assumes for a while that the switchover is yet to begin.
+// notedWithin reports whether a note has a time that is less than limit ago.
+func notedWithin(notes driver.Notes, key string, limit time.Duration) bool {
+	at, err := time.Parse(time.RFC3339, notes.Get(key))
+	return err == nil && time.Since(at).Abs() < limit
+}
+
+// Finish returns an error until a requested switchover has ended, or has had its time.
 func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
-	const beginsWithin = 40 * time.Second
-	asked, err := time.Parse(time.RFC3339, notes.Get(noteAsked))
-	if err != nil {
+	if notes.Get(noteAsked) == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -205,8 +218,8 @@ func (p *patroni) Finish(ctx context.Context, notes driver.Notes) error {
 		return err
 	case !own.runs():
 		return fmt.Errorf("PostgreSQL is %s after a switchover", own.State)
-	case own.isPrimary() && time.Since(asked).Abs() < beginsWithin:
-		return errors.New("a switchover was requested, but this member is still the primary")
+	case own.isPrimary() && (notedWithin(notes, noteAsked, beginsWithin) || notedWithin(notes, noteAccepted, endsWithin)):
+		return errors.New("this member is still the primary, but the requested switchover may still happen")
 	case own.isPrimary():
 		return nil
 	}

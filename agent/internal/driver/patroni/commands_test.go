@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
@@ -71,5 +72,37 @@ func TestPatroniChoosesTheSuccessorOnlyIfEachChoiceHasPassedTheChecks(t *testing
 		if got := c.candidate(row.successors); got != row.want {
 			t.Errorf("%s: want the candidate %q; got %q", row.name, row.want, got)
 		}
+	}
+}
+
+// slowSwitchover is a Patroni that accepts a switchover, and whose leader gives up its role only after a time.
+type slowSwitchover struct {
+	leader, replica *recording
+	movesAt         time.Time
+}
+
+func (s slowSwitchover) RoundTrip(request *http.Request) (*http.Response, error) {
+	switch {
+	case request.Method == http.MethodPost:
+		time.Sleep(20 * time.Second)
+		w := httptest.NewRecorder()
+		http.Error(w, "Switchover status unknown", http.StatusServiceUnavailable)
+		return w.Result(), nil
+	case time.Now().Before(s.movesAt):
+		return s.leader.RoundTrip(request)
+	}
+	return s.replica.RoundTrip(request)
+}
+
+func TestAnAcceptedSwitchoverIsAwaitedAndNeverCalledFailed(t *testing.T) {
+	leader, replica := recorded.Load[*recording](t, "leader"), recorded.Load[*recording](t, "replica")
+	for takes, unknown := range map[time.Duration]bool{80 * time.Second: false, time.Hour: true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &patroni{api: &api{own: "http://own", client: &http.Client{Transport: slowSwitchover{leader, replica, time.Now().Add(takes)}}}}
+			err := p.requestSwitchover(t.Context(), statustest.Notes{}, "pg-1", "pg-2")
+			if (err != nil) != unknown || driver.IsUnconfirmed(err) != unknown {
+				t.Errorf("after a switchover that takes %s, want an unknown result: %t; got %v", takes, unknown, err)
+			}
+		})
 	}
 }
