@@ -26,15 +26,18 @@ func TestTheValidatorIsHarmlessAndFindsATypoBeforeTheStop(t *testing.T) {
 			own, err := os.ReadFile(filepath.Join(l.Dir, "db-1/my.cnf"))
 			l.Must(err)
 			for lines, want := range map[string]string{
-				"":                                   "accepts",
-				"max_conections = hunter2":           "refuses line 2 of",
-				"\nmax-connections=hunter2":          "refuses line 3 of",
-				"innodb_flush_method=hunter2":        "refuses line 2 of",
-				"skip_name_resolv":                   "refuses line 2 of",
-				"sql_mode=ANSI\r\nsql_mode=hunter2":  "more.cnf, or line 3 of",
-				"[mysqld":                            "refuses line 2 of",
-				"validate_password.length=9":         "refuses line 2 of",
-				"loose_validate_password.length = 9": "accepts",
+				"":                                    "accepts",
+				"max_conections = hunter2":            "refuses line 2 of",
+				"\nmax-connections=hunter2":           "refuses line 3 of",
+				"innodb_flush_method=hunter2":         "refuses line 2 of",
+				"skip_name_resolv":                    "refuses line 2 of",
+				"sql_mode=ANSI\r\nsql_mode=hunter2":   "more.cnf, or line 3 of",
+				"read_only = hunter2":                 "understand the value in line 2 of",
+				"loose-innodb_file_per_table=hunter2": "understand the value in line 2 of",
+				"max_connections=99999999":            "accepts",
+				"[mysqld":                             "refuses line 2 of",
+				"validate_password.length=9":          "refuses line 2 of",
+				"loose_validate_password.length = 9":  "accepts",
 			} {
 				file := l.WriteFile("test.cnf", string(own)+"!includedir "+filepath.Dir(l.WriteFile("conf.d/more.cnf", "[mysqld]\n"+lines+"\n"))+"\n")
 				if got := l.Validate(l.program, file); !strings.Contains(got, want) || strings.Contains(got, "hunter2") || strings.Contains(got, "\n") {
