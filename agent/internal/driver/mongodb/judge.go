@@ -55,7 +55,7 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 	}
 	f.Knows("msg in the response to hello", own.Msg, "")
 	s.judgeWork(own, a.Activity, &f)
-	if a.View.ClusterRole == "shardsvr" && a.Activity.Refused {
+	if a.holdsChunks() && a.Activity.Refused {
 		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMissingRight, "the agent cannot see chunk migrations").On("inprog").
 			Advise("grant the action inprog to its user's role"))
 	}

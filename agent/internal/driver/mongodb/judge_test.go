@@ -3,6 +3,7 @@ package mongodb
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -255,6 +256,19 @@ func TestTwoPrimariesAreASplitIfTheirSetsShareAnIDOrAMember(t *testing.T) {
 	} {
 		if got := record.FindSplits(map[string]*record.Side{"a": row.a, "b": row.b}); len(got) != row.splits {
 			t.Errorf("%s: want %d splits; got %+v", name, row.splits, got)
+		}
+	}
+}
+
+func TestTheRightToSeeMigrationsIsMissedWhereverChunksCanBe(t *testing.T) {
+	for _, row := range []struct {
+		role, version string
+		want          bool
+	}{{"shardsvr", "7.0.14", true}, {"configsvr", "7.0.14", false}, {"configsvr", "8.0.4", true}, {"", "8.0.4", false}} {
+		a, _ := load(t, "secondary", func(a *answers) { a.View.ClusterRole, a.Version, a.Activity.Refused = row.role, row.version, true })
+		f := judge(a, driver.Config{MaxLag: time.Second})
+		if got := strings.Contains(f.Cause(record.ObstacleRisk), "chunk migrations"); got != row.want {
+			t.Errorf("%q of %s: want a warning: %t; got %t", row.role, row.version, row.want, got)
 		}
 	}
 }

@@ -29,7 +29,7 @@ db.getSiblingDB("admin").createRole({role: "replicante", roles: [], privileges: 
 db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})
 // optional actions: "getParameter" shows changed parameters; "serverStatus" (standalone: "listDatabases") detects an empty start
 // optional action: "inprog" lets a run wait for mongodump, for backup cursors and for chunk migrations
-// in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard`,
+// in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard; from MongoDB 8.0, also on the config servers`,
 		actions, authSource(c), cmp.Or(c.User, "replicante"))
 }
 

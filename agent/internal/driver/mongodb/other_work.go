@@ -2,6 +2,7 @@ package mongodb
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -108,6 +109,13 @@ func (m *mongodb) readOperations(ctx context.Context) (found []operation, refuse
 		m.operationsRefused.Store(new(time.Now()))
 	}
 	return answer.Cursor.Operations, refused, err
+}
+
+// holdsChunks reports whether chunks may migrate from or to this member. From MongoDB 8.0, the config servers can be a shard too.
+func (a *answers) holdsChunks() bool {
+	var major int
+	_, _ = fmt.Sscanf(a.Version, "%d", &major) // an unknown version counts as old
+	return a.View.ClusterRole == "shardsvr" || a.View.ClusterRole == "configsvr" && major >= 8
 }
 
 const unlockAdvice = "If no backup is running, run db.fsyncUnlock() on the locked server until its lockCount is 0. " +
