@@ -77,6 +77,12 @@ func TestTokensAndRolesAreGivenAndTakenAway(t *testing.T) {
 		t.Error(out)
 	}
 
+	t.Setenv("RCTL_TOKEN", d.ok("auth", "token", "create", "no-role"))
+	d.fails(exit.Error, "without the role operator or admin for cluster demo and playbook builtin.restart", "run", "start", "builtin.restart", "-c", "demo")
+	t.Setenv("RCTL_CLUSTER", "")
+	d.fails(exit.Error, "without the role operator or admin", "run", "start", "builtin.restart")
+	t.Setenv("RCTL_TOKEN", text)
+
 	d.ok("auth", "bind", "admin", "--token", "team", "--clusters", "demo")
 	t.Setenv("RCTL_TOKEN", d.ok("auth", "token", "create", "team"))
 	// Unlike "run start", "auth can-i" needs --cluster even if there is only one cluster.

@@ -91,7 +91,7 @@ func (t *tool) start(ctx context.Context, name string, flags startFlags) error {
 	// Pin the revision, so that the run uses the same revision that the user confirms.
 	found, err := c.WarnedPlaybook(ctx, name, flags.revision)
 	if err != nil {
-		return err
+		return lookup.AsStart(ctx, c, record.RunRequest{Playbook: name, Cluster: cluster}, err)
 	}
 	applied := found.Playbook
 	params, err := readParams(name, flags.params)

@@ -53,7 +53,7 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	case ctx.Err() != nil:
 		return "", ctx.Err()
 	case errors.As(err, &refused) && !errors.Is(err, client.ErrNoServer):
-		return "", err
+		return "", AsStart(ctx, c, record.RunRequest{Playbook: name}, err)
 	case err != nil:
 		return "", exit.Usagef("the clusters could not be read from %s: %w\nCheck that replicore is running at that address.\n%w",
 			text.List(f.Settings.Servers), err, missing)
@@ -71,6 +71,23 @@ func (f *Finder) ClusterFor(ctx context.Context, name string) (string, error) {
 	return f.Settings.Cluster, nil
 }
 
+// AsStart replaces the refusal of a read that prepares a start with the refusal of the start itself, because a role that may only read
+// would not help. It asks for a plan, which needs the same right and starts nothing. Any other error is returned unchanged.
+func AsStart(ctx context.Context, c *client.Client, start record.RunRequest, err error) error {
+	if start.Playbook == "" || !isForbidden(err) {
+		return err
+	}
+	if _, refused := c.Plan(ctx, start); isForbidden(refused) {
+		return refused
+	}
+	return err
+}
+
+func isForbidden(err error) bool {
+	refused, answered := errors.AsType[*client.Error](err)
+	return answered && refused.Code == "forbidden"
+}
+
 // isCampaign reports whether the name refers to a campaign. The name may be empty. It ignores "not found" and "forbidden" errors,
 // because the start request will report them.
 func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) (bool, error) {
@@ -78,7 +95,7 @@ func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) 
 		return false, nil
 	}
 	found, err := c.Playbook(ctx, name, 0)
-	if refused := new(client.Error); errors.As(err, &refused) && (refused.Code == render.NotFound || refused.Code == "forbidden") {
+	if refused := new(client.Error); errors.As(err, &refused) && refused.Code == render.NotFound || isForbidden(err) {
 		return false, nil
 	}
 	return record.IsCampaign(found.Spec), err
