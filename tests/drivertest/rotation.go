@@ -35,6 +35,8 @@ type Rotation struct {
 	Written func(ctx context.Context, as Login) (map[int]bool, error)
 	// Adapt returns pairs of old and new text that fit the page's commands to a server.
 	Adapt func(*Server) []string
+	// CheckNewUser, which may be nil, fails the test unless NewUser has got all that belongs to the old user.
+	CheckNewUser func()
 	// SetAgentPassword changes the password of the agents' user in the datastore, and leaves their connections open. It may be nil.
 	SetAgentPassword func(password string)
 	// OnEach is true if the commands for the password run on each server, and not only on the first.
@@ -186,7 +188,8 @@ func (r *rotator) changePassword(client *Writer) {
 	l, old := r.Lab, *r.login.Load()
 	step := func(number int) {
 		for _, s := range l.Servers {
-			steps := regexp.MustCompile(`(?m)^# \d\. `).Split(l.Blocks("rotation", r.Heading, "sh", r.Adapt(s)...)[1], -1)
+			blocks := l.Blocks("rotation", r.Heading, "sh", r.Adapt(s)...)
+			steps := regexp.MustCompile(`(?m)^# \d\. `).Split(blocks[len(blocks)-1], -1)
 			l.Command("sh", "-ec", "# "+steps[number])
 			if !r.OnEach {
 				break
@@ -195,6 +198,9 @@ func (r *rotator) changePassword(client *Writer) {
 		r.AwaitWrites(client)
 	}
 	step(1)
+	if r.CheckNewUser != nil {
+		r.CheckNewUser()
+	}
 	step(2)
 	r.switchTo(Login{User: r.NewUser, Password: "NEW"})
 	if replica := l.Servers[2]; !r.Restarts {

@@ -23,7 +23,8 @@ func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
 	testenv.Program(t, "mongosh", "mongosh")
 	drivertest.RunRotation(t, func(in *drivertest.Lab) drivertest.Rotation {
 		l := replicated(in, nil, nil, nil)
-		l.do(l.Servers[0], &root, "createUser", "app", bson.M{"pwd": "OLD", "roles": bson.A{"readWriteAnyDatabase"}})
+		l.do(l.Servers[0], &root, "createUser", "app", bson.M{"pwd": "OLD", "roles": bson.A{"readWriteAnyDatabase"},
+			"authenticationRestrictions": bson.A{bson.M{"clientSource": bson.A{"127.0.0.0/8"}}}})
 		with := func(as drivertest.Login, use func(*lab) error) error {
 			client, err := mongo.Connect(options.Client().SetHosts(slices.Clone(l.addresses)).SetReplicaSet("rs0").SetTLSConfig(as.TLS).
 				SetRetryWrites(false).SetAuth(options.Credential{Username: as.User, Password: as.Password}))
@@ -34,6 +35,12 @@ func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
 			return use(&lab{set: client})
 		}
 		return drivertest.Rotation{Heading: "MongoDB", Old: drivertest.Login{User: "app", Password: "OLD"}, NewUser: "app-2",
+			CheckNewUser: func() {
+				got := l.do(l.Servers[0], &root, "usersInfo", "app-2", bson.M{"showAuthenticationRestrictions": true}).String()
+				if !strings.Contains(got, "127.0.0.0/8") {
+					t.Errorf("want the old user's restriction; got %s", got)
+				}
+			},
 			SetAgentPassword: func(password string) {
 				l.do(l.Servers[0], &root, "updateUser", "replicante", bson.M{"pwd": password, "writeConcern": bson.M{"w": len(l.Servers)}})
 			},

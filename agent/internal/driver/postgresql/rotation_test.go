@@ -24,12 +24,23 @@ func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
 		l.standby(primary.address, true, "")
 		l.standby(primary.address, true, "")
 		primary.sql("CREATE ROLE app LOGIN PASSWORD 'OLD'; GRANT INSERT ON public.written TO app")
+		primary.sql(`ALTER ROLE app SET search_path = "$user", "My, Schema", public; ALTER ROLE app SET application_name = 'it''s a=b';
+			ALTER ROLE app SET shop.tenant = ''; ALTER ROLE app IN DATABASE postgres SET statement_timeout = '1min'`)
 		for _, m := range l.members { // the standbys verify the primary, and all servers verify a client's certificate
 			m.set("ssl_ca_file", l.TLS.CAFile)
 			m.set("primary_conninfo", strings.Replace(conninfoOf(primary.address), "require", "verify-ca sslrootcert="+l.TLS.CAFile, 1))
 		}
 		l.withAgents(", primary: in_place")
 		return drivertest.Rotation{Heading: "PostgreSQL", Old: drivertest.Login{User: "app", Password: "OLD"}, NewUser: "app_2",
+			CheckNewUser: func() {
+				settings := func(role string) string {
+					return primary.sql("SELECT string_agg(setdatabase || s, ' ' ORDER BY s) FROM pg_db_role_setting, unnest(setconfig) s " +
+						"WHERE s <> 'role=app' AND setrole = '" + role + "'::regrole")
+				}
+				if want, got := settings("app"), settings("app_2"); got != want {
+					t.Errorf("want the settings %s; got %s", want, got)
+				}
+			},
 			SetAgentPassword: func(password string) {
 				primary.sql("ALTER ROLE replicante PASSWORD '" + password + "'")
 				const stored = "SELECT rolpassword FROM pg_authid WHERE rolname = 'replicante'"

@@ -89,6 +89,6 @@ func (r *redis) reportUnsavedUsers(ctx context.Context, p *prediction) {
 	case unsaved, err != nil && commands > 0 && len(saved) == 0 && !written:
 		p.report.Changes = append(p.report.Changes, record.SettingChange{Name: "ACL users", Hidden: true, AfterUnknown: true})
 	case commands > 0 && !written:
-		p.addNotChecked("whether the files have the rules that ACL SETUSER has set; run ACL SAVE or CONFIG REWRITE if they lack them")
+		p.addNotChecked("whether the files have the rules that ACL SETUSER has set; add them to the files, or run ACL SAVE, if they lack them")
 	}
 }

@@ -5,8 +5,10 @@ package redis
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	goredis "github.com/redis/go-redis/v9"
@@ -41,4 +43,16 @@ func TestCredentialsAreRotatedAsTheManualSays(t *testing.T) {
 					"redis-cli", fmt.Sprintf("redis-cli -p %d --user admin --pass pw --tls --cacert %s --cert %s --key %[3]s", port, files.CAFile, files.CertFile)}
 			}}
 	})
+}
+
+func TestTheManualNamesTheFilesThatARewriteWouldRepeat(t *testing.T) {
+	t.Parallel()
+	l := drivertest.NewLab(t)
+	l.WriteFile("conf.d/harmless.conf", "io-threads 2\n# user old on\n")
+	want := []string{l.WriteFile("conf.d/modules.conf", " LoadModule /usr/lib/search.so\n"), l.WriteFile("users.conf", "user app on nopass\n")}
+	main := l.WriteFile("redis.conf", fmt.Sprintf("user admin on\ninclude %s/conf.d/*.conf\nINCLUDE %q\n", l.Dir, want[1]))
+	printed, _ := exec.Command("sh", "-c", l.Blocks("rotation", "Redis", "sh", "/etc/redis/redis.conf", main)[1]).CombinedOutput()
+	if got := strings.Fields(string(printed)); !slices.Equal(got, want) {
+		t.Errorf("want %q; got %q", want, got)
+	}
 }

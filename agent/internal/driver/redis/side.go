@@ -97,7 +97,7 @@ func judgeSide(a *answers, f *driver.Facts) {
 		return
 	}
 	f.Side = &record.Side{Shard: f.Shards[0].ID, Size: 1, Origins: union(known.Marks, own.replicationIDs()),
-		Repair: "Run REPLICAOF with the other primary's host and port on the node, and then CONFIG REWRITE. That replaces the node's data."}
+		Repair: "Run REPLICAOF with the other primary's host and port on the node, and put the same replicaof into its configuration file. That replaces the node's data."}
 	for _, replica := range own.replicas() {
 		if replica["state"] == "online" {
 			f.Side.Size++
