@@ -152,8 +152,12 @@ in_the_way: named=yes later_without_a_pause=yes pauses=6 running=yes
 after_the_transaction=DONE committed=1 errors=0 text=0
 foreign_pause: named=yes paused=1 running=yes
 after_the_foreign_pause=DONE
+whole_pause=75 somebody else has paused PgBouncer /var/run/postgresql:6432
+no_database=1 PgBouncer /var/run/postgresql:6432 has no database odrers; nothing was stopped
 pause_refused=FAILED named=yes paused=0 running=yes
 session_pooling=FAILED named=yes paused=0 running=yes
+shared_port=1 PgBouncer 127.0.0.1:6433 has so_reuseport running=yes
+idle_wildcard=0 running=
 two_poolers=DONE errors=0
 agent_killed=DONE errors=0 restarted_once=yes later_pause_kept=1
 script_hangs: paused=0

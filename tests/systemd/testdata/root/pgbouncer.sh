@@ -127,9 +127,16 @@ echo "foreign_pause: named=$(says 'somebody else has paused') paused=$(paused) r
 console 'RESUME orders'
 echo "after_the_foreign_pause=$(finish)"
 
+# recipe POOL runs the script by hand, and prints its exit status and its last line.
+recipe() { /usr/lib/replicante/restart-behind-pgbouncer $primary 5432 "$1" >/tmp/said 2>&1; echo "$? $(tail -n 1 /tmp/said)"; }
+console PAUSE
+echo "whole_pause=$(recipe /var/run/postgresql:6432/orders)"
+console RESUME
+echo "no_database=$(recipe /var/run/postgresql:6432/odrers)"
+
 # A second pooler is reached over TCP. At first its console only shows statistics, and then it has session pooling.
 second_pooler() {
-  printf '[databases]\norders = host=127.0.0.1 port=5432\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = 6433\nunix_socket_dir =\n' >/tmp/second.ini
+  printf '[databases]\n* = host=127.0.0.1 port=5432\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = 6433\nunix_socket_dir =\n' >/tmp/second.ini
   printf '%s\n' 'auth_file = /tmp/second.users' "$@" >>/tmp/second.ini
   systemctl stop second-pooler 2>/dev/null
   systemd-run -q --collect --unit second-pooler --uid postgres /usr/sbin/pgbouncer /tmp/second.ini
@@ -155,7 +162,12 @@ start --node pg-1
 echo "session_pooling=$(finish) named=$(says 'uses session pooling') paused=$(paused) running=$(unchanged "$before")"
 exec 3>&-
 
+second_pooler 'admin_users = pgbouncer' 'pool_mode = transaction' 'so_reuseport = 1'
+echo "shared_port=$(recipe 127.0.0.1:6433/orders | cut -d , -f 1) running=$(unchanged "$before")"
+
 second_pooler 'admin_users = pgbouncer' 'pool_mode = transaction'
+echo "idle_wildcard=$(recipe 127.0.0.1:6433/postgres | cut -d ' ' -f 1) running=$(unchanged "$before")"
+wait_for all_healthy
 start_clients 6433
 start --node pg-1
 state=$(finish)
