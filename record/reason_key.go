@@ -8,7 +8,7 @@ type ReasonKey string
 var needPerson = map[ReasonKey]bool{
 	ReasonNotMember: true, ReasonReplayPaused: true, ReasonReplicationStopped: true, ReasonReplicationError: true,
 	ReasonReplicationLogin: true, ReasonLogGone: true, ReasonErrantWrites: true, ReasonNoSource: true, ReasonNotRelayed: true,
-	ReasonSecondPrimary: true, ReasonDiskOffline: true,
+	ReasonSecondPrimary: true, ReasonDiskOffline: true, ReasonAfterStartFailed: true,
 }
 
 // NeedsPerson reports whether only a person can end the reason's cause. It depends on the key alone, and is false for an unknown key.
@@ -101,6 +101,7 @@ const (
 	ReasonHeld               ReasonKey = "held"                // A hold has taken the node out of service.
 	ReasonStopOrdered        ReasonKey = "stop_ordered"        // A restart, a reboot or a shutdown has been ordered.
 	ReasonUnfinished         ReasonKey = "unfinished"          // The agent has yet to finish a hand-over or a start.
+	ReasonAfterStartFailed   ReasonKey = "after_start_failed"  // The command in `after_start` has failed. The agent repeats it, so its repair is enough.
 	ReasonWarmingUp          ReasonKey = "warming_up"          // The agent has just started, and has to watch the server first.
 	ReasonUnit               ReasonKey = "unit"                // The systemd unit is wrong, is started by hand, or has too short a timeout.
 	ReasonSharedMachine      ReasonKey = "shared_machine"      // The machine also runs another server.

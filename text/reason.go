@@ -26,6 +26,7 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonSentinelQuorum:     {"", "", "Start the Sentinels that are down, or repair their network."},
 	record.ReasonNoCandidate:        {"", "", "Repair a replica, or allow one to become the primary."},
 	record.ReasonNoLeader:           {"", "", "Check whether the node can reach the other members."},
+	record.ReasonAfterStartFailed:   {"after_start has failed", "the after_start action has failed on {Nodes}", "Repair what the action needs. The agent then repeats it."},
 	record.ReasonUnmetNeed:          {"might not start again", "{Nodes} might not come back well from a restart", ""},
 	record.ReasonDataGoneAtBoot:     {"data would be missing after a reboot", "after a reboot, the data of {Nodes} would be missing", ""},
 }

@@ -122,7 +122,7 @@ func (d *Datastore) completePending(ctx context.Context, status serverStatus, be
 		if last == nil {
 			status.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonUnfinished, "action %s (after_start) has not run yet", d.file.AfterStart).On("after_start"))
 		} else {
-			status.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonUnfinished, "the after_start action has failed, and will be retried: %s", last.err).On("after_start"))
+			status.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonAfterStartFailed, "the after_start action has failed, and will be retried: %s", last.err))
 		}
 		if last == nil || began.Sub(last.at) > afterStartPause {
 			status.Owed = record.ActionAfterStart

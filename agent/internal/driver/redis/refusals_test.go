@@ -186,6 +186,9 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 	f.AwaitNode(s, "owes after_start", func(n record.Node) bool {
 		return strings.Contains(n.StatusReason, "the after_start action has failed, and will be retried") && n.Status == record.StatusUnhealthy
 	})
+	f.Timeout.Until(t, "doctor names the action, although the run still has the node", func() bool {
+		return strings.Contains(f.Try("", nil, "doctor").Stdout, "action has failed on "+s.Name)
+	})
 	f.Agents[s.Name].Kill()
 	l.Must(os.Rename(broken, broken+".out"))
 	f.StartAgentOf(s)
