@@ -154,7 +154,7 @@ func (f *Fleet) restart(w http.ResponseWriter, r *http.Request) {
 		err = s.Start()
 	}
 	if err == nil && s.doomed.Load() {
-		err = s.awaitExit(r.Context())
+		err = s.awaitExit(f.Lab.Context())
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -243,7 +243,7 @@ func clustered(in *drivertest.Lab, size int, settings string) *lab {
 					elif grep -q 'seqno: *-1' "$state"; then
 						exec "$0" "$1" "--wsrep-start-position=$("$0" "$1" --wsrep-recover 2>&1 | sed -n 's/.*Recovered position: *\([^,]*\).*/\1/p')"
 					fi
-					exec "$0" "$1"`}, command...)
+					exec "$0" "$@"`}, command...)
 			})
 		l.awaitSynced()
 		if i == 0 {
