@@ -33,7 +33,7 @@ const (
 	// Data: node, harm (the kind of problem), setting, cause, advice.
 	CodeStartedBadly = "started_badly"
 	// The server was stopped, and is known not to have started again. For example, its unit has failed.
-	// Data: message, proof, log_command, log_place, log_entry.
+	// Data: after_step (true if the health check has found it), instead (what helps if a retry cannot), message, proof, log_command, log_place, log_entry.
 	CodeServerDown = "server_down"
 	// The server of a former primary was not started, because another member has been promoted, or cannot say that it has not.
 	// Data: node, primary or silent (that member), repair.
