@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,8 +24,9 @@ const (
 // throttle limits how fast this broker catches up on a topic.
 type throttle struct {
 	Topic, Setting string
-	Broker         int32 // the broker that has the setting
-	Rate           int64 // bytes per second
+	Broker         int32    // the broker that has the setting
+	Rate           int64    // bytes per second
+	Lists          []string // the settings of the topic that list replicas
 }
 
 // readThrottle returns a throttle on a partition in which the broker is out of sync, or nil. It only explains a lag, so it ignores errors.
@@ -55,7 +57,9 @@ func readThrottle(ctx context.Context, broker func(id int32) kmsg.Requestor, own
 			name := strconv.Itoa(int(id))
 			rates, _, _ := readConfigs(ctx, broker(id), kmsg.ConfigResourceTypeBroker, []string{name}, side+throttledRate)
 			if rate, err := strconv.ParseInt(rates[name][side+throttledRate], 10, 64); err == nil && rate < unlimitedRate {
-				return &throttle{Topic: p.Topic, Setting: side + throttledRate, Broker: id, Rate: rate}
+				set := lists[p.Topic]
+				maps.DeleteFunc(set, func(_, list string) bool { return list == "" }) // kafka-configs.sh may refuse to delete a default
+				return &throttle{Topic: p.Topic, Setting: side + throttledRate, Broker: id, Rate: rate, Lists: slices.Sorted(maps.Keys(set))}
 			}
 		}
 	}
@@ -79,6 +83,6 @@ func (t *throttle) explain(behind *reason.Reason) *reason.Reason {
 		return behind
 	}
 	return reason.Errorf("%w, and a throttle on the topic %s lets it copy only %d bytes a second (%s of broker %d)", behind, t.Topic, t.Rate, t.Setting, t.Broker).
-		Advise("if no reassignment needs the throttle, remove it: kafka-configs.sh --bootstrap-server BROKER --alter --topic %s --delete-config leader%s,follower%[2]s",
-			t.Topic, throttledReplicas)
+		Advise("if no reassignment needs the throttle, remove it: kafka-configs.sh --bootstrap-server BROKER --alter --topic %s --delete-config %s",
+			t.Topic, strings.Join(t.Lists, ","))
 }

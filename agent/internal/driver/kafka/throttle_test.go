@@ -27,7 +27,7 @@ func (s fixedSettings) Request(_ context.Context, request kmsg.Request) (kmsg.Re
 func TestAThrottleIsNamedOnlyIfItSlowsTheBroker(t *testing.T) {
 	const follower, leader, none = "follower", "leader", "of numbers-0>"
 	for name, row := range map[string]struct{ side, list, broker, rate, want string }{
-		"all followers":     {follower, "*", "3", "500", "throttle on the topic numbers…500 bytes…follower.replication.throttled.rate of broker 3…--topic numbers --delete-config"},
+		"all followers":     {follower, "*", "3", "500", "throttle on the topic numbers…500 bytes…follower.replication.throttled.rate of broker 3…--topic numbers --delete-config follower.replication.throttled.replicas>"},
 		"this follower":     {follower, "0:2, 0:3", "3", "500", "throttle"},
 		"its leader":        {leader, "0:1", "1", "500", "leader.replication.throttled.rate of broker 1"},
 		"another partition": {follower, "1:3", "3", "500", none},
