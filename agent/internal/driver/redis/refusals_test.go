@@ -187,7 +187,7 @@ func TestAfterStartIsOwedUntilItHasSucceeded(t *testing.T) {
 		return strings.Contains(n.StatusReason, "the after_start action has failed, and will be retried") && n.Status == record.StatusUnhealthy
 	})
 	f.Timeout.Until(t, "doctor names the action, although the run still has the node", func() bool {
-		return strings.Contains(f.Try("", nil, "doctor").Stdout, "action has failed on "+s.Name)
+		return strings.Contains(f.Try("", nil, "doctor").Stdout, "action has failed on node "+s.Name)
 	})
 	f.Agents[s.Name].Kill()
 	l.Must(os.Rename(broken, broken+".out"))
