@@ -234,3 +234,19 @@ func TestAnExcerptOfALogIsShortAndLacksLikelyPasswords(t *testing.T) {
 		t.Errorf("want the last lines, without the password; got %s", got)
 	}
 }
+
+func TestAmongTheOpenFilesTheMainLogIsFound(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"gc.log", "shop_deprecation.log", "shop.log", "shop.db"} {
+		file, err := os.Create(filepath.Join(dir, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+	}
+	kind, _ := kindNamed("opensearch")
+	s := &server{kind: kind, driver: probed{}, timeout: time.Minute}
+	if got := s.findLogs(t.Context(), os.Getpid()); got.lastingFile() != filepath.Join(dir, "shop.log") || got.User.UID != os.Getuid() {
+		t.Errorf("want shop.log, and this user; got %+v", got)
+	}
+}

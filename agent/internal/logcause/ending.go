@@ -36,7 +36,7 @@ func (l Log) ending() Log {
 		begin := slices.IndexFunc(l, func(e entry) bool { return e.event != none })
 		counts := func(i int) bool { return i >= 0 && (l[i].form == plain || begin >= 0 && begin < i) }
 		last = l.last(func(e entry) bool { return e.level == failure })
-		if words := l.last(func(e entry) bool { return e.form != systemd }); !counts(last) && words >= 0 && l[words].level == unmarked {
+		if words := l.last(func(e entry) bool { return e.form != systemd }); !counts(last) && words >= 0 && l[words].level == unmarked && l[words].complains() {
 			last = words
 		}
 		if !counts(last) {
@@ -56,21 +56,20 @@ func (l Log) last(test func(entry) bool) int {
 	return -1
 }
 
-// withCauses returns the last entry, preceded by the errors of the same process that lead to it. An entry without a level, or a notice
-// with an error, is a cause only if it comes directly before.
+// withCauses returns the last entry, preceded by the errors of the same process that lead to it. A fatal error counts however long the
+// shutdown after it is. An entry without a level, or a notice with an error, counts only if it comes directly before.
 func (l Log) withCauses() Log {
-	last := l[len(l)-1]
+	last, earlier := l[len(l)-1], l[:len(l)-1]
+	gist := last.gist() // an entry with the same gist has ended an earlier try
+	earlier = earlier[earlier.last(func(e entry) bool { return e.event != none || e.level == last.level && e.gist() == gist })+1:]
 	chain, gap, loose := Log{last}, 0, 0
-	for _, e := range slices.Backward(l[:len(l)-1]) {
+	for _, e := range slices.Backward(earlier) {
 		switch {
-		case e.event != none || gap > maxGap || e.gist() == last.gist(): // the same error has ended an earlier try
-			slices.Reverse(chain)
-			return chain
 		case e.pid != "" && last.pid != "" && e.pid != last.pid:
 			gap++
-		case e.level >= failure:
+		case e.level == fatal, e.level == failure && gap <= maxGap:
 			chain, gap = append(chain, e), 0
-		case gap == 0 && loose < maxEntries-1 && (e.hasError || e.level == unmarked && (e.form == last.form || complaint.MatchString(e.head()))):
+		case gap == 0 && loose < maxEntries-1 && (e.hasError || e.level == unmarked && (e.complains() || last.level == unmarked)):
 			chain, loose = append(chain, e), loose+1
 		case e.level != warning:
 			gap++
@@ -81,12 +80,16 @@ func (l Log) withCauses() Log {
 }
 
 var (
-	// complaint tells an error without a level from the further lines of a notice.
-	complaint = regexp.MustCompile(`(?i)error|fail|\b(not|no|can't|cannot|denied|unable|invalid|unrecognized)\b`)
+	complaint = regexp.MustCompile(`(?i)error|fail|exception|corrupt|\b(not?|can't|cannot|unable|invalid|unrecognized|unknown|unexpected|bad|wrong|missing|must)\b`)
 	numbers   = regexp.MustCompile(`\d+`)
 	// stackField is the stack in a JSON entry of etcd.
 	stackField = regexp.MustCompile(`,"stacktrace":"(?:[^"\\]|\\.)*"`)
 )
+
+// complains tells an error without a level from other output, such as the further lines of a notice.
+func (e entry) complains() bool {
+	return e.form == postgresql || complaint.MatchString(e.head()) || e.cause(func(sign) bool { return true }) != ""
+}
 
 // gist is equal for entries that repeat each other.
 func (e entry) gist() string { return numbers.ReplaceAllString(e.head(), "") }

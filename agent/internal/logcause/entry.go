@@ -118,7 +118,8 @@ var (
 	// frame matches a stack frame of Java, Python or Galera.
 	frame = regexp.MustCompile(`^(\s+at \S|\s+\.\.\. \d+ (more|common)|  File ")`)
 	// stackBegins matches a line after which an entry has only a stack, a dump or a help text.
-	stackBegins = regexp.MustCompile(`^(goroutine \d+ |runtime stack:|-+ STACK TRACE|[Uu]sage:|For complete error details|uncaught exception in thread \[Thread)`)
+	stackBegins = regexp.MustCompile(`^(goroutine \d+ |runtime stack:|-+ STACK TRACE|[Uu]sage:|For complete error details|ERROR: OpenSearch did not exit|` +
+		`uncaught exception in thread \[Thread)`)
 )
 
 // continuesWith reports whether a line belongs to the entry. The argument "own" is what the line would be as an entry of its own.
@@ -132,12 +133,13 @@ func (e entry) continuesWith(line string, own entry) bool {
 		return false
 	case own.form == python: // a traceback explains the entry before it, unless that is a notice
 		return e.form == python || e.form == leveled && e.level > routine
-	case own.form == plain && (e.cut || stackBegins.MatchString(line)), strings.HasPrefix(line, "Caused by: "):
+	case own.form == plain && (e.cut && own.level == unmarked || stackBegins.MatchString(line)), strings.HasPrefix(line, "Caused by: "):
 		return true
 	case exception.MatchString(line) && !strings.HasPrefix(line, "Error: "):
 		return e.event == none && e.form != systemd && (e.form != plain || e.level >= failure)
 	}
-	return own.form == plain && e.level >= failure && e.form != redis && e.form != systemd
+	isError := e.level == fatal || e.level == failure && e.form != plain
+	return own.form == plain && isError && e.form != redis && e.form != systemd
 }
 
 func (e *entry) extend(line Line) {

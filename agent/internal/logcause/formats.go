@@ -38,7 +38,7 @@ var (
 		`\[(Note|System|Warning|Error)\]| ([DINWEC]) \| |\blevel=(\w+))`)
 	// runtimeError matches the first line with which a runtime gives up.
 	runtimeError = regexp.MustCompile(`^(panic: |fatal error: |Exception in thread "main"|uncaught exception in thread \[main|Error occurred during init|` +
-		`Error: |terminate called )`)
+		`Error: |\S+: error: |terminate called )`)
 )
 
 var levels = map[string]level{
@@ -75,6 +75,8 @@ func recognize(line string) entry {
 		return entry{form: systemd}
 	case strings.HasPrefix(line, traceback):
 		return entry{form: python, level: fatal}
+	case strings.HasPrefix(line, "ERROR: "): // a logger would have written the time
+		return entry{form: plain, level: failure}
 	case runtimeError.MatchString(line):
 		return entry{form: leveled, level: fatal}
 	}
@@ -180,6 +182,9 @@ var echoes = []string{
 	`"Fatal assertion"`, "aborting after fassert", `"Writing fatal message"*"\n"}`, `"Writing fatal message"*Got signal: 6`, // MongoDB
 	"OpenSearch did not exit normally", "Could not create the Java Virtual Machine", "A fatal exception has occurred",
 }
+
+// falseErrors marks the lines in which Galera prints the exit status of a script as if it were an error of the operating system.
+var falseErrors = []string{"Process completed with error", "SST failed: ", "SST request failed", "Requesting state transfer failed", "State transfer request failed"}
 
 // crashReports marks the entries whose further lines are a stack or a dump.
 var crashReports = []string{" got signal ", "crashed by signal"}

@@ -117,9 +117,11 @@ type sign struct {
 
 // cause returns the cause of the entry's first sign among those that count, or "".
 func (e entry) cause(counts func(sign) bool) Cause {
-	lines := make([]string, len(e.lines))
-	for i, line := range e.lines {
-		lines[i] = strings.ToLower(line.Text)
+	var lines []string
+	for _, line := range e.lines {
+		if !matchesAny(line.Text, falseErrors) {
+			lines = append(lines, strings.ToLower(line.Text))
+		}
 	}
 	for _, s := range signs {
 		if counts(s) && slices.ContainsFunc(s.patterns, func(pattern string) bool {

@@ -114,6 +114,7 @@ func TestWhatAServerHasSurvivedDidNotEndIt(t *testing.T) {
 		"a client's name":         `FATAL:  role "No space left on device" does not exist` + "\n",
 		"a client's statement":    postmaster + "12:00 [9] LOG:  could not: No space left on device\n12:00 [9] CONTEXT:  PL/pgSQL function f() at RAISE\n",
 		"a client's application":  `{"s":"I","ctx":"conn7","msg":"client metadata","attr":{"name":"No space left on device"}}` + "\n",
+		"output without an error": "stopping ...\nclosed\n",
 		"a notice":                start + "12:00 0 [Note] InnoDB: Cannot open 'ib_buffer_pool': No such file or directory\n",
 		"an error while it ran":   "7:S 01 Jan 2027 12:00:00.000 # Error condition on socket for SYNC: Connection refused\n",
 		"an error before it ran":  start + "12:00 0 [ERROR] Can't open shared library: No such file or directory\n12:00 0 [Note] mariadbd: ready for connections.\n",
@@ -140,6 +141,20 @@ func TestAnErrorOfTheSystemHasOneCauseInAllLanguages(t *testing.T) {
 				t.Errorf("want %q; got %+v for %s", want, got, line)
 			}
 		}
+	}
+}
+
+func TestTheFirstFatalErrorIsFoundBehindALongShutdown(t *testing.T) {
+	log := start + "ERROR Encountered fatal fault: Too many open files\n" + strings.Repeat("INFO shutting down\n", 200) + "ERROR Exiting Kafka\n"
+	if got := Parse(log).Find(); got.Down != OpenFilesLimit || len(got.Ending.Lines) != 2 {
+		t.Errorf("want both errors, and the cause of the first; got %+v", got)
+	}
+}
+
+func TestTheExitStatusOfGalerasScriptIsNoErrorOfTheSystem(t *testing.T) {
+	got := Parse(start + "[ERROR] WSREP: Process completed with error: wsrep_sst_rsync --role 'joiner': 1 (Operation not permitted)\n").Find()
+	if got.Down != "" || len(got.Ending.Lines) != 1 {
+		t.Errorf("want the entry without a cause; got %+v", got)
 	}
 }
 

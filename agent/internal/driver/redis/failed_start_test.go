@@ -91,3 +91,23 @@ func TestAFailedStartEndsTheStepAndARetryStartsTheServer(t *testing.T) {
 	shows("down, or still starting; nothing listens")
 	f.AwaitDone(run.ID)
 }
+
+func TestADeadSentinelIsExplainedByItsOwnLogEvenToANewAgent(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", "", "", "").watch()
+	s, sentinel := l.servers[1], l.sentinelServers[1]
+	f := l.Attach()
+	defer f.ShowIfFailed()
+	f.AwaitHealthy()
+	f.Agents[s.Name].Kill()
+	sentinel.Command = append(sentinel.Command, "--no-such-option")
+	l.Restart(sentinel)
+	l.Must(f.Agents[s.Name].Start(t.Context()))
+	n := f.AwaitNode(s, "names the cause", func(n record.Node) bool {
+		return strings.Contains(n.StatusReason, "the Sentinel's log reports a bad setting")
+	})
+	command := strings.Split(n.StatusReason+"``", "`")[1]
+	if entry := l.Command("/bin/sh", "-c", command); !strings.Contains(entry, "no-such-option") || strings.Contains(n.StatusReason, "no-such-option") {
+		t.Errorf("want a command that prints the Sentinel's error; got %q, which prints %q", n.StatusReason, entry)
+	}
+}
