@@ -68,8 +68,8 @@ func (d *Datastore) snapshot(ctx context.Context, status *serverStatus) (taken *
 }
 
 // saveBaseline saves the server's state just before a hand-over or a stop. An earlier baseline of this run remains if an earlier
-// attempt has left the server down, or if the hand-over has restarted the server, as Patroni's does. The prediction is always
-// the latest one that a running server has given.
+// attempt has left the server down or unhealthy, or if the hand-over has restarted the server, as Patroni's does. The prediction is
+// always the latest one that a running server has given.
 func (a *attempt) saveBaseline(ctx context.Context, status *serverStatus, handOver bool) error {
 	if a.args.StartCheck == "" {
 		return nil
@@ -81,9 +81,13 @@ func (a *attempt) saveBaseline(ctx context.Context, status *serverStatus, handOv
 	}
 	return a.pending.change(func(p *pendingWork) {
 		next.Predicted = p.Unpredicted.withoutRepeats(a.covered)
-		if old := p.Baseline; old == nil || old.RunID != next.RunID || status.answers() && (!old.HandOver || old.StartID == next.StartID) {
+		switch old := p.Baseline; {
+		case old == nil || old.RunID != next.RunID:
 			p.Baseline = next
-		} else if status.answers() {
+		case !status.answers():
+		case old.StartID == next.StartID, !old.HandOver && (status.Status == wire.StatusHealthy || old.Snapshot == nil):
+			p.Baseline = next
+		default:
 			p.Baseline = new(*old)
 			p.Baseline.Predicted = next.Predicted
 		}

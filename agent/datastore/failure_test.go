@@ -83,7 +83,7 @@ func (n *node) probe(context.Context) (agent.Info, error) {
 		return agent.Info{}, context.DeadlineExceeded
 	}
 	pid, err := strconv.Atoi(n.read("pid"))
-	return agent.Info{Status: wire.StatusHealthy, Role: n.read("role"), PID: pid, StartID: n.read("start_id"), StoreVersion: n.read("version")}, err
+	return agent.Info{Status: cmp.Or(n.read("status"), wire.StatusHealthy), Role: n.read("role"), PID: pid, StartID: n.read("start_id"), StoreVersion: n.read("version")}, err
 }
 
 func (n *node) write(name, text string) {

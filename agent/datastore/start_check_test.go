@@ -140,6 +140,19 @@ func TestAnActionReportsWhatTheRestartHasChanged(t *testing.T) {
 	}
 }
 
+func TestARetryComparesWithTheServerBeforeItsBadStart(t *testing.T) {
+	n := checkedNode(t)
+	n.write("start_id", "sound")
+	n.write("restart.sh", "echo empty >start_id; echo yes >empty; echo 0 >size; echo UNHEALTHY >status")
+	if end, _ := n.run(record.ActionRestart, refuse); !strings.Contains(string(end.Error), record.CodeStartedBadly) {
+		t.Fatalf("want a bad start; got %s", end.Error)
+	}
+	n.write("restart.sh", "echo repaired >start_id; rm empty size status")
+	if end, _ := n.run(record.ActionRestart, refuse); end.Phase != wire.PhaseDone || string(end.StartReport) != "{}" {
+		t.Errorf("want no change since the sound server; got %s and %s", end.StartReport, end.Error)
+	}
+}
+
 func TestAHandOverThatRestartsTheServerCountsAsPartOfTheRestart(t *testing.T) {
 	n := checkedNode(t)
 	n.write("start_id", "first")

@@ -70,7 +70,7 @@ func (c *checker) checkDataAtBoot() {
 			if !d.CopiesBack && !d.Part && c.Companion == "" {
 				verdict = LosesAtBoot
 			}
-		case HasSystemd() && within(c.target(d.Dir), "/tmp"):
+		case HasSystemd() && emptiedWithTmp(c.target(d.Dir), mounts()):
 			f.cause, f.advice = d.noun()+" is under /tmp, which the system empties", "move the data elsewhere"
 		default:
 			continue
@@ -78,6 +78,16 @@ func (c *checker) checkDataAtBoot() {
 		c.blamed = append(c.blamed, d.Dir, c.target(d.Dir))
 		c.report(verdict, f)
 	}
+}
+
+// emptiedWithTmp reports whether a directory is part of /tmp. The cleaning of /tmp does not enter the volumes that are mounted under it.
+func emptiedWithTmp(dir string, mounts map[string]string) bool {
+	for ; dir != "/tmp"; dir = filepath.Dir(dir) {
+		if !within(dir, "/tmp") || mounts[dir] != "" {
+			return false
+		}
+	}
+	return true
 }
 
 // boot judges the parts of a reboot that need systemd.

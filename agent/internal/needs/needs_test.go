@@ -239,3 +239,12 @@ func TestAHungMountWarnsAndRefusesNothing(t *testing.T) {
 		t.Errorf("want an unfinished check with a warning; got %+v", s.check())
 	}
 }
+
+func TestAVolumeUnderTmpIsNotEmptiedWithIt(t *testing.T) {
+	mounted := map[string]string{"/tmp": "ext4", "/tmp/volume": "xfs"}
+	for dir, want := range map[string]bool{"/tmp": true, "/tmp/data": true, "/tmp/volume": false, "/tmp/volume/data": false, "/tmpdata": false, "/srv": false} {
+		if got := emptiedWithTmp(dir, mounted); got != want {
+			t.Errorf("%s: want %t; got %t", dir, want, got)
+		}
+	}
+}
