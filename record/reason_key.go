@@ -8,7 +8,7 @@ type ReasonKey string
 var needPerson = map[ReasonKey]bool{
 	ReasonNotMember: true, ReasonReplayPaused: true, ReasonReplicationStopped: true, ReasonReplicationError: true,
 	ReasonReplicationLogin: true, ReasonLogGone: true, ReasonErrantWrites: true, ReasonNoSource: true, ReasonNotRelayed: true,
-	ReasonSecondPrimary: true, ReasonDiskOffline: true, ReasonAfterStartFailed: true,
+	ReasonSecondPrimary: true, ReasonDiskOffline: true, ReasonAfterStartFailed: true, ReasonSentinelDown: true,
 }
 
 // NeedsPerson reports whether only a person can end the reason's cause. It depends on the key alone, and is false for an unknown key.

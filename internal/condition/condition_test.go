@@ -70,6 +70,7 @@ func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
 	certificate := func(f *Facts) {
 		f.Nodes[1].Upkeep.Certificates = []record.Certificate{{NotBefore: start, NotAfter: start.Add(365 * day)}}
 	}
+	stuck := run(record.Run{Waiting: &record.Wait{For: record.WaitHealth, Data: record.WaitData(nil, record.KeyNeedsPerson.Is([]any{"n1"}))}})
 	lags, dead := status(1, record.StatusUnhealthy), status(0, record.StatusUnavailable)
 	for name, c := range map[string]struct {
 		changes changes
@@ -83,6 +84,7 @@ func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
 		"lasting lag beside a run":         {changes{lags, out("n2")}, time.Minute, "warning node_unhealthy [n1]"},
 		"a dead server":                    {changes{dead}, 0, "error server_down [n0]; warning node_unhealthy [n0]"},
 		"a primary that a run restarts":    {changes{dead, lags, objects(2), out("n0")}, day, ""},
+		"a node that a run cannot mend":    {changes{lags, out("n1"), stuck}, 0, "warning node_unhealthy [n1]"},
 		"a held node":                      {changes{dead, run(record.Run{Hold: &record.Hold{Node: "n0", State: record.HoldGranted}})}, day, ""},
 		"a backup":                         {changes{backup}, 8 * time.Hour, ""},
 		"a backup that hangs":              {changes{backup}, day, "warning restart_waits [n1]"},

@@ -15,6 +15,9 @@ export interface Action {
   effect?: string
   error?: Error
   exit_code?: number
+  facts?: {
+    [k: string]: unknown
+  }
   finish_ts?: string
   hand_over?: HandOver
   id: string
@@ -1216,10 +1219,12 @@ export interface Upkeep {
   driver?: string
   elects?: boolean
   explained?: boolean
+  failed_start?: FailedStart
   goes_late?: boolean
   hand_over_blocked?: string
   individual?: string[]
   lasting?: Obstacle[]
+  left_behind?: string
   left_for?: string
   marks?: string[]
   member_count?: number
@@ -1233,6 +1238,7 @@ export interface Upkeep {
   reasons?: Reason[]
   restart_cures?: boolean
   restart_unknown?: string
+  returns_as_primary?: boolean
   side?: Side
   stops_in_place?: boolean
   store_start_ts?: string
@@ -1243,6 +1249,14 @@ export interface Upkeep {
   voting_shard?: string
   watches_files?: boolean
   writes?: WritesReport
+}
+
+export interface FailedStart {
+  advice?: string
+  log_command?: string
+  log_place?: string
+  logged?: string
+  proof: string
 }
 
 export interface Obstacle {
@@ -1983,6 +1997,7 @@ export interface NodeStage {
   healthy_ts?: string
   held?: boolean
   interrupted?: Interruption
+  left_out?: boolean
   name: string
   never_started?: number
   opened?: Node

@@ -76,18 +76,21 @@ export function StageState({run, stage}: {run: Run; stage: Stage}): JSX.Element 
 function Doing({run, stage, runMessage, plan, spec}: Pick<Props, 'run' | 'runMessage' | 'plan'> & {stage: Stage; spec: StageSpec | undefined}): JSX.Element {
   const retry = continuedIn(run, stage)
   if (retry) return <span class="soft">continued in {nameOf(retry)}</span>
-  const why = stage.waiting?.message ?? stage.error?.message
+  const why = stage.waiting ?? stage.error
+  // The run's error also says what the run has left behind, so the stage's error is compared part by part.
+  const said = why?.explanation ? [why.explanation.headline, ...(why.explanation.cause ?? [])] : [why?.message ?? '']
+  const told = said.every((part) => runMessage.includes(part))
   const groups = (stage.groups ?? []).filter((group) => group.state !== 'IDLE' || group.waiting)
   const failed = failuresOf(stage)
   const parts = [
     stage.state === 'PENDING' && toCome(run, stage, plan, spec),
-    failed > 0 && (!why || runMessage.includes(why)) && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which the stage allows' : ''}`,
+    failed > 0 && told && `${count(failed, unitOf(run))} failed${stage.accepted_failures ? `, ${stage.accepted_failures} accepted` : stage.state === 'DONE' ? ', which the stage allows' : ''}`,
     stage.resolved && `${count(stage.resolved, unitOf(run))} failed, and accepted as done`,
   ]
   return (
     <>
       <Fold>
-        {why && !runMessage.includes(why) && <Message of={stage.waiting ?? stage.error} />}
+        {!told && <Message of={why} />}
         {parts.filter(Boolean).join('; ')}
       </Fold>
       {groups.slice(0, shownGroups).map((group) => (

@@ -331,3 +331,13 @@ func TestTheChangedSettingsIncludeThoseOfAnEarlierAttempt(t *testing.T) {
 		t.Errorf("want the change of the first attempt; got %q", got)
 	}
 }
+
+func TestAStageErrorIsNotRepeatedUnderARunThatLeftSomethingBehind(t *testing.T) {
+	stage := &record.Error{Explanation: &record.Explanation{Headline: "1 node failed", Cause: []string{"The stage allows no failure."}, Advice: "Retry."}}
+	whole := *stage.Explanation
+	whole.Cause = append(whole.Cause, "Left behind: the server on n1 is down.")
+	run := &record.Run{Error: &record.Error{Message: whole.Line(), Explanation: &whole}, Stages: []record.RunStage{{Name: "restart", Error: stage}}}
+	if lines := stageErrorLines(run); lines != nil {
+		t.Errorf("want no lines; got %q", lines)
+	}
+}

@@ -80,20 +80,22 @@ func stageLine(stage *record.RunStage, longest, removed int) string {
 		return line
 	}
 	shown := stage.Counts
-	if removed = min(removed, shown[record.NodeSkipped]); removed > 0 {
+	removed = min(removed, shown[record.NodeSkipped])
+	if removed > 0 {
 		shown = maps.Clone(shown)
 		shown[record.NodeSkipped], shown[record.NodeRemoved] = shown[record.NodeSkipped]-removed, removed
 	}
 	return fmt.Sprintf("%s  %-11s %s", line, batchText(stage), counts(shown))
 }
 
-// stageErrorLines lists the stage errors that differ from the run's error. It marks errors that occurred before the last retry.
+// stageErrorLines lists the stage errors with which the run's error does not begin; that error also says what the run has left behind.
+// It marks errors that occurred before the last retry.
 func stageErrorLines(run *record.Run) []string {
 	var lines []string
 	retried := lastRetry(run)
 	for i := range run.Stages {
 		stage := &run.Stages[i]
-		if stage.Error != nil && (run.Error == nil || run.Error.Message != stage.Error.Message) {
+		if stage.Error != nil && (run.Error == nil || !strings.HasPrefix(run.Error.Explained().Summary(), stage.Error.Explained().Summary())) {
 			when := ""
 			if i < retried {
 				when = "before the retry, "
