@@ -176,9 +176,9 @@ func readView(ctx context.Context, from *client, own *hello) (v view, err error)
 	return v, err
 }
 
-// readConfig reads the replica set's configuration. It returns an error if the given host is not a member.
 var errNotListed = errors.New("is not in the replica set's configuration")
 
+// readConfig reads the replica set's configuration. It returns an error if the given host is not a member.
 func readConfig(ctx context.Context, from *client, me string) (setConfig, error) {
 	var answer struct {
 		Config setConfig `bson:"config"`
