@@ -85,7 +85,11 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 	case bool:
 		return keys.Bool{}
 	case []string:
-		return keys.List{Of: keys.Text{}, Items: "strings", Most: maxList, Empty: emptyIsUnset(field)}
+		list := keys.List{Of: keys.Text{}, Items: "strings", Most: maxList, Empty: emptyIsUnset(field)}
+		if choices := choicesOf(field); len(choices) > 0 {
+			list.Of = keys.Choice(choices)
+		}
+		return list
 	case string:
 		if choices := choicesOf(field); len(choices) > 0 {
 			if emptyIsUnset(field) {
