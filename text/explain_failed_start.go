@@ -3,15 +3,15 @@ package text
 // explainPrimaryReplaced says why a run does not start a former primary.
 func explainPrimaryReplaced(v values) draft {
 	if v.text("primary") == "" {
-		return v.headline("the former primary was not started").
+		return v.headline("the former primary {node} must not start yet").
 			cause("Node {silent} does not report its role, so it may have been promoted.", "Node {node} would then start as a second primary.").
 			advice("Repair the agent on {silent}, and retry. If you know that its server is no primary, you can disable {silent} instead.").
 			command("replictl node disable {silent} -c {cluster} --reason WHY")
 	}
-	return v.headline("the former primary was not started, because {primary} has been promoted").
+	return v.headline("the former primary {node} must not start, because {primary} has been promoted").
 		cause("Node {node} would start as a second primary, and the two would not receive each other's writes.").
-		advice("Make {node} a replica of {primary}. Save the writes that only {node} has first.", "{repair}",
-			"Start it by hand, and retry the run once it replicates.")
+		advice("Make {node} a replica of {primary} before you start it. That discards the writes that only {node} has, so first copy its data files.",
+			"{repair}", "Check that the other replicas follow {primary} too. Then retry the run.")
 }
 
 // explainStuckNodes adds the way on to the explanation of a wait that only a person can end.

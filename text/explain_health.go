@@ -170,7 +170,7 @@ func explainGate(v values) draft {
 		return node.sentences("Node {node} passed earlier, and is {status} now.")
 	})...).defaultAdvice(when(explained, "Read the datastore's log on the node, and fix that cause.")).
 		defaultAdvice(when(v["Routine"] == true, "This is usual in the first seconds."),
-			when(v["Routine"] == false, "If nothing changes, check the datastore's log.")).advice(deadline)
+			when(v["Routine"] == false && v["needs_person"] == nil, "If nothing changes, check the datastore's log.")).advice(deadline)
 }
 
 // isExplained reports whether the data of a failed health check has a node whose server, or its log, reports a cause.
@@ -195,7 +195,7 @@ func explainRelapse(v values) draft {
 		return v.headline("{Nodes} restarted after passing stage {Stage}").advice("The run waits until {Until} for the node to stay healthy.")
 	}
 	return v.headline("{Nodes} became unhealthy after passing stage {Stage}").causeLines(statusLines(v.with("node", v["Node"]))...).
-		advice("If the node does not recover by itself, repair or disable it.", "It counts as failed at {Until}.")
+		advice(when(v["needs_person"] == nil, "If the node does not recover by itself, repair or disable it."), "It counts as failed at {Until}.")
 }
 
 func explainGuardWait(v values) draft {

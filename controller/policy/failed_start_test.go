@@ -279,3 +279,12 @@ func TestWithoutAStartCheckADeadServerNeedsAPersonAndFailsNothing(t *testing.T) 
 	s.moveUntil(func() bool { return s.run.Waiting.NeedsPerson() })
 	s.want("node-2", record.NodeRunning)
 }
+
+func TestAPlanDoesNotPromiseToStartAFormerPrimaryThatWasReplaced(t *testing.T) {
+	s := newFailingSite(t, startFault{playbook: "restart", step: "restart", node: "node-1", inPlace: true})
+	s.die()
+	s.set("node-2", func(n *record.Node) { n.Role = record.RolePrimary })
+	if plan := s.planned(); plan.Error == nil || plan.Error.Code != record.CodePrimaryReplaced || len(plan.Undecided) > 0 {
+		t.Errorf("want the plan to fail for the promotion; got %+v and %+v", plan.Error, plan.Undecided)
+	}
+}

@@ -146,7 +146,7 @@ func (d *draft) addBatch(event *record.Event) {
 }
 
 // addNode adds a node to its batches. A failed node is listed as undecided, because in a simulation only a missing fact or an
-// unresponsive agent can fail a node.
+// unresponsive agent can fail a node. A former primary that must not start is the exception, and fails the plan.
 func (d *draft) addNode(n *record.RunNode) {
 	last := ""
 	for i := range n.Stages {
@@ -161,6 +161,10 @@ func (d *draft) addNode(n *record.RunNode) {
 	}
 	if n.State == record.NodeFailed && !d.failed[n.Node] {
 		d.failed[n.Node] = true
+		if n.Error != nil && n.Error.Code == record.CodePrimaryReplaced {
+			d.Error = cmp.Or(d.Error, n.Error)
+			return
+		}
 		d.Undecided = append(d.Undecided, record.PlanUndecided{Node: n.Node, Stage: last, Error: withoutWait(n.Error)})
 	}
 }
@@ -219,7 +223,7 @@ func (d *draft) finishStage(stage *record.PlanStage, r *ledger.Records, seen *ch
 			addSkippedFollowUps(&batch.Nodes[i], stage.Steps)
 			if fact := seen.Node(batch.Nodes[i].Node); fact != nil {
 				batch.Nodes[i].Role, batch.Nodes[i].InPlace = fact.Role, fact.Upkeep != nil && fact.Upkeep.StopsInPlace
-				batch.Nodes[i].Down = fact.Status == record.StatusUnavailable
+				batch.Nodes[i].Down = fact.Status == record.StatusUnavailable && !d.failed[fact.NodeID]
 			}
 		}
 		slices.SortFunc(batch.Nodes, func(a, b record.PlanNode) int { return record.CompareIDs(a.Node, b.Node) })

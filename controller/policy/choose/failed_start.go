@@ -150,7 +150,7 @@ func FactsToKeep(n *ledger.Node, step *playbook.Step, vars playbook.Vars) record
 
 // MayStartSecondPrimary reports whether a node's next action would start a former primary that no other member can demote.
 func MayStartSecondPrimary(v *View, n *ledger.Node) bool {
-	return n.Fact.ReturnsAsPrimary() && record.StartsServer(StepToSend(v.Records, n).Action) && !v.Simulated && !v.Run.Overrides(record.RuleSplit)
+	return n.Fact.ReturnsAsPrimary() && record.StartsServer(StepToSend(v.Records, n).Action) && !v.Run.Overrides(record.RuleSplit)
 }
 
 // Replaced returns why a node's next action must not start its server, or nil. Either another member of its shard has been promoted, or

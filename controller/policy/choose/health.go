@@ -190,6 +190,7 @@ func withSettle(data record.Document, r *ledger.Records, members []*ledger.Node)
 	data["settle"] = settle.String()
 	switch {
 	case settle > asked:
+		data["settle"] = settle.Round(time.Second / 10).String()
 		delay := time.Duration(r.Stage().DelayMS) * time.Millisecond
 		data["asked_settle"], data["delay"] = asked.String(), max(delay.Round(time.Second), time.Second).String()
 	case settle > next:

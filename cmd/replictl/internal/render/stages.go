@@ -95,7 +95,7 @@ func stageErrorLines(run *record.Run) []string {
 	retried := lastRetry(run)
 	for i := range run.Stages {
 		stage := &run.Stages[i]
-		if stage.Error != nil && (run.Error == nil || !strings.HasPrefix(run.Error.Explained().Summary(), stage.Error.Explained().Summary())) {
+		if stage.Error != nil && (run.Error == nil || !strings.HasPrefix(run.Error.Message, stage.Error.Explained().Summary())) {
 			when := ""
 			if i < retried {
 				when = "before the retry, "
