@@ -17,6 +17,8 @@ type entry struct {
 	client   bool // true if a client can choose the entry's text, or cause it
 	hasError bool // true for a JSON entry with the field "error", whatever its level
 	cut      bool // true once the rest of the entry is a stack, a dump or a help text
+
+	atTraceback bool // true if the next line is the outermost frame of a Python traceback
 }
 
 func (e entry) head() string { return e.lines[0].Text }
@@ -156,6 +158,10 @@ func (e *entry) extend(line Line) {
 	if strings.HasPrefix(line.Text, traceback) {
 		e.form = python
 	}
+	if e.atTraceback && strings.HasSuffix(line.Text, ", in <module>") { // nothing has caught an exception that has reached the main program
+		e.level = fatal
+	}
+	e.atTraceback = strings.HasPrefix(line.Text, traceback)
 	const maxKept = 10 * maxLines
 	repeats := func(l Line) bool { return l.Text == line.Text }
 	if !e.cut && !isSource && !frame.MatchString(line.Text) && len(e.lines) < maxKept && !slices.ContainsFunc(e.lines, repeats) {

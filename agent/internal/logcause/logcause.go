@@ -20,6 +20,8 @@ const (
 	BadSetting           Cause = "a bad setting"
 	LostMember           Cause = "a member that has lost its data, or was removed from its cluster"
 	UnformattedStorage   Cause = "a data directory that is empty or not formatted"
+	LoosePermissions     Cause = "a file or directory whose permissions are too open"
+	DamagedData          Cause = "damaged or incomplete data"
 
 	FullDisk          Cause = "a full disk"
 	AddressInUse      Cause = "an address that is already in use"
@@ -77,8 +79,8 @@ func (l Log) Find() (found Finding) {
 	}
 	var telling entry
 	for _, e := range entries {
-		if cause := e.cause(func(sign) bool { return true }); cause != "" {
-			found.Down, telling = followedBy(found.Down, cause), e
+		if cause := e.cause(func(sign) bool { return true }); cause != "" && followedBy(found.Down, cause) == cause {
+			found.Down, telling = cause, e
 		}
 	}
 	found.Ending = newEnding(entries, telling)
@@ -86,9 +88,9 @@ func (l Log) Find() (found Finding) {
 }
 
 // followedBy returns the cause that counts if one is logged after another. The other end of a connection often logs only that an expired
-// certificate was rejected.
+// certificate was rejected. A server that cannot read a file, for whatever reason, often guesses afterwards that the file is damaged.
 func followedBy(earlier, later Cause) Cause {
-	if earlier == ExpiredCertificate && later == UntrustedCertificate {
+	if earlier == ExpiredCertificate && later == UntrustedCertificate || earlier != "" && later == DamagedData {
 		return earlier
 	}
 	return cmp.Or(later, earlier)

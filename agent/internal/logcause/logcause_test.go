@@ -118,6 +118,9 @@ func TestWhatAServerHasSurvivedDidNotEndIt(t *testing.T) {
 		"a notice":                start + "12:00 0 [Note] InnoDB: Cannot open 'ib_buffer_pool': No such file or directory\n",
 		"an error while it ran":   "7:S 01 Jan 2027 12:00:00.000 # Error condition on socket for SYNC: Connection refused\n",
 		"an error before it ran":  start + "12:00 0 [ERROR] Can't open shared library: No such file or directory\n12:00 0 [Note] mariadbd: ready for connections.\n",
+		"damage that it repaired": start + "12:00 0 [ERROR] Table 't' is corrupt\n12:00 0 [Note] mariadbd: ready for connections.\n",
+		"a handled exception": "12:00 ERROR: get_cluster\nTraceback (most recent call last):\n  File \"a.py\", line 1, in load\n" +
+			"  File \"b.py\", line 1, in <module>\nOSError: Connection refused\n",
 		"an error during a stop":  "Stopping db.service...\n[main] ERROR Log - java.nio.file.NoSuchFileException: /a\nStopped db.service.\n" + start,
 		"what systemd says later": start + "db.service: Main process exited, code=killed, status=9/KILL\ndb.service: Failed with result 'signal'.\n",
 	} {
@@ -162,6 +165,17 @@ func TestTheEndingCountsAndARunningServerHasSurvivedFatalSigns(t *testing.T) {
 	got := Parse("Unable to AUTH to MASTER\nWARN write: No space left on device\nFATAL bind: Address already in use\nINFO bye\n").Find()
 	if got.Down != AddressInUse || got.Running != FullDisk {
 		t.Errorf("want the address for a dead server, and the disk for a running one; got %+v", got)
+	}
+}
+
+func TestAnyOtherCauseOutranksDamage(t *testing.T) {
+	for log, want := range map[string]Cause{
+		"ERROR open db: Permission denied\nFATAL the database may be corrupt\n": MissingPermission,
+		"[ERROR] unknown variable 'innodb_corrupt_table_action=warn'\n":         BadSetting,
+	} {
+		if got := Parse(start + log).Find(); got.Down != want || got.Running != "" {
+			t.Errorf("want %q, only for a dead server; got %+v for %s", want, got, log)
+		}
 	}
 }
 

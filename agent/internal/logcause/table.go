@@ -3,8 +3,8 @@ package logcause
 import "slices"
 
 // signs is the table of causes. If an entry has several signs, the first counts. A server that cannot open a file often calls that a
-// bad setting too, so the bad settings come last.
-var signs = slices.Concat(serverSigns, systemErrors, badSettings)
+// bad setting too, so the bad settings come late. The words for damage are the most general, and come last.
+var signs = slices.Concat(serverSigns, systemErrors, badSettings, damage)
 
 // systemErrors are the errors of the operating system, which all servers pass on. C and Go have the same texts but for their case. Java
 // has some as exceptions.
@@ -69,9 +69,10 @@ var serverSigns = []sign{
 	{cause: UnformattedStorage, fatal: true, patterns: []string{"No readable meta.properties files found"}}, // Kafka
 	{cause: MissingPermission, patterns: []string{"synchronization: Permission denied"}},                    // a Redis replica cannot store the data of its primary
 
-	{cause: MissingPermission, fatal: true, patterns: []string{
-		"data directory*has invalid permissions", "data directory*has wrong ownership", "private key file*has group or world access", // PostgreSQL
-		"permissions on*are too open", "on a read-only directory", // MongoDB
+	{cause: MissingPermission, fatal: true, patterns: []string{"data directory*has wrong ownership", "on a read-only directory"}}, // PostgreSQL and MongoDB
+	{cause: LoosePermissions, fatal: true, patterns: []string{
+		"data directory*has invalid permissions", "has group or world access", // PostgreSQL
+		"permissions on*are too open", // MongoDB
 	}},
 	{cause: LowMemory, fatal: true, patterns: []string{
 		"insufficient memory for the Java Runtime", "Could not reserve enough space", // Java
@@ -94,5 +95,14 @@ var badSettings = []sign{
 		"kafka.common.config.ConfigException", "kafka.common.InconsistentNodeIdException", // Kafka
 		"SettingsException", "unknown setting [", // OpenSearch
 		"Unrecognized VM option", "Improperly specified VM option", // Java
+	}},
+}
+
+// damage has the words that servers share for a file that fails their checks, or that ends too early.
+var damage = []sign{
+	{cause: DamagedData, fatal: true, patterns: []string{
+		"corrupt", "crc mismatch", "checksum mismatch", "checksum error", "checksum failed", "incorrect checksum", "invalid checksum", "wrong*checksum",
+		"bad file format", "invalid database", "inconsistent tablespace", "invalid*checkpoint record", "could not locate a valid checkpoint",
+		"short read", "read past EOF", "unexpected end of file reading", "unexpected end-of-input",
 	}},
 }

@@ -122,7 +122,7 @@ func TestAMemberWithAnotherKeyFileOrABadSettingHasANamedCause(t *testing.T) {
 		f.AwaitNode(s, "names "+cause, func(n record.Node) bool { return strings.Contains(n.StatusReason, cause) })
 	}
 	other := l.WriteFile("other.key", "anotherSecret")
-	restartWith("--keyFile", other, "its log reports a missing permission")
+	restartWith("--keyFile", other, "its log reports a file or directory whose permissions are too open")
 	restartWith("--config", l.WriteFile("bad.conf", "systemLog: {typo: 1}\n"), "its log reports a bad setting")
 	l.Must(os.Chmod(other, 0o400))
 	restartWith("--keyFile", other, "its login as a member is refused by "+l.Servers[0].Name)
