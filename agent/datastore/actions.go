@@ -207,7 +207,7 @@ func (a *attempt) leaveForHold(ctx context.Context) error {
 func (a *attempt) rejoin(ctx context.Context) error {
 	a.reportHeldStart(ctx)
 	return a.pending.change(func(p *pendingWork) {
-		p.Finish, p.AfterStart = true, a.file.AfterStart != ""
+		p.Finish, p.FinishFor, p.AfterStart = true, a.call.RunID(), a.file.AfterStart != ""
 		if p.Stop != nil && p.Stop.Held {
 			p.Stop = nil
 		}
@@ -243,10 +243,13 @@ func (a *attempt) restartServer(ctx context.Context) error {
 		return a.serverDown(ctx, reason.Of(err))
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
-	if a.watch.observe(ctx, &status).nothingRuns() {
+	switch {
+	case status.answers():
+		return err
+	case a.watch.observe(ctx, &status).nothingRuns():
 		return a.serverDown(ctx, reason.Join([]error{err, status.WhyStatus()}, "; "))
 	}
-	return err
+	return a.withLog(ctx, reason.Errorf("%w; %w", err, status.WhyStatus()))
 }
 
 // restartsByUnit reports whether datastore.unit is known to contain the server. The unit is not checked if a command restarts the server.

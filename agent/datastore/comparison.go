@@ -217,6 +217,11 @@ func (s *serverStatus) rejectsDriver() bool {
 	return s.Status == wire.StatusUnknown && !s.hangs && !slices.ContainsFunc(dropped, func(err error) bool { return errors.Is(s.err, err) })
 }
 
+// absent reports whether nothing listens at the server's address, or only something that drops connections, such as a proxy.
+func (s *serverStatus) absent() bool {
+	return s.Status == wire.StatusUnavailable || s.Status == wire.StatusUnknown && !s.hangs && !s.rejectsDriver()
+}
+
 func (a *attempt) review(before, after *driver.Snapshot) *record.StartReport {
 	report := &record.StartReport{Changes: after.ChangesSince(before), NotChecked: cmp.Or(after.NotChecked, before.NotChecked)}
 	_ = a.server.with(func(d driver.Driver) error {

@@ -18,6 +18,11 @@ func (d *Datastore) UseDriver(fake driver.Driver) { d.server.driver = fake }
 // LagGrace returns driver.Config.LagGrace.
 func (d *Datastore) LagGrace() *driver.LagGrace { return d.server.config.LagGrace }
 
+// RestartInPlace replaces the hand-over command with "primary: in_place".
+func (d *Datastore) RestartInPlace() {
+	d.file.Replace.HandOver, d.file.Primary = "", "in_place"
+}
+
 // ShowLog sets datastore.show_log.
 func (d *Datastore) ShowLog(on bool) { d.file.ShowLog = on }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"io"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -39,6 +40,7 @@ type node struct {
 	dir   string
 	store *datastore.Datastore
 	agent wire.Agent
+	runID string // of the next actions; may be empty
 }
 
 func newNode(t *testing.T, watch ...string) *node {
@@ -79,6 +81,8 @@ func (n *node) probe(context.Context) (agent.Info, error) {
 	switch n.read("state") {
 	case "down":
 		return agent.Info{Status: wire.StatusUnavailable}, nil
+	case "drops":
+		return agent.Info{}, io.EOF
 	case "hung":
 		return agent.Info{}, context.DeadlineExceeded
 	}
@@ -104,7 +108,8 @@ func (n *node) run(kind, args string) (end wire.State, ran string) {
 	n.t.Helper()
 	agents, id := client.New(client.Config{}), uuid.NewString()
 	n.write("ran", "")
-	if _, err := agents.Post(n.t.Context(), n.agent, wire.ActionRequest{ID: id, Kind: kind, Args: json.RawMessage(cmp.Or(args, "{}"))}, 0); err != nil {
+	if _, err := agents.Post(n.t.Context(), n.agent, wire.ActionRequest{ID: id, Kind: kind, Metadata: map[string]string{wire.MetaRun: n.runID},
+		Args: json.RawMessage(cmp.Or(args, "{}"))}, 0); err != nil {
 		n.t.Fatal(err)
 	}
 	action, err := agents.Get(n.t.Context(), n.agent, id, 30*time.Second)

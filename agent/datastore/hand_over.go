@@ -73,7 +73,7 @@ func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
 	}
 	this, began := earlier, time.Now()
 	this.Begun++
-	if err := a.pending.change(func(p *pendingWork) { p.Finish, p.HandOver = true, new(this) }); err != nil {
+	if err := a.pending.change(func(p *pendingWork) { p.Finish, p.FinishFor, p.HandOver = true, a.call.RunID(), new(this) }); err != nil {
 		return err
 	}
 	remember := func(r *handOverRecord) error { return a.pending.change(func(p *pendingWork) { p.HandOver = r }) }

@@ -23,7 +23,13 @@ const (
 	settleTimeout = 30 * time.Second
 )
 
-const preparing = "the agent is preparing the server for its stop"
+// describePreparation returns the progress line of the phases that have none of their own.
+func (d *Datastore) describePreparation(context.Context) *reason.Reason {
+	if status := d.server.latest.Load(); status != nil && status.Status == wire.StatusUnavailable {
+		return reason.Text("the server is down, and the agent is checking whether the step may go on")
+	}
+	return reason.Text("the agent is preparing the server for its stop")
+}
 
 // errStartOver is the result of a phase after which the server may have another role, so that all phases must run again.
 var errStartOver = errors.New("the server's role may have changed")
@@ -48,7 +54,7 @@ type stopPreparation struct {
 }
 
 func (d *stopPreparation) runPhases(ctx context.Context) error {
-	defer d.progress.say(preparing)()
+	defer d.progress.show(d.describePreparation)()
 	for _, phase := range []func(context.Context) error{
 		d.checkAllowed,
 		d.yieldToOtherWork,
@@ -119,7 +125,7 @@ func (d *stopPreparation) awaitSettledPrimary(ctx context.Context) error {
 		d.status, _ = d.server.check(ctx)
 		return errors.New("the node is unhealthy or unsafe to stop")
 	})
-	d.progress.say(preparing)
+	d.progress.show(d.describePreparation)
 	return cmp.Or(ctx.Err(), d.refusal(ctx, &d.status))
 }
 
@@ -178,7 +184,7 @@ func (d *stopPreparation) checkNotPromoted(context.Context) error {
 
 func (d *stopPreparation) prepareDriver(ctx context.Context) error {
 	d.saveHistory() // after a reboot, the next agent has to know in which role the server has stopped
-	if err := d.pending.change(func(p *pendingWork) { p.Finish = true }); err != nil || !d.status.answers() {
+	if err := d.pending.change(func(p *pendingWork) { p.Finish, p.FinishFor = true, d.call.RunID() }); err != nil || !d.status.answers() {
 		return err
 	}
 	return d.server.with(func(dr driver.Driver) error { return dr.Prepare(ctx, d.pending) })

@@ -28,7 +28,8 @@ func (s *server) openLogs(c Config) {
 
 // struggle is a status in which the server was starting, or had started and was not healthy.
 type struggle struct {
-	at  time.Time
+	at  time.Time // when the status check began
+	of  start     // zero if the status does not identify its process
 	why *reason.Reason
 }
 
@@ -36,16 +37,19 @@ type struggle struct {
 // The lines that a sound process had written before the check explain no later problem, so it skips them. The caller holds s.checking.
 func (s *server) markLogs() (observe func(context.Context, *serverStatus)) {
 	serverEnd, sentinelEnd := s.log.end(), s.sentinelLog.end()
+	// An old process may answer and exit during the check, so it must be gone before.
+	began, from := time.Now(), s.log.position()
+	oldIsGone := from == nil || !from.process.Runs()
 	return func(ctx context.Context, status *serverStatus) {
 		if status.answers() && s.log.follow(ctx, status.PID) {
 			serverEnd = s.log.end()
 		}
-		switch from := s.log.position(); {
+		switch {
 		case status.Status == wire.StatusHealthy:
 			s.log.skipTo(serverEnd)
 			s.struggle.Store(nil)
-		case (status.answers() || status.notListening) && (from == nil || !from.process.Runs()):
-			s.struggle.Store(&struggle{time.Now(), status.WhyStatus()})
+		case (status.answers() || status.notListening) && oldIsGone && from == s.log.position():
+			s.struggle.Store(&struggle{began, start{status.StartID, status.PID}, status.WhyStatus()})
 		}
 		if len(status.Companions) > 0 && sentinelDown(status) < 0 {
 			// The search for a listener is costly, so it is not repeated for a Sentinel that the agent cannot see.

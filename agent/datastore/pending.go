@@ -21,7 +21,8 @@ import (
 
 // pendingWork is the work that must follow a hand-over or a stop. The agent saves it before the hand-over or stop begins.
 type pendingWork struct {
-	Finish     bool              `json:"finish,omitempty"` // true until the driver's Finish has succeeded
+	Finish     bool              `json:"finish,omitempty"`     // true until the driver's Finish has succeeded
+	FinishFor  string            `json:"finish_for,omitempty"` // the ID of the run that last set Finish
 	Notes      map[string]string `json:"notes,omitempty"`
 	AfterStart bool              `json:"after_start,omitempty"`
 	// Stop is the last stop that was ordered.

@@ -161,7 +161,7 @@ func (d *Datastore) finish(ctx context.Context) error {
 		d.log.Warn(text)
 	}
 	return d.pending.change(func(p *pendingWork) {
-		p.Finish, p.Warnings = false, withWarning(p.Warnings, warning{Text: text, savedParts: parts, At: time.Now()})
+		p.Finish, p.Warnings = false, withWarning(p.Warnings, warning{Text: text, savedParts: parts, At: time.Now(), RunID: p.FinishFor})
 		maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.PersistentPrefix) })
 	})
 }

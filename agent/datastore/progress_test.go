@@ -62,19 +62,22 @@ func slowNode(t *testing.T) *node {
 	return n
 }
 
-// beginRestart starts a restart. The returned function waits until the action's phase, progress line, error or named members contain a text.
-func (n *node) beginRestart(args string) (shows func(string)) {
+// beginRestart starts a restart. The returned function waits until the action's phase, progress line, error or named members contain a text,
+// and returns them.
+func (n *node) beginRestart(args string) (shows func(string) string) {
 	agents, id := client.New(client.Config{}), uuid.NewString()
 	if _, err := agents.Post(n.t.Context(), n.agent, wire.ActionRequest{ID: id, Kind: record.ActionRestart, Args: json.RawMessage(args)}, 0); err != nil {
 		n.t.Fatal(err)
 	}
-	return func(text string) {
+	return func(text string) (shown string) {
 		n.t.Helper()
 		wait.ForText(n.t, text, func() string {
 			action, _ := agents.Get(n.t.Context(), n.agent, id, 0)
 			named := cmp.Or(action.State.Details, &wire.Details{}).Members
-			return fmt.Sprintf("%s %s %q %s", action.State.Phase, action.State.Waiting, named, action.State.Error)
+			shown = fmt.Sprintf("%s %s %q %s", action.State.Phase, action.State.Waiting, named, action.State.Error)
+			return shown
 		})
+		return shown
 	}
 }
 

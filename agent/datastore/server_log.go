@@ -39,9 +39,27 @@ func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
 	return err
 }
 
-// withStruggle adds to a proof the last status that the server had during the watch, before it was down.
+// withLog adds what the server's log reports to the error of a failed restart, if the server does not answer but may still run.
+func (a *attempt) withLog(ctx context.Context, failure *reason.Reason) error {
+	a.syncJournal(ctx)
+	found := search(a.server.log.read(ctx, a.server.log.position()))
+	cause, command := found.Running, a.server.log.command()
+	if found.Ending.Certain {
+		cause, command = found.Down, found.command
+	}
+	if cause != "" {
+		failure = reason.Errorf("%w; its log reports %s", failure, cause)
+	}
+	if command != "" {
+		failure = failure.Advise("read its log with `%s` on the node", command)
+	}
+	return failure
+}
+
+// withStruggle adds to a proof the last status that a new process had during the watch, before it was down.
 func (s *server) withStruggle(proof *reason.Reason, watch *startWatch) *reason.Reason {
-	if last := s.struggle.Load(); last != nil && last.at.After(watch.began) && !last.why.Empty() {
+	last := s.struggle.Load()
+	if last != nil && last.at.After(watch.began) && (last.of == start{} || last.of != watch.before) && !last.why.Empty() {
 		if seen := last.why.Consequence(last.why.Value().Cause); !strings.Contains(proof.Error(), seen.Error()) {
 			return reason.Errorf("%w; its last status before that was: %w", proof, seen)
 		}

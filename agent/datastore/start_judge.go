@@ -43,7 +43,7 @@ func (o *observation) unitRuns() bool {
 // nothingRuns reports whether the server is down, and the agent knows of no process that is stopping or starting. That alone is no
 // proof of a failed start: a supervisor may be about to start the server, or the process may be hidden in a container.
 func (o *observation) nothingRuns() bool {
-	return o.status.Status == wire.StatusUnavailable && !o.stopping() && !o.unitRuns() && !o.orphanRuns
+	return o.status.absent() && !o.stopping() && !o.unitRuns() && !o.orphanRuns
 }
 
 // line returns the progress line, given the reason of the status. It advises the command, which may be empty, if only the log can tell more.
@@ -85,11 +85,11 @@ func (o *observation) failure(exited bool) *reason.Reason {
 		return nil
 	case o.unit.Stopped() && !o.status.answers():
 		return reason.Of(&units.NotStartedError{Name: o.unitName, Unit: o.unit})
-	case !o.nothingRuns() || o.unitName != "" || o.managed: // systemd or the manager will try again
+	case !o.nothingRuns() || o.unitName != "": // systemd will try again
 		return nil
-	case o.orphanFailure != "":
+	case o.orphanFailure != "": // a manager that a command has started would be a running orphan
 		return reason.Then(o.orphanFailure, o.status.WhyStatus())
-	case exited:
+	case exited && !o.managed && o.status.Status == wire.StatusUnavailable: // a manager, or whatever listens now, may try again
 		return reason.Then("the server had started, but its process has exited", o.status.WhyStatus())
 	}
 	return nil

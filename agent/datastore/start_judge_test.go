@@ -2,6 +2,7 @@ package datastore
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +22,8 @@ func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
 	}
 	down, joining, failed := is(wire.StatusUnavailable), is(wire.StatusJoining), is(wire.StatusUnavailable)
 	failed.StartFailed = true
+	drops, hangs := is(wire.StatusUnknown), is(wire.StatusUnknown)
+	drops.err, hangs.hangs = io.EOF, true
 	unit := func(u units.Unit) observation { return observation{status: down, unitName: "db", unit: u} }
 	try := func(n int) observation { return unit(units.Unit{Active: "active", Restarts: n}) }
 	pause := func(n int) observation {
@@ -51,6 +54,11 @@ func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
 		"an old server that still runs":   {story{{status: down, orphanFailure: "it has failed", oldRuns: true}}, ""},
 		"a server that cannot be asked":   {story{loading, exit, {status: is(wire.StatusUnknown)}}, ""},
 		"a manager that stops its server": {story{starting, {status: down, managed: true, exited: true}}, ""},
+		"a manager that has failed":       {story{{status: down, managed: true, orphanFailure: "it has failed"}}, "it has failed"},
+		"a manager that tries again":      {story{{status: down, managed: true, orphanFailure: "it has failed", orphanRuns: true}}, ""},
+		"a failure at a taken port":       {story{{status: drops, orphanFailure: "it has failed"}}, "it has failed"},
+		"a slow start behind a proxy":     {story{loading, exit, {status: drops}}, ""},
+		"a failure beside a slow server":  {story{{status: hangs, orphanFailure: "it has failed"}}, ""},
 		"a rewind after a failed start":   {story{starting, startFailed}, ""},
 		"a manager's crash loop":          {story{startFailed, starting, startFailed, starting, startFailed}, "exits each time"},
 	} {

@@ -82,11 +82,13 @@ func (s *startWatch) observe(ctx context.Context, status *serverStatus) *observa
 	if status.answers() || s.d.file.Replace.Restart == "" {
 		return o
 	}
+	var failedStarted time.Time // the oldest process counts, because the children of a killed server have its name, and fail after it
 	for _, orphan := range s.d.reaper.Orphans() {
 		isServer := orphan.Started.After(s.began) && slices.Contains(s.programs, orphan.Name)
 		if orphan.Failure == "" {
 			o.orphanRuns, o.newRuns = true, o.newRuns || isServer
-		} else if isServer {
+		} else if isServer && (o.orphanFailure == "" || orphan.Started.Before(failedStarted)) {
+			failedStarted = orphan.Started
 			o.orphanFailure = "the restart command has started " + orphan.Name + ", which has " + orphan.Failure
 		}
 	}

@@ -212,22 +212,31 @@ func (a *attempt) awaitStart(ctx context.Context, before start) (serverStatus, e
 	})
 }
 
-// awaitPrimary checks that a primary that was restarted in place has come back as the only primary. It waits while the server recovers.
+// awaitPrimary checks that a primary that was restarted in place has come back as the only primary. It waits while the server recovers
+// or is down, and that time does not count towards finishTimeout.
 func (a *attempt) awaitPrimary(ctx context.Context) error {
-	_, err := a.awaitServer(ctx, func(status *serverStatus) (*reason.Reason, error) {
+	const unconfirmed = "the node has restarted, but is not confirmed as the only primary: %w"
+	startingAt := time.Now() // when the server was last seen starting or down
+	if _, err := a.awaitServer(ctx, func(status *serverStatus) (*reason.Reason, error) {
 		switch {
 		case status.Status == wire.StatusJoining:
-			return reason.Then("it is still starting", status.WhyStatus()), nil
-		case !status.answers() && !status.rejectsDriver() && !status.hangs:
-			return reason.Then("it has gone down again", status.WhyStatus()), nil
+			startingAt = time.Now()
+			return reason.Errorf(unconfirmed, reason.Then("it is still starting", status.WhyStatus())), nil
+		case status.absent():
+			startingAt = time.Now()
+			return reason.Errorf(unconfirmed, reason.Then("it has gone down again", status.WhyStatus())), nil
 		}
-		return nil, nil
-	})
-	if err == nil {
-		err = driver.Await(ctx, finishTimeout, a.finish)
-	}
-	if err != nil {
-		return fmt.Errorf("the node has restarted, but is not confirmed as the only primary: %w", err)
+		overdue := time.Since(startingAt) > finishTimeout
+		switch err := a.finish(ctx); {
+		case err == nil:
+			return nil, nil
+		case overdue:
+			return nil, fmt.Errorf(unconfirmed, err)
+		default:
+			return reason.Errorf(unconfirmed, err), nil
+		}
+	}); err != nil {
+		return err
 	}
 	if status, _ := a.server.check(ctx); status.answers() && status.HandOverMode == driver.NoHandOverNeeded {
 		return errors.New("the node is no longer the primary after its restart: another tool does automatic failover, so remove primary: in_place")

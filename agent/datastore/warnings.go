@@ -10,7 +10,7 @@ import (
 
 // A driver can warn when no action is running, and a run shows only the warnings of an action that succeeds. So the agent keeps each
 // warning on disk, and adds it to the next built-in action that succeeds. Until then, the warning is part of the node's status reason,
-// where replictl doctor finds it.
+// where replictl doctor finds it. An action of another run only quotes the warning in its output, because it may no longer hold.
 
 const (
 	// keepWarning is long enough to span a weekend.
@@ -22,6 +22,7 @@ type warning struct {
 	Text       string    `json:"text"`
 	savedParts           // of Text
 	At         time.Time `json:"at"`
+	RunID      string    `json:"run_id,omitempty"` // the run whose hand-over or stop has caused the warning; may be empty
 	// SentWith is the ID of the action that has taken the warning. The agent may have crashed before it recorded that action's result.
 	SentWith string `json:"sent_with,omitempty"`
 }
@@ -85,6 +86,8 @@ func (a *attempt) passOnWarnings(began time.Time) {
 		switch {
 		case one.SentWith != "" && !a.call.WasLost(one.SentWith):
 			continue
+		case one.At.Before(began) && one.RunID != "" && one.RunID != a.call.RunID():
+			a.call.Say("run %s has left a warning: %s", one.RunID, one.dated())
 		case one.At.Before(began):
 			a.call.WarnOf(one.dated())
 		default:
