@@ -3,13 +3,8 @@ package controller_test
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,13 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
-	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/tests/wait"
 	"github.com/replicante-io/playbooks/text"
 )
 
@@ -290,63 +281,4 @@ func TestALeaderWithoutAHookKeepsTheEndOfAnOutageForADay(t *testing.T) {
 			s.t.Errorf("want nothing after a day; got %+v", got)
 		}
 	})
-}
-
-// The receiver rejects all events from the first leader.
-func TestOnlyAHookThatAsksIsToldOfAnOutageAlsoByTheNextLeader(t *testing.T) {
-	t.Parallel()
-	h := newInstallation(t, 0, slow)
-	var takes atomic.Bool
-	taken := make(chan string, 100)
-	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var body map[string]any
-		if json.NewDecoder(r.Body).Decode(&body) != nil || !takes.Load() {
-			w.WriteHeader(http.StatusBadGateway)
-			return
-		}
-		taken <- fmt.Sprintf("%v %v %v %v", r.URL.Path, body["event_action"], body["dedup_key"], body["type"])
-	}))
-	defer receiver.Close()
-	file := func(content string) string {
-		path := filepath.Join(t.TempDir(), "file")
-		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	hook := func(name string, format notify.Format, secret, cluster string, on record.EventType) notify.Hook {
-		return notify.Hook{Name: name, Format: format, URLFile: file(receiver.URL + "/" + name), SecretFile: file(secret), Clusters: []string{cluster}, On: []record.EventType{on}}
-	}
-	key := strings.Repeat("R", 32)
-	var err error
-	h.hooks, err = notify.New(notify.Config{Log: hclog.NewNullLogger(), Hooks: []notify.Hook{
-		hook("pager", notify.FormatPagerDuty, key, "*", record.EventClusterWritesDown), hook("cloud", notify.FormatCloudEvents, "whsec_"+key, "c", record.EventClusterWritesDown),
-		hook("runs", notify.FormatPagerDuty, key, "*", record.EventRunFinished), hook("other", notify.FormatPagerDuty, key, "other", record.EventClusterWritesDown)}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.fleet.down["http://db"] = true // the node reports only through its etcd key
-	report := func(writes record.WritesReport) {
-		change := h.key("db")
-		change.Node.Status, change.Node.Shards, change.Node.Upkeep = "HEALTHY", []membership.Shard{{ID: "data"}}, &record.Upkeep{Driver: "redis", Writes: &writes}
-		h.join <- membership.Update{Changes: []membership.Change{change}}
-	}
-	h.lead()
-	defer func() { h.kill() }()
-	report(record.WritesReport{State: record.WritesDown, ForMS: time.Minute.Milliseconds()})
-	wait.Until(t, "the events are stored", func() bool { return len(h.storedCondition().Unsent) == 2 })
-	h.kill()
-	h.lead()
-	report(record.WritesReport{State: record.WritesUp})
-	takes.Store(true)
-	wait.Until(t, "all events are sent", func() bool { return len(taken) >= 4 && len(h.storedCondition().Unsent) == 0 })
-	var got []string
-	for len(taken) > 0 {
-		got = append(got, strings.ReplaceAll(<-taken, " <nil>", ""))
-	}
-	slices.SortStableFunc(got, func(a, b string) int { return strings.Compare(a[:4], b[:4]) })
-	if want := []string{"/cloud io.replicante.cluster.writes_down", "/cloud io.replicante.cluster.writes_up",
-		"/pager trigger replicante/cluster/c/writes/data", "/pager resolve replicante/cluster/c/writes/data"}; !slices.Equal(slices.Compact(got), want) {
-		t.Errorf("want %q; got %q", want, got)
-	}
 }

@@ -159,6 +159,8 @@ type ConditionRecord struct {
 	Outages []ShardWrites `json:"outages,omitempty"`
 	// Unsent has the events that hooks have yet to receive, the oldest first.
 	Unsent []UnsentEvent `json:"unsent,omitempty"`
+	// Announcements is empty unless a hook has asked for the cluster's findings.
+	Announcements []Announcement `json:"announcements,omitempty"`
 	// Term is set only in the record of AllClusters. It is the last term whose leader has kept the conditions.
 	Term int64 `json:"term,omitempty"`
 }

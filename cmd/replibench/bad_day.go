@@ -27,10 +27,12 @@ as the cause. Measure:
     and of their replicas after 30 s. The target is 5 s;
   - the request of replictl doctor before the failure, and when all findings show. The target is a ratio of 2;
   - runs in the healthy cluster (ten batches with a health check) before the failure, and from the failure until all
-    findings show. The target is a ratio of 1.5.
+    findings show. The target is a ratio of 1.5;
+  - the messages in a chat that asks for all findings. The target is 10.
 
 The ratios compare medians. A missed target is printed, and is no error. It is an error if a failed node lacks a finding,
-another node has one, or a replica's reason does not name the node of its primary. The measurement takes about a minute.`,
+another node has one, a replica's reason does not name the node of its primary, or an outage does not reach the pager.
+The measurement takes about a minute.`,
 	}
 	fleet := bench.FleetConfig{Driver: true}
 	healthy := bench.FleetConfig{Driver: true, Cluster: "healthy", Clusters: 1}
@@ -113,6 +115,8 @@ func showBadDay(w io.Writer, r bench.BadDayResult) error {
 	}
 	compare("doctor", r.Doctor, bench.TargetDoctorRatio)
 	compare("a run in a healthy cluster", r.Run, bench.TargetRunRatio)
+	fmt.Fprintf(&text, "messages in a chat: %d; target %d: %s\nclusters that have paged: %d\n",
+		r.ChatMessages, bench.TargetMessages, verdict(float64(r.ChatMessages), bench.TargetMessages), r.Paged)
 	_, err := io.WriteString(w, text.String())
 	return err
 }

@@ -26,6 +26,9 @@ func TestABadDayShowsEachFailedNode(t *testing.T) {
 				len(got.Doctor.GoodS) != 1 || len(got.Doctor.BadS) != 1 || len(got.Run.GoodS) != 3 || len(got.Run.BadS) == 0 {
 				t.Errorf("want three waves of findings, and times for both days; got %s", out)
 			}
+			if got.Paged == 0 || got.ChatMessages == 0 || got.ChatMessages > bench.TargetMessages {
+				t.Errorf("want incidents, and a few messages in the chat; got %s", out)
+			}
 		})
 	}
 }

@@ -86,7 +86,7 @@ func (q *queue) deliverNext(ctx context.Context, e *entry, d *record.Delivery) (
 		return time.Time{}, ctx.Err()
 	}
 	q.n.config.Result(q.hook.Name, failed == nil)
-	if failed != nil && q.hook.Format == FormatSlack && failed.status == http.StatusBadRequest {
+	if failed != nil && q.hook.rejectsForGood(failed) {
 		return time.Time{}, q.refused(ctx, e, d, event.Seq, failed)
 	}
 	if failed != nil {
@@ -179,34 +179,4 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 		return time.Time{}, nil
 	}
 	return time.Now().Add(e.backoff.Next()), nil
-}
-
-// sendStandalone makes one attempt to send an event that belongs to no run. The kind, such as "schedule", and the name in "about" are
-// for the log. It returns true if no retry is needed.
-func (n *Notifier) sendStandalone(ctx context.Context, name, kind, about string, at time.Time, build func(*hook, *receiver) (message, error)) bool {
-	q, old := n.queue(name), n.clock.Now().Sub(at) >= GiveUpAfter
-	if q == nil {
-		return old
-	}
-	select {
-	case n.standaloneSlots <- struct{}{}:
-		defer func() { <-n.standaloneSlots }()
-	case <-ctx.Done():
-		return false
-	}
-	failed := q.hook.try(ctx, func(to *receiver) (message, error) { return build(q.hook, to) })
-	if ctx.Err() != nil {
-		return false
-	}
-	n.config.Result(name, failed == nil)
-	if failed == nil {
-		return true
-	}
-	refused := failed.status == http.StatusGone || failed.status == http.StatusBadRequest && q.hook.Format == FormatSlack
-	if refused || old {
-		q.hook.log.Error("gave up delivering a "+kind+" notification to the hook", kind, about, "at", at, "reason", failed.text)
-	} else {
-		q.hook.log.Warn("cannot deliver a "+kind+" notification to the hook; retrying for up to a day", kind, about, "reason", failed.text)
-	}
-	return refused || old
 }

@@ -34,6 +34,7 @@ type Hook struct {
 	URLFile, SecretFile string
 	CAFile              string             // the root certificates for verifying the receiver; the system's by default
 	On                  []record.EventType // the event types to send
+	MinRank             record.Rank        // the least harmful findings to send; the default depends on the format
 	Clusters            []string           // patterns for cluster names
 	Children            bool               // if true, the hook also receives the events of a campaign's child runs
 	Addresses           []netip.Prefix     // the allowed networks; by default, all except refusedByDefault

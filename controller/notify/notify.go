@@ -1,4 +1,4 @@
-// Package notify sends run events to hooks, such as a chat or a pager.
+// Package notify sends events to hooks, such as a chat or a pager. The events of schedules and clusters are in standalone.go.
 //
 // Each commit stores, along with its events, a record.Delivery for every hook that should receive them. The leader sends a run's
 // events to each hook in order, and advances the delivery after each event. A new leader continues from the stored delivery. So a hook
@@ -77,13 +77,13 @@ type Notifier struct {
 	// kept holds the finished runs whose expiry is delayed because a hook still needs their events. They stay open in the store, so
 	// the next leader finds them.
 	kept runSet
-	// standaloneSlots is a semaphore for sending the events that belong to no run.
-	standaloneSlots chan struct{}
+	// scheduleSlots is a semaphore for sending the events of schedules.
+	scheduleSlots chan struct{}
 }
 
 // Lead returns the Notifier for a term.
 func (h *Hooks) Lead(s store.Store, term record.Term, clock record.Clock, log hclog.Logger) *Notifier {
-	n := &Notifier{Hooks: h, store: s, term: term, clock: clock, log: log.Named("notify"), standaloneSlots: make(chan struct{}, atOnce)}
+	n := &Notifier{Hooks: h, store: s, term: term, clock: clock, log: log.Named("notify"), scheduleSlots: make(chan struct{}, atOnce)}
 	if h != nil {
 		for _, hook := range h.hooks {
 			n.queues = append(n.queues, newQueue(n, hook))

@@ -42,9 +42,15 @@ func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.Schedule
 // the message, has rejected it permanently, or has been failing for a day.
 func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *record.Schedule, result *record.ScheduleResult) bool {
 	e := text.ForEvent(scheduleEvent(schedule, result))
-	return n.sendStandalone(ctx, name, "schedule", schedule.Name, e.TS, func(h *hook, to *receiver) (message, error) {
+	select {
+	case n.scheduleSlots <- struct{}{}:
+		defer func() { <-n.scheduleSlots }()
+	case <-ctx.Done():
+		return false
+	}
+	return n.sendStandalone(ctx, name, standalone{kind: "schedule", about: schedule.Name, at: e.TS}, func(h *hook, to *receiver) (message, error) {
 		return h.scheduleMessage(to, schedule, e, n.term.Installation, n.config.URL)
-	})
+	}).Done
 }
 
 // scheduleEvent converts a schedule's result to an event.

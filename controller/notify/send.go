@@ -40,11 +40,22 @@ type message struct {
 type sendError struct {
 	text     string
 	answered bool          // true if the receiver is reachable
+	unsure   bool          // true if the receiver may have taken the message
 	status   int           // the HTTP status, or 0 without a response
 	wait     time.Duration // the delay from Retry-After
 }
 
 func (e *sendError) Error() string { return e.text }
+
+// isAboutMessage reports whether the receiver objects to this message, and so may take another one.
+func (e *sendError) isAboutMessage() bool {
+	return e.status == http.StatusBadRequest || e.status == http.StatusRequestEntityTooLarge || e.status == http.StatusUnprocessableEntity
+}
+
+// rejectsForGood reports whether no retry can help. A program may also answer 400 to a signature, until it gets the right secret.
+func (h *hook) rejectsForGood(e *sendError) bool {
+	return e.isAboutMessage() && (h.Format != FormatCloudEvents || e.status != http.StatusBadRequest)
+}
 
 // try rereads the hook's files, and sends the message that build() returns. Only the response's status matters. The body is drained
 // briefly, so that the connection can be reused.
@@ -97,7 +108,8 @@ func (h *hook) call(ctx context.Context, build func(to *receiver) (message, erro
 	h.roots.Reload()
 	response, err := h.http.Do(request)
 	if err != nil {
-		return nil, to, &sendError{text: to.redact(cause(err))}
+		failed, _ := errors.AsType[*net.OpError](err)
+		return nil, to, &sendError{text: to.redact(cause(err)), unsure: failed == nil || failed.Op != "dial"}
 	}
 	h.noteClock(response.Header)
 	if response.StatusCode/100 == 2 {
@@ -138,7 +150,7 @@ func refusalOf(response *http.Response, to *receiver) *sendError {
 		refusal.wait = retryAfter(response.Header.Get("Retry-After"), time.Now())
 		refusal.answered = response.StatusCode == http.StatusTooManyRequests
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
-		refusal.answered = false
+		refusal.answered, refusal.unsure = false, response.StatusCode == http.StatusGatewayTimeout
 	}
 	if response.StatusCode/100 == 3 {
 		refusal.text += "; redirects are not followed: put the final URL into url_file"

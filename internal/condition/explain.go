@@ -203,9 +203,7 @@ func (p *problem) accompanies(effect *problem) bool {
 }
 
 // concernsShard reports whether p is a problem of its shard, whichever node has reported it.
-func (p *problem) concernsShard() bool {
-	return p.code == record.FindingShardSplit || p.code == record.FindingWritesDown || p.code == record.FindingNoFailover
-}
+func (p *problem) concernsShard() bool { return ConcernsShard(p.code) }
 
 func (p *problem) inShard() string {
 	if p.concernsShard() || p.node == nil {

@@ -125,6 +125,14 @@ func kindOf(code record.FindingCode) kind {
 // Severity returns the severity of a cluster's finding, or "" for any other code.
 func Severity(code record.FindingCode) record.Severity { return kindOf(code).severity }
 
+// RankOf returns the rank of a finding that explains nothing.
+func RankOf(code record.FindingCode) record.Rank { return kindOf(code).rank }
+
+// ConcernsShard reports whether a finding is a problem of its shard, whichever nodes have reported it.
+func ConcernsShard(code record.FindingCode) bool {
+	return code == record.FindingShardSplit || code == record.FindingWritesDown || code == record.FindingNoFailover
+}
+
 // Compare sorts the more harmful finding first, and notes last.
 func Compare(a, b *record.ClusterFinding) int {
 	place := func(f *record.ClusterFinding) int {

@@ -11,7 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Hook configures a receiver for the events of runs.
+// Hook configures a receiver for the events of runs and clusters.
 type Hook struct {
 	Name       string `key:"name" need:"write for example name: dba-chat" pattern:"id" usage:"name of the hook, as logs, metrics and replictl show it"`
 	Format     string `key:"format" choices:"cloudevents slack pagerduty alertmanager" empty:"unset" usage:"cloudevents, slack, pagerduty or alertmanager (default: cloudevents)"`
@@ -20,6 +20,7 @@ type Hook struct {
 	CAFile     string `key:"ca_file" usage:"file with the root certificates that verify the receiver (default: the system's roots)"`
 	// Events also accepts its former name "on", and "true", because YAML 1.1 tools such as Ansible read "on" as a boolean.
 	Events    []string          `key:"events" was:"on true" usage:"the event types to send (default: run.finished, run.waiting and schedule.not_started)"`
+	MinRank   string            `key:"min_rank" choices:"writes redundancy restart visibility" empty:"unset" usage:"the least harmful rank of the findings that cluster.finding sends: writes, redundancy, restart or visibility (default: writes for pagerduty, otherwise visibility, which is all)"`
 	Clusters  []string          `key:"clusters" usage:"the clusters whose events are sent, as names or patterns (default: all)"`
 	Children  bool              `key:"children" usage:"also send the events of runs that a campaign has started. This is always on if the hook sets clusters"`
 	Addresses []string          `key:"addresses" usage:"the networks that the hook may connect to (default: all except link-local addresses and cloud metadata services)"`
@@ -109,9 +110,19 @@ func (h *Hook) check(s *source, key string) {
 			s.invalid(key+".addresses", "%q is not a network; write for example 10.1.0.0/16 or 10.1.2.3", text)
 		}
 	}
+	asksForFindings := slices.Contains(h.Events, string(record.EventClusterFinding))
+	if h.MinRank != "" && !slices.Contains(record.Ranks, record.Rank(h.MinRank)) {
+		s.invalid(key+".min_rank", "must be one of writes, redundancy, restart, visibility, not %q", h.MinRank)
+	} else if h.MinRank != "" && !asksForFindings {
+		s.invalid(key+".min_rank", "applies only to findings; add %s to events", record.EventClusterFinding)
+	}
 	for _, event := range h.Events {
 		switch kind := record.EventType(event); {
-		case kind == record.EventScheduleNotStarted, kind == record.EventClusterWritesDown:
+		case kind == record.EventScheduleNotStarted, kind == record.EventClusterWritesDown, kind == record.EventClusterFinding:
+		case kind == record.EventClusterFindingEnded:
+			if !asksForFindings {
+				s.invalid(key+".events", "%s only ends a finding; add %s, which sends both events", event, record.EventClusterFinding)
+			}
 		case kind == record.EventClusterWritesUp:
 			if !slices.Contains(h.Events, string(record.EventClusterWritesDown)) {
 				s.invalid(key+".events", "%s only ends an outage; add %s, which sends both events", event, record.EventClusterWritesDown)
@@ -119,7 +130,7 @@ func (h *Hook) check(s *source, key string) {
 		case !slices.Contains(record.EventTypes, kind):
 			s.invalid(key+".events", "%q is not an event type; use a type from docs/reference/events.md, such as run.finished", event)
 		case h.Format == formatPagerDuty && !slices.Contains(defaultEvents, event):
-			s.invalid(key+".events", "%s cannot open or resolve an incident; use run.finished, run.waiting, schedule.not_started or cluster.writes_down", event)
+			s.invalid(key+".events", "%s cannot open or resolve an incident; use run.finished, run.waiting, schedule.not_started, cluster.writes_down or cluster.finding", event)
 		}
 	}
 	switch {

@@ -79,7 +79,8 @@ var allowed = map[string][]string{
 
 	"controller":                        {"agent/wire", "controller/cluster", "controller/internal/*", "controller/notify", "controller/policy", "controller/run", "membership", "record", "store"},
 	"controller/internal/children":      {"access", "controller/campaign", "controller/internal/runners", "controller/internal/start", "controller/policy", "controller/run", "record", "store"},
-	"controller/internal/keeper":        {"controller/cluster", "controller/internal/history", "controller/notify", "internal/condition", "internal/outage", "internal/retry", "record", "store"},
+	"controller/internal/announce":      {"controller/notify", "internal/condition", "record", "text"},
+	"controller/internal/keeper":        {"controller/cluster", "controller/internal/announce", "controller/internal/history", "controller/notify", "internal/condition", "internal/outage", "internal/retry", "record", "store"},
 	"controller/internal/exec":          {"agent/wire", "controller/internal/start", "record", "store"},
 	"controller/internal/holds":         {"controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/internal/start", "controller/policy", "controller/policy/choose", "internal/retry", "playbook", "record", "store"},
 	"controller/internal/restartimpact": {"record"},

@@ -69,8 +69,14 @@ type Fleet struct {
 // Attach starts a control plane, and an agent for each server that has a Datastore. It returns when their nodes are known.
 func (l *Lab) Attach() *Fleet {
 	l.Helper()
+	return l.AttachWith("")
+}
+
+// AttachWith is like Attach, and adds keys to the control plane's file.
+func (l *Lab) AttachWith(replicaYAML string) *Fleet {
+	l.Helper()
 	thrifty := []string{"GOMAXPROCS=1", "GOGC=400"} // dozens of these mostly idle programs share the processors
-	return l.attach(cluster.Config{Programs: testenv.Programs(l, "failpoints"), LeaseTTL: 10 * time.Second, Env: thrifty},
+	return l.attach(cluster.Config{Programs: testenv.Programs(l, "failpoints"), LeaseTTL: 10 * time.Second, Env: thrifty, ReplicaYAML: replicaYAML},
 		fmt.Sprintf(", max_lag: %s, interval: 1s", MaxLag))
 }
 

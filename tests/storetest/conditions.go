@@ -16,7 +16,9 @@ func conditionsAreSaved(t *testing.T, backend Backend) {
 		Data: record.Document{"cause": "why", "count": int64(2), "named": []any{map[string]any{"node": "a"}}}}}
 	full := &record.ConditionRecord{Condition: record.Condition{Cluster: "full", Findings: findings, Excused: []string{"c"}, Unchecked: 1}, Pending: findings,
 		Outages: []record.ShardWrites{{Shard: "data", State: record.WritesDown, Since: &start, Alarm: true}},
-		Unsent:  []record.UnsentEvent{{Hook: "pager", Event: record.Event{Type: record.EventClusterWritesDown, TS: start}}}}
+		Announcements: []record.Announcement{{ID: "bad_start-1", BeganTS: start, Finding: findings[0], Revision: 1, TS: start, BetterSince: &start,
+			Listeners: []record.Listener{{Hook: "pager", Revision: 1, Incident: "full/bad_start-1"}}}},
+		Unsent: []record.UnsentEvent{{Hook: "pager", Event: record.Event{Type: record.EventClusterWritesDown, TS: start}}}}
 	quiet, mark := &record.ConditionRecord{Condition: record.Condition{Cluster: "quiet"}}, &record.ConditionRecord{Condition: record.Condition{Cluster: record.AllClusters}, Term: term}
 	want := func(cluster string, conditions byCluster) {
 		t.Helper()

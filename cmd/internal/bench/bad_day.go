@@ -20,6 +20,7 @@ const (
 	TargetLate        = 5 * time.Second // how long after it is due a finding may show
 	TargetDoctorRatio = 2.0
 	TargetRunRatio    = 1.5
+	TargetMessages    = 10 // in a chat that asks for all findings
 )
 
 // BadDayConfig describes a failure of many nodes at once. Of Config, it uses Fleet, Store, Version, Log and Measuring. Both fleets
@@ -42,6 +43,9 @@ type BadDayResult struct {
 	// Doctor times the checkup, and Run a run in the healthy cluster.
 	Doctor Days `json:"doctor"`
 	Run    Days `json:"run"`
+	// ChatMessages counts what a chat has got since the failure. Paged counts the clusters whose outage has reached the pager.
+	ChatMessages int `json:"chat_messages"`
+	Paged        int `json:"paged"`
 }
 
 // Wave is a set of findings that are due at the same time.
@@ -96,14 +100,30 @@ func CanFail(nodes, clusters, failing int) bool {
 }
 
 // BadDay starts a control plane in this process, and measures it before and during the failure. It returns an error if a failed node
-// gets no finding, or a reason does not name the node of its member. A missed target is no error.
-func BadDay(ctx context.Context, c BadDayConfig) (BadDayResult, error) {
-	result := BadDayResult{Nodes: c.Fleet.Nodes, Clusters: c.Fleet.Clusters, Failing: c.Failing}
-	err := c.withControlPlane(ctx, func(api *client.Client) error {
+// gets no finding, a reason does not name the node of its member, or an outage does not reach the pager. A missed target is no error.
+func BadDay(ctx context.Context, c BadDayConfig) (result BadDayResult, err error) {
+	result = BadDayResult{Nodes: c.Fleet.Nodes, Clusters: c.Fleet.Clusters, Failing: c.Failing}
+	told, hooks, err := startReceivers()
+	if err != nil {
+		return result, fmt.Errorf("start a chat and a pager: %w", err)
+	}
+	defer func() { err = errors.Join(err, told.close()) }()
+	c.hooks = hooks
+	err = c.withControlPlane(ctx, func(api *client.Client) error {
 		if err := c.goodDay(ctx, api, &result); err != nil {
 			return err
 		}
+		before, _ := told.counts()
 		if err := c.badDay(ctx, api, &result); err != nil {
+			return err
+		}
+		paging, cancel := context.WithTimeout(ctx, findingsTimeout)
+		defer cancel()
+		if err := await(paging, findingsEvery, "each outage to reach the pager", func(context.Context) (bool, error) {
+			messages, paged := told.counts()
+			result.ChatMessages, result.Paged = messages-before, paged
+			return paged >= len(c.lostShards()), nil
+		}); err != nil {
 			return err
 		}
 		return c.verify(ctx, api)

@@ -40,6 +40,7 @@ type Config struct {
 	// If Limits is set, the hook applies to the run that uses limits.
 	Measuring func() (measured func())
 
+	hooks  []config.Hook
 	agents *agentclient.Client // shared by the control plane and the bare fan-out, so that both use the same connections
 	plane  processes           // the control plane's processes, the leader first
 }
@@ -146,6 +147,7 @@ func (c *Config) withControlPlane(ctx context.Context, measure func(*client.Clie
 		API:        config.API{Listen: "127.0.0.1:0"},
 		Etcd:       config.Etcd{Endpoints: c.Fleet.Endpoints, Prefix: c.Fleet.Prefix, LeaseTTL: 10 * time.Second},
 		Store:      config.Store{URL: c.Store, Database: "replibench_" + uuid.NewString()[:8]},
+		Notify:     c.hooks,
 		Runs:       config.Runs{FinishedTTL: time.Hour},
 		Membership: config.Membership{Grace: 30 * time.Second, ForgetAfter: 72 * time.Hour},
 	}

@@ -13,7 +13,7 @@ func (r *Replica) openHooks() (*notify.Hooks, error) {
 	for i := range r.config.Notify {
 		h := &r.config.Notify[i]
 		hook := notify.Hook{Name: h.Name, Format: notify.Format(h.Format), URLFile: h.URLFile, SecretFile: h.SecretFile, CAFile: h.CAFile,
-			Clusters: h.Clusters, Children: h.Children, Addresses: h.Networks(), Matchers: h.Matchers}
+			MinRank: record.Rank(h.MinRank), Clusters: h.Clusters, Children: h.Children, Addresses: h.Networks(), Matchers: h.Matchers}
 		for _, event := range h.Events {
 			hook.On = append(hook.On, record.EventType(event))
 		}

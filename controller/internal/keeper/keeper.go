@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/controller/cluster"
+	"github.com/replicante-io/playbooks/controller/internal/announce"
 	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/internal/condition"
@@ -52,6 +53,7 @@ type Config struct {
 // Keeper keeps the conditions. It is safe for concurrent use.
 type Keeper struct {
 	Config
+	began   time.Time
 	saving  chan struct{} // a lock that keeps the writes in order; it is taken first
 	marked  bool          // true once the store says that this term keeps the conditions; guarded by saving
 	failing bool          // true once a refusal of the store has been logged; guarded by saving
@@ -78,7 +80,7 @@ type kept struct {
 
 // New returns a Keeper.
 func New(config Config) *Keeper {
-	return &Keeper{Config: config, saving: make(chan struct{}, 1), clusters: map[string]*kept{}, touched: map[string][]outage.Ended{}}
+	return &Keeper{Config: config, began: config.Clock.Now(), saving: make(chan struct{}, 1), clusters: map[string]*kept{}, touched: map[string][]outage.Ended{}}
 }
 
 // Load reads the conditions that earlier leaders have stored. Call it after the inventory has loaded, and before it gets any update.
@@ -113,6 +115,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer cancel()
 	for _, hook := range k.Notifier.OutageHooks(record.AllClusters) {
 		background.Go(func() { k.send(ctx, hook) })
+	}
+	for _, hook := range k.Notifier.FindingHooks(record.AllClusters) {
+		background.Go(func() { k.sendFindings(ctx, hook) })
 	}
 	background.Go(func() { // a separate goroutine keeps the metrics current while the store hangs
 		for retry.Sleep(ctx, tick) {
@@ -217,7 +222,7 @@ func (k *Keeper) judgeDue() map[string]*record.ConditionRecord {
 		if !now.Before(c.due) && !now.Before(c.restUntil) {
 			k.judge(id, c, work[id])
 		}
-		if c.gone && c.latest != nil && len(c.latest.Unsent) == 0 {
+		if c.gone && c.latest != nil && len(c.latest.Unsent) == 0 && !announce.HasListeners(c.latest.Announcements) {
 			c.latest = nil
 		}
 		if c.latest != c.saved || c.latest == nil {
@@ -248,13 +253,14 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 	next.Failover = k.History.RecentFailover(id, previous.Failover)
 	k.reportOutages(previous, &next, ended, c.mayBeDueToWork)
 	c.noteOutages(next.Outages)
+	k.announceFindings(&facts, previous, &next)
 	if !reflect.DeepEqual(previous, &next) {
 		c.latest = &next
 	}
 
 	c.gone = len(facts.Nodes) == 0
 	switch {
-	case work != nil || len(next.Pending)+len(next.Excused)+len(next.Outages) > 0:
+	case work != nil || len(next.Pending)+len(next.Excused)+len(next.Outages) > 0 || announce.Waits(next.Announcements):
 		c.due = facts.At.Add(tick / 2) // not later than the next tick
 	case len(next.Problems()) > 0:
 		c.due = facts.At.Add(withProblems)

@@ -87,9 +87,9 @@ func (k *Keeper) send(ctx context.Context, hook string) {
 	for backoff := retry.New(tick, maxSendDelay); retry.Sleep(ctx, tick); {
 		failed := false
 		for due := k.oldestUnsent(hook); len(due) > 0 && !failed; due = k.oldestUnsent(hook) {
-			for cluster, unsent := range due {
-				if k.Notifier.TellOutage(ctx, hook, cluster, unsent.Event) {
-					k.sent(cluster, unsent)
+			for cluster, next := range due {
+				if k.Notifier.TellOutage(ctx, hook, cluster, next.Event, next.holdsUp).Done {
+					k.sent(cluster, next.UnsentEvent)
 				} else {
 					failed = true
 				}
@@ -103,18 +103,23 @@ func (k *Keeper) send(ctx context.Context, hook string) {
 	}
 }
 
+type nextEvent struct {
+	record.UnsentEvent
+	holdsUp bool // true if the hook has later events of the cluster
+}
+
 // oldestUnsent returns the next event of each cluster for a hook.
-func (k *Keeper) oldestUnsent(hook string) map[string]record.UnsentEvent {
+func (k *Keeper) oldestUnsent(hook string) map[string]nextEvent {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	oldest := map[string]record.UnsentEvent{}
+	oldest, isOwn := map[string]nextEvent{}, func(e record.UnsentEvent) bool { return e.Hook == hook }
 	for id, c := range k.clusters {
 		if c.latest == nil || c.saved == nil {
 			continue
 		}
-		at := slices.IndexFunc(c.latest.Unsent, func(e record.UnsentEvent) bool { return e.Hook == hook })
+		at := slices.IndexFunc(c.latest.Unsent, isOwn)
 		if at >= 0 && slices.ContainsFunc(c.saved.Unsent, sameAs(c.latest.Unsent[at])) {
-			oldest[id] = c.latest.Unsent[at]
+			oldest[id] = nextEvent{c.latest.Unsent[at], slices.ContainsFunc(c.latest.Unsent[at+1:], isOwn)}
 		}
 	}
 	return oldest

@@ -11,7 +11,7 @@ auth:
   trusted_proxies: [10.1.2.0/24, "fd00::1"]
   jwt: {deploy: {issuer: "https://ci.example.org", audience: playbooks, claims: {project: infra}}}
 notify:
-  - {name: chat, format: slack, url_file: /etc/replicante/chat.url, ca_file: /d.crt, events: [run.finished], clusters: [orders], addresses: [10.0.0.0/8], children: true}
+  - {name: chat, format: slack, url_file: /etc/replicante/chat.url, ca_file: /d.crt, events: [run.finished, cluster.finding], min_rank: restart, clusters: [orders], addresses: [10.0.0.0/8], children: true}
   - {name: bus, format: cloudevents, url_file: /etc/replicante/bus.url, secret_file: /etc/replicante/bus.secret, on: [run.finished]}
   - {name: other, url_file: /etc/replicante/bus.url, secret_file: /etc/replicante/bus.secret, "true": [run.finished]}
   - {name: alerts, format: alertmanager, url_file: /etc/replicante/alerts.url, matchers: {node: "{node}"}}
