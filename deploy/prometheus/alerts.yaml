@@ -104,25 +104,66 @@ groups:
         annotations:
           summary: "The certificate of etcd at {{ $labels.certificate }} expires in {{ $value | humanizeDuration }}."
           description: Nobody renews it by itself. When the certificates of etcd expire, nobody can lead. See "Renew the certificates of etcd" in security/certificates.md.
+
+      # The findings of clusters. A finding that another explains fires nothing, and the cause of an outage fires only ReplicanteWritesDown.
+      # Only the leader exports findings, so max_over_time keeps an alert firing while the leader changes.
+      - alert: ReplicanteWritesDown
+        expr: >-
+          (max by (cluster) (replicante_cluster_writes_down_seconds) or max by (cluster) (max_over_time(replicante_cluster_writes_down_seconds[2m]))) > 0
+          or max by (cluster) (replicante_writes_down_seconds) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "A shard of cluster {{ $labels.cluster }} takes no writes."
+          description: "`replictl doctor -c {{ $labels.cluster }}` shows the shard, the cause and the next step."
+      - alert: ReplicanteShardSplit
+        expr: max by (cluster) (max_over_time(replicante_cluster_unexplained_findings{code="shard_split"}[2m])) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "A shard of cluster {{ $labels.cluster }} takes writes on several sides."
+          description: "`replictl doctor -c {{ $labels.cluster }}` shows the sides and the next step."
+      - alert: ReplicanteRedundancyAtRisk
+        expr: max by (cluster, code) (max_over_time(replicante_cluster_unexplained_findings{rank="redundancy",severity!="note"}[2m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has less redundancy than it should ({{ $labels.code }})."
+          description: "`replictl doctor -c {{ $labels.cluster }}` shows the nodes, the cause and the next step."
+      - alert: ReplicanteRestartAtRisk
+        expr: max by (cluster, code) (max_over_time(replicante_cluster_unexplained_findings{rank="restart",severity!="note"}[2m])) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The next restart in cluster {{ $labels.cluster }} may wait, fail or do harm ({{ $labels.code }})."
+          description: "`replictl doctor -c {{ $labels.cluster }}` shows the nodes, the cause and the next step."
+      - alert: ReplicanteVisibilityAtRisk
+        expr: max by (cluster, code) (max_over_time(replicante_cluster_unexplained_findings{rank="visibility",severity!="note",code!="node_unreachable"}[2m])) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "The control plane may miss problems of cluster {{ $labels.cluster }} ({{ $labels.code }})."
+          description: "`replictl doctor -c {{ $labels.cluster }}` shows the nodes, the cause and the next step."
       - alert: ReplicanteNodesUnreachable
-        expr: sum by (cluster) (replicante_nodes{status="UNREACHABLE"}) > 0
+        # Silent if other findings explain all unreachable nodes, as server_down does when a whole machine is gone.
+        expr: >-
+          sum by (cluster) (replicante_nodes{status="UNREACHABLE"}) > 0
+          unless on (cluster) (replicante_cluster_findings{code="node_unreachable"} and on (cluster) replicante_cluster_unexplained_findings
+          unless on (cluster) replicante_cluster_unexplained_findings{code="node_unreachable"})
         for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} nodes of {{ $labels.cluster }} are unreachable."
           description: "Runs count them as failed. `replictl node list --cluster {{ $labels.cluster }}` says why; `replictl node forget` removes nodes that are gone for good."
-      - alert: ReplicanteWritesDown
-        expr: max by (cluster) (replicante_writes_down_seconds) > 0
-        labels: {severity: page}
-        annotations:
-          summary: "Cluster {{ $labels.cluster }} takes no writes during a run."
-          description: "`replictl run list` shows the run, and `replictl run get RUN` the shard, the cause and the next step."
+
       - alert: ReplicanteRunLeftWritesDown
-        expr: sum(increase(replicante_runs_ended_with_writes_down_total[15m])) > 0
+        # Silent if ReplicanteWritesDown has reported an outage.
+        expr: >-
+          sum(increase(replicante_runs_ended_with_writes_down_total[15m])) > 0
+          unless max(max_over_time(replicante_cluster_writes_down_seconds[20m])) > 0
+        for: 1m
         labels: {severity: page}
         annotations:
-          summary: A run has ended while writes were down, and no longer watches them.
-          description: "`replictl run list` shows the run. Check with `replictl node get` whether writes are back."
+          summary: A run has ended while writes were down.
+          description: "`replictl run list` shows the run, and `replictl cluster get CLUSTER` whether writes are back."
       - alert: ReplicanteRunNeedsAPerson
         expr: max by (for) (replicante_oldest_wait_seconds{for=~"approval|pause"}) > 3600 or max by (for) (replicante_oldest_wait_seconds{for="maintenance"}) > 600
         labels: {severity: ticket}

@@ -236,13 +236,121 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, cluster: orders}
             exp_annotations:
-              summary: Cluster orders takes no writes during a run.
-              description: "`replictl run list` shows the run, and `replictl run get RUN` the shard, the cause and the next step."
+              summary: A shard of cluster orders takes no writes.
+              description: "`replictl doctor -c orders` shows the shard, the cause and the next step."
       - {eval_time: 3m, alertname: ReplicanteRunLeftWritesDown}
       - eval_time: 5m
         alertname: ReplicanteRunLeftWritesDown
         exp_alerts:
           - exp_labels: {severity: page}
             exp_annotations:
-              summary: A run has ended while writes were down, and no longer watches them.
-              description: "`replictl run list` shows the run. Check with `replictl node get` whether writes are back."
+              summary: A run has ended while writes were down.
+              description: "`replictl run list` shows the run, and `replictl cluster get CLUSTER` whether writes are back."
+
+  - name: the machine of a primary is gone and a run ends meanwhile, which is one alert until writes are back
+    interval: 30s
+    input_series:
+      - {series: 'replicante_leading{instance="core-1"}', values: '1x200'}
+      - {series: 'replicante_cluster_writes_down_seconds{instance="core-1",cluster="orders"}', values: '0 0 20+30x39 0x60'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="orders",code="server_down",rank="redundancy",severity="error"}', values: '_ 1 stale'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="orders",code="server_down",rank="writes",severity="error"}', values: '_ _ 1x39 stale'}
+      - {series: 'replicante_cluster_findings{instance="core-1",cluster="orders",code="node_unreachable",severity="error"}', values: '_ 1x40 stale'}
+      - {series: 'replicante_nodes{instance="core-1",cluster="orders",status="UNREACHABLE"}', values: '0 1x40 0x60'}
+      - {series: 'replicante_runs_ended_with_writes_down_total{instance="core-1"}', values: '0x20 1x80'}
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 30s
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="ReplicanteWritesDown",cluster="orders"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="ReplicanteWritesDown",cluster="orders"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 21m
+
+  - name: an agent is gone alone, and another with its machine
+    interval: 30s
+    input_series:
+      - {series: 'replicante_leading{instance="core-1"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="orders",code="node_unreachable",rank="visibility",severity="error"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="users",code="server_down",rank="redundancy",severity="error"}', values: '1x200'}
+      - {series: 'replicante_cluster_findings{instance="core-1",cluster="orders",code="node_unreachable",severity="error"}', values: '1x200'}
+      - {series: 'replicante_nodes{instance="core-1",cluster="orders",status="UNREACHABLE"}', values: '1x200'}
+      - {series: 'replicante_cluster_findings{instance="core-1",cluster="users",code="node_unreachable",severity="error"}', values: '1x200'}
+      - {series: 'replicante_nodes{instance="core-1",cluster="users",status="UNREACHABLE"}', values: '1x200'}
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="ReplicanteNodesUnreachable",cluster="orders"}', value: 1}
+          - {labels: '{alertname="ReplicanteRedundancyAtRisk",cluster="users"}', value: 1}
+
+  - name: each rank has its alert, and notes and passing findings have none
+    interval: 30s
+    input_series:
+      - {series: 'replicante_leading{instance="core-1"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="a",code="shard_split",rank="writes",severity="error"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="b",code="no_failover",rank="redundancy",severity="warning"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="c",code="bad_start",rank="restart",severity="error"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="d",code="member_without_agent",rank="visibility",severity="warning"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="e",code="restart_caveat",rank="restart",severity="note"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="e",code="several_datastores",rank="visibility",severity="note"}', values: '1x200'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="e",code="node_unhealthy",rank="redundancy",severity="warning"}', values: '1x3 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="ReplicanteShardSplit",cluster="a"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="ReplicanteShardSplit",cluster="a"}', value: 1}
+          - {labels: '{alertname="ReplicanteRedundancyAtRisk",cluster="b"}', value: 1}
+          - {labels: '{alertname="ReplicanteRestartAtRisk",cluster="c"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 61m
+        exp_samples:
+          - {labels: '{alertname="ReplicanteShardSplit",cluster="a"}', value: 1}
+          - {labels: '{alertname="ReplicanteRedundancyAtRisk",cluster="b"}', value: 1}
+          - {labels: '{alertname="ReplicanteRestartAtRisk",cluster="c"}', value: 1}
+          - {labels: '{alertname="ReplicanteVisibilityAtRisk",cluster="d"}', value: 1}
+    alert_rule_test:
+      - eval_time: 61m
+        alertname: ReplicanteShardSplit
+        exp_alerts:
+          - exp_labels: {severity: page, cluster: a}
+            exp_annotations:
+              summary: A shard of cluster a takes writes on several sides.
+              description: "`replictl doctor -c a` shows the sides and the next step."
+      - eval_time: 61m
+        alertname: ReplicanteRestartAtRisk
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster: c, code: bad_start}
+            exp_annotations:
+              summary: The next restart in cluster c may wait, fail or do harm (bad_start).
+              description: "`replictl doctor -c c` shows the nodes, the cause and the next step."
+
+  - name: a change of leader ends no alert, and the repair does
+    interval: 30s
+    input_series:
+      - {series: 'replicante_leading{instance="core-1"}', values: '1x200'}
+      - {series: 'replicante_cluster_writes_down_seconds{instance="core-1",cluster="orders"}', values: '20+30x19 stale'}
+      - {series: 'replicante_cluster_writes_down_seconds{instance="core-2",cluster="orders"}', values: '_x22 700+30x17 0x20'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-1",cluster="users",code="bad_start",rank="restart",severity="error"}', values: '1x19 stale'}
+      - {series: 'replicante_cluster_unexplained_findings{instance="core-2",cluster="users",code="bad_start",rank="restart",severity="error"}', values: '_x22 1x17 stale'}
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 10m30s
+        exp_samples:
+          - {labels: '{alertname="ReplicanteWritesDown",cluster="orders"}', value: 1}
+          - {labels: '{alertname="ReplicanteRestartAtRisk",cluster="users"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 11m30s
+        exp_samples:
+          - {labels: '{alertname="ReplicanteWritesDown",cluster="orders"}', value: 1}
+          - {labels: '{alertname="ReplicanteRestartAtRisk",cluster="users"}', value: 1}
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 23m

@@ -106,13 +106,20 @@ func (f *Fleet) compareFindingLines(condition *record.Condition) (err error) {
 // compareScreens demands all codes in JSON and in the metrics, and the worst finding in the lists.
 func (f *Fleet) compareScreens(condition *record.Condition, want problems) (err error) {
 	views := map[string]problems{"the metrics": {}, "the nodes": {}}
-	for _, code := range codesPrinted(`replicante_cluster_findings{.*code="(\w+)",severity="(?:error|warning)"`, string(f.ask(http.MethodGet, "/metrics"))) {
+	metrics, unexplained := string(f.ask(http.MethodGet, "/metrics")), problems{}
+	for _, code := range codesPrinted(`replicante_cluster_findings{.*code="(\w+)",severity="(?:error|warning)"`, metrics) {
 		views["the metrics"][code] = true
+	}
+	for _, code := range codesPrinted(`replicante_cluster_unexplained_findings{.*code="(\w+)",rank="\w+",severity="(?:error|warning)"`, metrics) {
+		unexplained[code] = true
+	}
+	if folded := problemsIn(record.Fold(condition.Findings)); !maps.Equal(unexplained, folded) {
+		err = fmt.Errorf("want %v in the metric that the alerts read; got %v", folded, unexplained)
 	}
 	for _, n := range f.Nodes() {
 		maps.Copy(views["the nodes"], problemsIn(n.Findings))
 		if n.Status != record.StatusHealthy && len(problemsIn(n.Findings)) == 0 && !slices.Contains(condition.Excused, n.NodeID) {
-			err = fmt.Errorf("node %s is %s, and the condition does not say so", n.NodeID, n.Status)
+			err = errors.Join(err, fmt.Errorf("node %s is %s, and the condition does not say so", n.NodeID, n.Status))
 		}
 	}
 	var picture struct{ Condition record.Condition }

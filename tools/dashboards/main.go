@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/grafana/grafana-foundation-sdk/go/cog"
 	"github.com/grafana/grafana-foundation-sdk/go/cog/variants"
@@ -13,6 +14,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/dashboard"
 	"github.com/grafana/grafana-foundation-sdk/go/prometheus"
 	"github.com/grafana/grafana-foundation-sdk/go/stat"
+	"github.com/grafana/grafana-foundation-sdk/go/table"
 	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
@@ -85,6 +87,33 @@ func number(title, description, unit string, bad float64, q query) *stat.PanelBu
 		Thresholds(dashboard.NewThresholdsConfigBuilder().Mode(dashboard.ThresholdsModeAbsolute).Steps(steps)), []query{q})
 }
 
+// problems selects the errors and warnings that no other finding explains. Close it with "}", after any further matchers.
+const problems = `replicante_cluster_unexplained_findings{cluster=~"$cluster",severity!="note"`
+
+// ranks lists the ranks of harm, the worst first.
+var ranks = []struct{ name, title, meaning string }{
+	{"writes", "Writes", "Writes are down or split."},
+	{"redundancy", "Redundancy", "A copy or the failover is lost."},
+	{"restart", "Next restart", "The next restart would wait, be refused, or do harm."},
+	{"visibility", "Visibility", "The control plane cannot see something."},
+}
+
+// withFindings adds the number of findings of each rank, and a table of them. Without a leader the numbers are unknown, not 0.
+func withFindings(board *dashboard.DashboardBuilder) *dashboard.DashboardBuilder {
+	board.WithRow(dashboard.NewRowBuilder("Findings of $cluster"))
+	var rows []string
+	for i, rank := range ranks {
+		selector := fmt.Sprintf(`%s,rank=%q}`, problems, rank.name)
+		count := prometheus.NewDataqueryBuilder().Expr(`sum(` + selector + `) or 0 * max(replicante_leading == 1)`).Instant().RefId("A").Datasource(source)
+		board.WithPanel(number(rank.title, rank.meaning, units.NoUnit, 1, query{}).Targets([]cog.Builder[variants.Dataquery]{count}).NoValue("unknown").Span(6))
+		rows = append(rows, fmt.Sprintf(`%d * group by (cluster, code, rank, severity) (%s)`, i+1, selector)) // the value only orders the rows
+	}
+	return board.WithPanel(table.NewPanelBuilder().Title("What is wrong now").Datasource(source).Span(24).Height(8).NoValue("No findings are reported").
+		Description("The worst rank comes first. replictl doctor -c CLUSTER shows the nodes, the cause and the next step.").
+		WithTarget(prometheus.NewDataqueryBuilder().Expr("sort(" + strings.Join(rows, " or ") + ")").Instant().Format(prometheus.PromQueryFormatTable).RefId("A").Datasource(source)).
+		WithTransformation(dashboard.DataTransformerConfig{Id: "organize", Options: map[string]any{"excludeByName": map[string]bool{"Time": true, "Value": true}}}))
+}
+
 func controlPlane() *dashboard.DashboardBuilder {
 	return newDashboard("Replicante: control plane", "replicante-control-plane", "The replicore processes, who leads, and what they work with.").
 		WithRow(dashboard.NewRowBuilder("Leadership")).
@@ -118,7 +147,7 @@ func controlPlane() *dashboard.DashboardBuilder {
 }
 
 func runs() *dashboard.DashboardBuilder {
-	return newDashboard("Replicante: runs", "replicante-runs", "Runs of playbooks, and the nodes of the clusters.").
+	return withFindings(newDashboard("Replicante: runs", "replicante-runs", "The findings and nodes of the clusters, and the runs of playbooks.")).
 		WithVariable(dashboard.NewQueryVariableBuilder("cluster").Label("Cluster").Datasource(source).Refresh(dashboard.VariableRefreshOnTimeRangeChanged).
 			Query(dashboard.StringOrMap{String: cog.ToPtr("label_values(replicante_nodes, cluster)")}).IncludeAll(true).Multi(true).AllValue(".*").
 			Current(dashboard.VariableOption{Selected: cog.ToPtr(true), Text: dashboard.StringOrArrayOfString{String: cog.ToPtr("All")},

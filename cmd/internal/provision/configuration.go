@@ -6,9 +6,9 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -103,14 +103,9 @@ func (a *Application) setIdentity(s *settings, keys *sharedKeys, place setup.Pla
 		file{pair + ".crt", certificate, 0o644, "the certificate for " + a.Host + "; it is renewed by itself"}), cmp.Or(err, peer.Check())
 }
 
-// isApplied reports whether a configuration uses the etcd that an Application has set up.
-func isApplied(core *config.Core) bool {
-	return strings.HasSuffix(core.Etcd.TLS.CertFile, "/"+memberPair) && core.Etcd.TLS.KeyFile == core.Etcd.TLS.CertFile
-}
-
 // Servers returns the URLs of the three machines, with this one first. It returns nil for a configuration that has another origin.
 func Servers(core *config.Core) []string {
-	if !isApplied(core) {
+	if !replica.IsApplied(core) {
 		return nil
 	}
 	own, port := splitURL(core.API.Advertise)

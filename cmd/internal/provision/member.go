@@ -17,6 +17,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/ca"
@@ -30,7 +31,7 @@ const (
 	etcdAuthorityDir = "etcd-ca"
 	memberConfig     = "etcd/etcd.yaml"
 	memberRoots      = "etcd/ca.crt"
-	memberPair       = "etcd/member.pem" // key and certificate share a file, so that a renewal is atomic
+	memberPair       = replica.MemberPair // key and certificate share a file, so that a renewal is atomic
 )
 
 // member is this machine's member of etcd. etcd has an authority of its own, and accepts every client with a certificate from it. That

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -118,7 +119,7 @@ func checkOurs(core *config.Core, path string) error {
 	switch {
 	case !core.CA.Used():
 		return fmt.Errorf("%s has no ca block\n  With your own PKI, follow %s", path, byHand)
-	case !core.EmbedsEtcd() && !isApplied(core):
+	case !core.EmbedsEtcd() && !replica.IsApplied(core):
 		return fmt.Errorf("%s names an etcd that replicore apply has not set up\n  With your own etcd, follow %s", path, byHand)
 	}
 	return nil

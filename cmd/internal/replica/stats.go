@@ -32,8 +32,11 @@ var (
 		"How long a shard of the cluster has taken no writes, while a run has an alarm for that shard; otherwise 0. Leader only.", []string{"cluster"}, nil)
 	clusterWritesDownDesc = prometheus.NewDesc("replicante_cluster_writes_down_seconds",
 		"How long a shard of the cluster has taken no writes, once that is a finding, with or without a run; otherwise 0. Leader only.", []string{"cluster"}, nil)
-	findingsDesc = prometheus.NewDesc("replicante_cluster_findings", "The current findings of the cluster, as replictl doctor shows them. Leader only.",
+	findingsDesc = prometheus.NewDesc("replicante_cluster_findings", "All current findings of the cluster, as replictl doctor -o wide shows them. Leader only.",
 		[]string{"cluster", "code", "severity"}, nil)
+	unexplainedDesc = prometheus.NewDesc("replicante_cluster_unexplained_findings",
+		"The findings that no other finding explains, as replictl doctor shows them. Each has the worst rank of those that it explains. Leader only.",
+		[]string{"cluster", "code", "rank", "severity"}, nil)
 	unsettledDesc = prometheus.NewDesc("replicante_unsettled_actions",
 		"Actions whose result is unknown and that may still be running, including those of ended runs. Leader only.", nil, nil)
 	nodesDesc = prometheus.NewDesc("replicante_nodes", "Known nodes; OTHER stands for every status that is not a standard one. Leader only.",
@@ -62,7 +65,7 @@ var statuses = []record.Status{record.StatusHealthy, record.StatusUnhealthy, rec
 
 func (c statsCollector) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{runsDesc, oldestWaitDesc, unsettledDesc, nodesDesc, presentDesc, outOfServiceDesc, mailboxDesc, dispatcherDesc, effectsDesc,
-		notifyLagDesc, undeliveredDesc, campaignsDesc, childrenDesc, writesDownDesc, clusterWritesDownDesc, findingsDesc} {
+		notifyLagDesc, undeliveredDesc, campaignsDesc, childrenDesc, writesDownDesc, clusterWritesDownDesc, findingsDesc, unexplainedDesc} {
 		descs <- desc
 	}
 }
@@ -116,6 +119,7 @@ func (c statsCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
+// collectCondition counts findings by code, so that the number of series does not grow with the nodes or shards of a cluster.
 func collectCondition(c *record.Condition, gauge func(*prometheus.Desc, int, ...string)) {
 	counts, down := map[[2]string]int{}, 0
 	for _, f := range c.Findings {
@@ -126,6 +130,13 @@ func collectCondition(c *record.Condition, gauge func(*prometheus.Desc, int, ...
 	}
 	for labels, count := range counts {
 		gauge(findingsDesc, count, c.Cluster, labels[0], labels[1])
+	}
+	unexplained := map[[3]string]int{}
+	for _, f := range record.Fold(c.Findings) {
+		unexplained[[3]string{string(f.Code), string(f.Rank), string(f.Severity)}]++
+	}
+	for labels, count := range unexplained {
+		gauge(unexplainedDesc, count, c.Cluster, labels[0], labels[1], labels[2])
 	}
 	gauge(clusterWritesDownDesc, down, c.Cluster)
 }
