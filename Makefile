@@ -84,6 +84,7 @@ install: build ## install the programs, systemd units, user definitions, man pag
 	install -m 644 deploy/examples/*.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible deploy/ansible/replicante
+	install -m 644 deploy/ansible/inspect.yml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible
 	for file in $$(cd deploy/ansible && find roles -type f ! -name '*.pyc'); do \
 		install -D -m 644 deploy/ansible/$$file $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible/$$file || exit; done
 	install -D -m 644 deploy/prometheus/alerts.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/prometheus/alerts.yaml

@@ -5,6 +5,6 @@ import "embed"
 
 // Documents are README.md, CONTRIBUTING.md, SECURITY.md, and the folders docs, examples and, in part, deploy.
 //
-//go:embed README.md CONTRIBUTING.md SECURITY.md docs/*.md docs/*/*.md docs/images examples deploy/examples deploy/grafana deploy/prometheus deploy/systemd
+//go:embed README.md CONTRIBUTING.md SECURITY.md docs/*.md docs/*/*.md docs/images examples deploy/ansible/inspect.yml deploy/examples deploy/grafana deploy/prometheus deploy/systemd
 //go:embed tests/README.md tests/robustness/README.md
 var Documents embed.FS

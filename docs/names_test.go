@@ -99,9 +99,9 @@ func TestDocumentsAlertsAndDashboardsUseMetricsThatExist(t *testing.T) {
 	}
 }
 
-// ansibleVariables returns the names of the Ansible roles and their variables, which could be mistaken for metric names.
+// ansibleVariables returns the names of the Ansible roles, and the variables of the roles and of the playbook, which could be mistaken for metric names.
 func ansibleVariables(t *testing.T) []string {
-	var found []string
+	found := regexp.MustCompile(`replicante_inspect_[a-z_]+`).FindAllString(read(t, "../deploy/ansible/inspect.yml"), -1)
 	for _, role := range []string{"replicante_agent", "replicante_hold", "replicante_restart"} {
 		found = append(found, role)
 		found = append(found, regexp.MustCompile(role+`_[a-z_]+`).FindAllString(read(t, "../deploy/ansible/roles/"+role+"/meta/argument_specs.yml"), -1)...)

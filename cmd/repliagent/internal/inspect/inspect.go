@@ -29,6 +29,13 @@ func Run(ctx context.Context, flags login.Flags, terminal *prompt.Terminal) *Rep
 	return judge(found, len(passwords.ByPath) > 0, time.Now())
 }
 
+// severalServers is the error for flags that match more than one server.
+type severalServers []datastore.Found
+
+func (s severalServers) Error() string {
+	return fmt.Sprintf("this machine has %d datastores:%s\nChoose a server by adding its flags to the command", len(s), login.List(s))
+}
+
 // connect returns a datastore that allows a restart in place, so that the agent's checks of such a restart apply. A server that is
 // down is no error.
 func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, passwords *login.Passwords) (*datastore.Datastore, error) {
@@ -50,7 +57,7 @@ func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, 
 				found[i].Address = f.Socket
 			}
 		}
-		return 0, fmt.Errorf("this machine has %d datastores:%s\nChoose a server by adding its flags to the command", len(found), login.List(found))
+		return 0, severalServers(found)
 	})
 	if err != nil {
 		return nil, err

@@ -39,6 +39,8 @@ type Report struct {
 	// Details continues the summary of an inspection that has failed.
 	Details string `json:"details,omitempty"`
 	Server  Server `json:"server,omitzero"`
+	// Choices lists the servers of a machine that has several. None of them has been inspected.
+	Choices []Choice `json:"choices,omitempty"`
 
 	Findings    []Finding              `json:"findings"`
 	Changes     []record.SettingChange `json:"changes,omitempty"` // of a restart in place
@@ -66,6 +68,12 @@ type Server struct {
 	OtherWork    []string      `json:"other_work,omitempty"`
 }
 
+// Choice has the values of --driver and --address that select one server.
+type Choice struct {
+	Driver  string `json:"driver"`
+	Address string `json:"address"`
+}
+
 // Finding is one problem of the server.
 type Finding struct {
 	Code  record.FindingCode `json:"code"`
@@ -89,7 +97,12 @@ func needsAgent(driver string) []string {
 // failed returns the report of an inspection that has no result.
 func failed(err error) *Report {
 	summary, details, _ := strings.Cut(withoutKeys(err.Error()), "\n")
-	return &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}}
+	r := &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}}
+	servers, _ := errors.AsType[severalServers](err)
+	for _, s := range servers {
+		r.Choices = append(r.Choices, Choice{s.Driver, s.Address})
+	}
+	return r
 }
 
 // judge makes the report of an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
