@@ -153,9 +153,19 @@ func (r *Run) HeldUpBy() WaitReason {
 	return r.NeedsOperator()
 }
 
-// AwaitsPerson reports whether an operator has to make a decision, restore writes, repair a node, or check a node whose action may still be running.
+// awaitsDeadAgent reports whether the run has waited for an agent for longer than the agent's restart takes.
+func (r *Run) awaitsDeadAgent(now time.Time) bool {
+	w := r.Waiting
+	if w == nil || r.State.Final() || now.Sub(w.Since) < RoutineFor {
+		return false
+	}
+	return w.For == WaitAgent || w.For == WaitNode && w.Cause() == CauseKeyGone || w.For == WaitFacts && keyStatus.Get(w.Data) == StatusUnreachable
+}
+
+// AwaitsPerson reports whether an operator has to make a decision, restore writes, repair a node, start an agent, or check a node whose
+// action may still be running.
 func (r *Run) AwaitsPerson() bool {
 	return slices.Contains([]Activity{ActivityNeedsApproval, ActivityNeedsConfirmation, ActivityOverdue}, r.Doing()) || r.State == RunPaused ||
 		r.Campaign != nil && r.Campaign.AttentionTotal > 0 || r.Unsettled+r.Counts[NodeUnknown] > 0 ||
-		!r.State.Final() && r.Writes.Alarmed() || r.Waiting.OtherWorkOverdue() || r.Waiting.IsSplit() || r.Waiting.NeedsPerson()
+		!r.State.Final() && r.Writes.Alarmed() || r.Waiting.OtherWorkOverdue() || r.Waiting.IsSplit() || r.Waiting.NeedsPerson() || r.awaitsDeadAgent(Now())
 }

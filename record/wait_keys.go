@@ -30,6 +30,8 @@ var (
 	KeyOverdue    = plainKey[bool]("overdue")     // the wait has lasted long enough to notify a person
 	KeyUnsettled  = plainKey[bool]("unsettled")   // the split may still be a hand-over
 
+	keyStatus = textKey[Status]("status") // the status of the awaited node
+
 	// KeyNeedsPerson lists the IDs of the awaited nodes that no waiting will make healthy.
 	KeyNeedsPerson = plainKey[[]any]("needs_person")
 
