@@ -184,7 +184,7 @@ type Store interface {
 	// SaveHistory inserts or replaces entries of the clusters' history. It is fenced like SaveNodes. An entry expires like a run that
 	// has finished at the entry's LastTS.
 	SaveHistory(ctx context.Context, term int64, entries []record.HistoryEntry) error
-	// History reads entries of one cluster. It sorts newest first, by ts and then by id.
+	// History reads entries of one cluster, or of several. It sorts newest first, by ts and then by id.
 	History(ctx context.Context, query HistoryQuery) ([]record.HistoryEntry, error)
 
 	// SaveAudit stores the audit entries of requests that wrote nothing else. It is idempotent and not fenced.
@@ -221,12 +221,20 @@ type AuditFilter struct {
 	Until     time.Time // entries before this time
 }
 
-// HistoryQuery selects entries of a cluster's history.
+// HistoryQuery selects entries of the clusters' history.
 type HistoryQuery struct {
+	// Cluster selects one cluster. If it is empty, it selects the leader's own mark, which has no cluster.
 	Cluster string
-	Since   time.Time // entries whose LastTS is at this time or later
-	Before  Position  // entries whose TS in milliseconds and ID are lower than Time and Key
-	Limit   int       // must be positive
+	// All selects all clusters instead, including record.AllClusters.
+	All bool
+	// Names and Patterns each limit the clusters, unless they are empty. A pattern may contain * and ?.
+	Names, Patterns []string
+	// From selects the entries whose TS is at this time or later. Unlike Since, it limits how much the store has to scan.
+	From time.Time
+
+	Since  time.Time // entries whose LastTS is at this time or later
+	Before Position  // entries whose TS in milliseconds and ID are lower than Time and Key
+	Limit  int       // must be positive
 }
 
 // Config is the configuration that all stores share.

@@ -42,10 +42,21 @@ func (s *database) History(ctx context.Context, query store.HistoryQuery) ([]rec
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	before := time.UnixMilli(query.Before.Time)
-	where := bson.M{"cluster": query.Cluster, "ts": bson.M{"$lte": before}, "last_ts": bson.M{"$gte": query.Since},
-		"$or": bson.A{bson.M{"ts": bson.M{"$lt": before}}, bson.M{"_id": bson.M{"$lt": query.Before.Key}}}}
+	all := bson.A{compared("ts", "$gte", query.From), compared("ts", "$lte", before), compared("last_ts", "$gte", query.Since),
+		equal("$or", bson.A{compared("ts", "$lt", before), compared("_id", "$lt", query.Before.Key)})}
+	if query.All {
+		all = append(all, compared("cluster", "$ne", ""))
+	} else {
+		all = append(all, equal("cluster", query.Cluster))
+	}
+	if len(query.Names) > 0 {
+		all = append(all, compared("cluster", "$in", query.Names))
+	}
+	if len(query.Patterns) > 0 {
+		all = append(all, equal("cluster", matchesAny(query.Patterns)))
+	}
 	var entries []record.HistoryEntry
-	cursor, err := s.history().Find(ctx, where, options.Find().SetSort(bson.D{{Key: "ts", Value: -1}, {Key: "_id", Value: -1}}).SetLimit(int64(query.Limit)))
+	cursor, err := s.history().Find(ctx, allOf(all), options.Find().SetSort(bson.D{{Key: "ts", Value: -1}, {Key: "_id", Value: -1}}).SetLimit(int64(query.Limit)))
 	if err == nil {
 		err = cursor.All(ctx, &entries)
 	}

@@ -39,7 +39,7 @@ func (s *database) buildLateIndexes(ctx context.Context) {
 			return
 		}
 		if !errors.Is(err, store.ErrUnavailable) {
-			s.log.Warn("cannot build the indexes for the history of runs; its statistics are slower without them", "error", err)
+			s.log.Warn("cannot build the optional indexes; the statistics of runs and the history of all clusters are slower without them", "error", err)
 			return
 		}
 		if !retry.Sleep(ctx, lateIndexRetry) {

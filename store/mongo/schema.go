@@ -62,7 +62,11 @@ func (s *database) schema(term record.Term) []collectionSchema {
 		{s.events, []index{expiry}},
 		{s.deliveries, []index{expiry}},
 		{s.nodes, []index{{name: "by_name", keys: bson.D{{Key: "cluster_id", Value: 1}, {Key: "node_id", Value: 1}}, unique: true}}},
-		{s.history(), []index{expiry, {name: "newest_of_cluster", keys: bson.D{{Key: "cluster", Value: 1}, {Key: "ts", Value: -1}, {Key: "_id", Value: -1}}}}},
+		{s.history(), []index{
+			expiry,
+			{name: "newest", late: true, keys: bson.D{{Key: "ts", Value: -1}, {Key: "_id", Value: -1}, {Key: "cluster", Value: 1}}},
+			{name: "newest_of_cluster", keys: bson.D{{Key: "cluster", Value: 1}, {Key: "ts", Value: -1}, {Key: "_id", Value: -1}}},
+		}},
 		{s.schedules, nil},
 		{s.freezes, nil},
 		{s.table(store.TableClusters), nil},

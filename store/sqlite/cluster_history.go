@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -28,8 +29,20 @@ func (s *Store) SaveHistory(ctx context.Context, term int64, entries []record.Hi
 
 // History implements store.Store.
 func (s *Store) History(ctx context.Context, query store.HistoryQuery) (entries []record.HistoryEntry, err error) {
-	err = s.read(ctx, "read the history",
-		"SELECT doc FROM cluster_history_data WHERE cluster = ? AND (ts_ms, id) < (?, ?) AND finish_ms >= ? ORDER BY ts_ms DESC, id DESC LIMIT ?",
-		[]any{query.Cluster, query.Before.Time, query.Before.Key, query.Since.UnixMilli(), query.Limit}, appendJSON(&entries))
+	var where conditions
+	where.and("(ts_ms, id) < (?, ?) AND ts_ms >= ?", query.Before.Time, query.Before.Key, query.From.UnixMilli())
+	where.and("+finish_ms >= ?", query.Since.UnixMilli()) // the unary + keeps SQLite from choosing the index of the expiry
+	if query.All {
+		where.and("cluster != ''")
+	} else {
+		where.and("cluster = ?", query.Cluster)
+	}
+	andOneOf(&where, "cluster", query.Names)
+	if len(query.Patterns) > 0 {
+		patterns, _ := json.Marshal(query.Patterns) // encoding strings cannot fail
+		where.and("EXISTS (SELECT 1 FROM json_each(?) WHERE cluster GLOB value)", string(patterns))
+	}
+	err = s.read(ctx, "read the history", "SELECT doc FROM cluster_history_data WHERE "+where.String()+" ORDER BY ts_ms DESC, id DESC LIMIT ?",
+		append(where.args, query.Limit), appendJSON(&entries))
 	return entries, err
 }

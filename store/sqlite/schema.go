@@ -88,6 +88,7 @@ var tables = []table{
 var indexes = []string{
 	"audit_by_age ON audit_data (ts_ms, id)",
 	"audit_expiring ON audit_data (expire_ms) WHERE expire_ms IS NOT NULL",
+	"cluster_history_by_age ON cluster_history_data (ts_ms, id, cluster)",
 	"cluster_history_by_cluster ON cluster_history_data (cluster, ts_ms, id)",
 	"cluster_history_finished ON cluster_history_data (finish_ms)",
 	"playbook_runs_by_age ON playbook_runs_data (created_ms, id)",

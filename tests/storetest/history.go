@@ -321,7 +321,8 @@ func clusterHistoryIsPaged(t *testing.T, backend Backend) {
 		return record.HistoryEntry{ID: id, Cluster: cluster, Kind: record.HistoryDown, TS: now.Add(-ago), LastTS: now.Add(-ago), Times: 1,
 			Nodes: []string{"n"}, NodeCount: 1, HistoryDetails: record.HistoryDetails{From: "f", To: "t", Reason: "r", Late: true}}
 	}
-	all := []record.HistoryEntry{entry("b", "c", 0), entry("a", "c", 0), entry("y", "c", time.Second), entry("z", "c", time.Minute), entry("o", "d", 0)}
+	all := []record.HistoryEntry{entry("b", "c", 0), entry("a", "c", 0), entry("y", "c", time.Second), entry("z", "c", time.Minute), entry("o", "d", 0),
+		entry("mark", "", time.Hour)}
 	must(t, s.SaveHistory(ctx, term, all))
 	all[3].LastTS, all[3].Times = now, 2
 	must(t, s.SaveHistory(ctx, term, all[3:]))
@@ -335,4 +336,20 @@ func clusterHistoryIsPaged(t *testing.T, backend Backend) {
 	same(t, "all entries", read(store.Position{Time: now.UnixMilli() + 1}, time.Time{}, 9), all[:4])
 	same(t, "the next page", read(store.HistoryPosition(&all[0]), time.Time{}, 2), all[1:3])
 	same(t, "entries that reach into a period", read(store.HistoryPosition(&all[1]), now, 9), all[3:4])
+
+	marks, err := s.History(ctx, store.HistoryQuery{Before: store.HistoryEnd, Limit: 9})
+	must(t, err)
+	same(t, "entries without a cluster", marks, all[5:])
+	for want, query := range map[string]store.HistoryQuery{
+		"[o b a y z]": {},
+		"[o b a y]":   {From: now.Add(-time.Second)},
+		"[b a y z]":   {Names: []string{"c", "?"}},
+		"[o]":         {Patterns: []string{"x?", "d*"}},
+		"[]":          {Names: []string{"c"}, Patterns: []string{"d"}},
+	} {
+		query.All, query.Before, query.Limit = true, store.HistoryEnd, 9
+		found, err := s.History(ctx, query)
+		must(t, err)
+		same(t, fmt.Sprintf("entries of %+v", query), fmt.Sprint(namesOf(found, func(e record.HistoryEntry) string { return e.ID })), want)
+	}
 }

@@ -116,7 +116,9 @@ func (m *Memory) SaveHistory(ctx context.Context, term int64, entries []record.H
 func (m *Memory) History(ctx context.Context, query store.HistoryQuery) (found []record.HistoryEntry, err error) {
 	err = m.locked(ctx, func() error {
 		for _, e := range m.history {
-			if e.Cluster == query.Cluster && !e.LastTS.Before(query.Since) && store.HistoryPosition(&e).Compare(query.Before) < 0 {
+			selected := (query.All && e.Cluster != "" || !query.All && e.Cluster == query.Cluster) && (len(query.Names) == 0 || slices.Contains(query.Names, e.Cluster)) &&
+				(len(query.Patterns) == 0 || isFor([]record.Binding{{Clusters: query.Patterns, Playbooks: []string{"*"}}}, &record.Run{Cluster: e.Cluster}))
+			if selected && !e.TS.Before(query.From) && !e.LastTS.Before(query.Since) && store.HistoryPosition(&e).Compare(query.Before) < 0 {
 				found = append(found, clone(e))
 			}
 		}
