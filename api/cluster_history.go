@@ -18,12 +18,15 @@ const maxEarlierRuns = 100
 // maxOpenRuns is how many open runs are listed however old they are.
 const maxOpenRuns = 1000
 
-// historyReader reads the history of a cluster for one request.
+// lookBack is how long before a period the beginning of a problem is looked for, if the problem has lasted into the period.
+const lookBack = 24 * time.Hour
+
+// historyReader reads the history of one cluster, or of all clusters, for one request.
 type historyReader struct {
 	store  store.Store
-	filter store.RunFilter            // the cluster, the period and the caller's bindings
-	sees   func(playbook string) bool // matches the playbooks that the caller may read
-	before store.Position             // where the page begins
+	filter store.RunFilter                     // the cluster, the period and the caller's bindings
+	sees   func(cluster, playbook string) bool // matches what the caller may read
+	before store.Position                      // where the page begins
 	now    time.Time
 	runs   map[string]*record.Run // the runs for which entries were made
 }
@@ -33,8 +36,10 @@ func (r *fleetRoutes) historyReader(ctx context.Context, in *clusterHistoryInput
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkHasHistory(ctx, in.Cluster); err != nil {
-		return nil, err
+	if in.Cluster != "" {
+		if err := r.checkHasHistory(ctx, in.Cluster); err != nil {
+			return nil, err
+		}
 	}
 	before, continued, err := store.ParseCursor(store.HistoryList, in.Cursor)
 	switch {
@@ -47,9 +52,7 @@ func (r *fleetRoutes) historyReader(ctx context.Context, in *clusterHistoryInput
 		before.Time = filter.Until.UnixMilli()
 	}
 	filter.For = r.rights.Reader(ctx).For
-	sees := r.rights.Sees(ctx)
-	return &historyReader{store: r.Store, filter: filter, sees: func(playbook string) bool { return sees(in.Cluster, playbook) }, before: before,
-		now: record.Now(), runs: map[string]*record.Run{}}, nil
+	return &historyReader{store: r.Store, filter: filter, sees: r.rights.Sees(ctx), before: before, now: record.Now(), runs: map[string]*record.Run{}}, nil
 }
 
 func (r *fleetRoutes) history(ctx context.Context, in *clusterHistoryInput) (*listOutput[record.HistoryEntry], error) {
@@ -77,7 +80,7 @@ func (h *historyReader) lines(ctx context.Context, condition *record.Condition, 
 	const entriesPerLine, spareEntries = 4, 100
 	since := h.filter.Since
 	if !since.IsZero() {
-		since = since.Add(-24 * time.Hour) // a problem that lasted into the period has begun before it
+		since = since.Add(-lookBack)
 	}
 	entries, unread, err := h.entries(ctx, since, h.before, entriesPerLine*page.Limit+spareEntries)
 	if err != nil {
@@ -87,9 +90,7 @@ func (h *historyReader) lines(ctx context.Context, condition *record.Condition, 
 	if err != nil {
 		return nil, "", err
 	}
-	open := h.filter
-	open.States = slices.DeleteFunc(slices.Clone(record.RunStates), record.RunState.Final)
-	openRuns, err := h.runEntries(ctx, open, store.HistoryQuery{Before: store.HistoryEnd, Limit: maxOpenRuns})
+	openRuns, err := h.openRuns(ctx)
 	if err != nil {
 		return nil, "", err
 	}
@@ -99,6 +100,13 @@ func (h *historyReader) lines(ctx context.Context, condition *record.Condition, 
 	}
 	past, next := store.Trim(slices.DeleteFunc(past, outside), page.Limit, recap.LinePosition)
 	return append(slices.DeleteFunc(lasting, outside), past...), cmp.Or(next, unread), nil
+}
+
+// openRuns returns the entries of the runs and holds that have not ended.
+func (h *historyReader) openRuns(ctx context.Context) ([]record.HistoryEntry, error) {
+	open := h.filter
+	open.States = slices.DeleteFunc(slices.Clone(record.RunStates), record.RunState.Final)
+	return h.runEntries(ctx, open, store.HistoryQuery{Before: store.HistoryEnd, Limit: maxOpenRuns})
 }
 
 // laterEntries returns the entries after the page, in which its problems may end. If they are too many, it returns those of the next hour,
@@ -124,7 +132,11 @@ func (h *historyReader) entries(ctx context.Context, since time.Time, before sto
 	if err != nil {
 		return nil, "", err
 	}
-	for _, query.Cluster = range []string{h.filter.Cluster, record.AllClusters} {
+	clusters := []string{h.filter.Cluster, record.AllClusters}
+	if h.filter.Cluster == "" {
+		query, clusters = h.fleetQuery(since, before, limit+1), clusters[:1]
+	}
+	for _, query.Cluster = range clusters {
 		stored, err := h.store.History(ctx, query)
 		if err != nil {
 			return nil, "", err
@@ -137,7 +149,17 @@ func (h *historyReader) entries(ctx context.Context, since time.Time, before sto
 		return store.HistoryPosition(&b).Compare(store.HistoryPosition(&a))
 	})
 	all, next := store.Trim(all, limit, store.HistoryPosition)
-	return all, next, nil
+	return slices.DeleteFunc(all, h.hides), next, nil
+}
+
+// hides reports whether an entry is about a cluster that the caller may not see. The store's filter is not exact.
+func (h *historyReader) hides(e record.HistoryEntry) bool {
+	return e.Cluster != record.AllClusters && !h.sees(e.Cluster, "")
+}
+
+// lists reports whether a run belongs in the caller's history. A campaign does not, because each of its clusters has a run.
+func (h *historyReader) lists(run *record.Run) bool {
+	return run.Campaign == nil && h.sees(run.Cluster, run.Playbook.Name)
 }
 
 func (h *historyReader) runEntries(ctx context.Context, filter store.RunFilter, query store.HistoryQuery) (found []record.HistoryEntry, _ error) {
@@ -150,7 +172,7 @@ func (h *historyReader) runEntries(ctx context.Context, filter store.RunFilter, 
 			if e.TS.Before(query.Since) {
 				earlier++
 			}
-			if h.sees(runs[i].Playbook.Name) && runs[i].Campaign == nil && !e.LastTS.Before(query.Since) && store.HistoryPosition(&e).Compare(query.Before) < 0 {
+			if h.lists(&runs[i]) && !e.LastTS.Before(query.Since) && store.HistoryPosition(&e).Compare(query.Before) < 0 {
 				found, h.runs[e.ID] = append(found, e), &runs[i]
 			}
 		}

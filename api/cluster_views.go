@@ -10,6 +10,7 @@ import (
 
 	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/api/internal/problem"
+	"github.com/replicante-io/playbooks/api/internal/view"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/text"
@@ -25,6 +26,18 @@ func (r *fleetRoutes) registerClusterViews(s *server) {
 		Summary:     "List what has happened in a cluster, with one line for each run, failover or outage",
 		Description: "The first page begins with all that still lasts, in addition to the limit. The other lines follow, newest first."},
 		onKnown(access.Read, (*clusterHistoryInput).target), r.historyLines)
+	register(s, huma.Operation{OperationID: "list-findings", Method: http.MethodGet, Path: "/findings",
+		Summary:     "List the errors and warnings of all clusters, the worst first",
+		Description: "A finding that another one explains is neither listed nor counted."}, somewhere[findingsInput](access.Read), r.findings)
+	register(s, huma.Operation{OperationID: "get-history", Method: http.MethodGet, Path: "/history",
+		Summary: "List what has happened in all clusters, newest first"}, somewhere[HistoryInput](access.Read),
+		func(ctx context.Context, in *HistoryInput) (*listOutput[record.HistoryEntry], error) {
+			return r.history(ctx, &clusterHistoryInput{HistoryInput: *in})
+		})
+	register(s, huma.Operation{OperationID: "get-history-lines", Method: http.MethodGet, Path: "/history/lines",
+		Summary: "List what has happened in all clusters, with one line for each run, failover or outage",
+		Description: "The first page begins with all that still lasts, in addition to the limit. The other lines follow, newest first. " +
+			"A page can be short, or even empty, and still have a cursor."}, somewhere[fleetLinesInput](access.Read), r.fleetLines)
 	register(s, onLeader(huma.Operation{OperationID: "compare-nodes", Method: http.MethodPost, Path: "/clusters/{id}/differences",
 		Summary: "Get the versions, attributes and settings in which the nodes of a cluster differ. Nothing is changed"}),
 		onKnown(access.Read, func(in *differencesInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.differences)
@@ -47,10 +60,24 @@ func (r *backend) checkHasNodes(ctx context.Context, cluster string) error {
 	return r.noNodes(ctx, cluster)
 }
 
+type findingsInput struct {
+	Limit int `query:"limit" default:"100" minimum:"1" maximum:"1000"`
+}
+
+func (r *fleetRoutes) findings(ctx context.Context, in *findingsInput) (*oneOutput[view.FleetFindings], error) {
+	found, err := r.clusters.Findings(ctx, in.Limit)
+	return &oneOutput[view.FleetFindings]{Body: found}, err
+}
+
 type clusterHistoryInput struct {
 	Cluster string `path:"id"`
-	Since   string `query:"since" maxLength:"64" doc:"Only entries that lasted until this time or later: an RFC 3339 time, or an age such as 7d or 12h."`
-	Until   string `query:"until" maxLength:"64" doc:"Only entries that began before this time: an RFC 3339 time, or an age such as 7d or 12h."`
+	HistoryInput
+}
+
+// HistoryInput selects a page of a period of the history.
+type HistoryInput struct {
+	Since string `query:"since" maxLength:"64" doc:"Only entries that lasted until this time or later: an RFC 3339 time, or an age such as 7d or 12h."`
+	Until string `query:"until" maxLength:"64" doc:"Only entries that began before this time: an RFC 3339 time, or an age such as 7d or 12h."`
 	PageInput
 }
 

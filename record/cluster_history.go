@@ -97,6 +97,8 @@ func (e *HistoryEntry) Repeats() bool {
 type HistoryLine struct {
 	// ID is that of the first entry. It is empty for a problem that lasts.
 	ID string `json:"id,omitempty"`
+	// Cluster is set only in the history of all clusters. It is AllClusters for a line about the control plane.
+	Cluster string `json:"cluster,omitempty"`
 	// Kind is that of the main entry, such as HistoryPrimary for a failover and HistoryWritesDown for an outage.
 	Kind   HistoryKind `json:"kind"`
 	TS     time.Time   `json:"ts"`

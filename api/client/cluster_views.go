@@ -22,6 +22,16 @@ func (c *Client) ClusterHistoryLines(ctx context.Context, cluster string, since,
 	return all[record.HistoryLine](ctx, c, join("clusters", cluster, "history", "lines"), query, limit)
 }
 
+// History is like ClusterHistory, for all clusters that the caller may see.
+func (c *Client) History(ctx context.Context, since, until time.Time, limit int) ([]record.HistoryEntry, error) {
+	return all[record.HistoryEntry](ctx, c, "/history", queryOf(map[string]string{"since": timeText(since), "until": timeText(until)}), limit)
+}
+
+// HistoryLines is like ClusterHistoryLines, for all clusters that the caller may see.
+func (c *Client) HistoryLines(ctx context.Context, since, until time.Time, limit int) ([]record.HistoryLine, error) {
+	return all[record.HistoryLine](ctx, c, "/history/lines", queryOf(map[string]string{"since": timeText(since), "until": timeText(until)}), limit)
+}
+
 // Differences compares the versions and attributes of a cluster's nodes. If settings is true, it also compares their settings.
 func (c *Client) Differences(ctx context.Context, cluster string, settings bool) (record.Differences, error) {
 	r := request{want: []string{"rows"}, timeout: planTimeout, query: url.Values{"settings": {strconv.FormatBool(settings)}}}

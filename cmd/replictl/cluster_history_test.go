@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/golden"
@@ -159,4 +160,24 @@ func TestNeitherAPeriodNorAPageCutsAnOutageInTwo(t *testing.T) {
 	if want := "2026-12-24T03:00:20Z  writes were down for about 4s (cause 2)\n"; got != want {
 		t.Errorf("want %q; got %q", want, got)
 	}
+}
+
+func TestTheHistoryOfAllClustersNamesEachAndCoversTheLastDay(t *testing.T) {
+	h := newPastHours(t)
+	h.outage(0, 4, "db-1", "The disk is full.")
+	h.finds(record.ClusterFinding{Code: record.FindingBadStart, Severity: record.SeverityError, Nodes: []string{"db-2"}, Since: h.at(60)})
+	for id, at := range map[string]time.Time{"recent": h.at(30), "old": h.start.Add(-30 * time.Hour)} {
+		h.stored(h.SaveHistory(t.Context(), 1, []record.HistoryEntry{{ID: id, Cluster: id, Kind: record.HistoryJoined, TS: at, LastTS: at, Times: 1, Nodes: []string{"n"}}}))
+	}
+	want := regexp.MustCompile(`^Still going on:\n\S+  demo: node db-2 would not .*\n\nHistory:\n\S+  recent: node n joined\n\S+  demo: writes were down for about 4s \(The disk is full\)\n$`)
+	if got := h.ok("cluster", "history", "-A"); !want.MatchString(got) {
+		t.Errorf("got\n%s", got)
+	}
+	if got := h.ok("cluster", "history", "-A", "--since", "7d", "-o", "wide"); !strings.Contains(got, "old: node n joined") {
+		t.Errorf("want the whole week; got\n%s", got)
+	}
+	if entries := read[[]record.HistoryEntry](t, h.ok("cluster", "history", "-A", "-o", "json")); len(entries) != 3 {
+		t.Errorf("want 3 entries; got %+v", entries)
+	}
+	h.fails(exit.Usage, "but not both", "cluster", "history", "-A", "demo")
 }

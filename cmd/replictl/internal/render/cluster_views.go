@@ -25,7 +25,7 @@ func HistoryLines(all []record.HistoryLine) layout.Listing {
 			if l.Kind == record.HistoryRun && (l.Lasts || l.Severity != "") {
 				l.Text += "; see replictl run get " + l.RunID
 			}
-			lines = append(lines, afterTime(l.TS, style, l.Text)...)
+			lines = append(lines, afterTime(l.TS, style, inCluster(l.Cluster)+l.Text)...)
 		}
 		return layout.Lines(lines...)
 	}
@@ -33,6 +33,21 @@ func HistoryLines(all []record.HistoryLine) layout.Listing {
 
 // ClusterHistory lists each entry with its time and its headline, and its details below.
 func ClusterHistory(entries []record.HistoryEntry) layout.Listing {
+	return historyEntries(entries, false)
+}
+
+// FleetHistory is like ClusterHistory, and names the cluster of each entry.
+func FleetHistory(entries []record.HistoryEntry) layout.Listing { return historyEntries(entries, true) }
+
+// inCluster returns what precedes a text about one cluster among several.
+func inCluster(cluster string) string {
+	if cluster == "" || cluster == record.AllClusters {
+		return ""
+	}
+	return cluster + ": "
+}
+
+func historyEntries(entries []record.HistoryEntry, named bool) layout.Listing {
 	return func(style layout.Style) string {
 		var lines []string
 		for i := range entries {
@@ -42,6 +57,9 @@ func ClusterHistory(entries []record.HistoryEntry) layout.Listing {
 				continue
 			}
 			details := append([]string{e.Explanation.Headline}, e.Explanation.Cause...)
+			if named {
+				details[0] = inCluster(e.Cluster) + details[0]
+			}
 			if e.RunID != "" {
 				details = append(details, "Run: "+e.RunID)
 			}
