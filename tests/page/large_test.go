@@ -63,6 +63,8 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 				"labels": map[string]string{"engine": []string{"redis", "postgres"}[i%2], "env": "production", "tier": fmt.Sprint(i % 5)}}
 		}
 		answer(map[string]any{"items": clusters, "next_cursor": ""})
+	case "/api/v1/findings":
+		answer(map[string]any{"items": []any{}, "errors": 0, "warnings": 0})
 	case "/api/v1/agenda":
 		answer(map[string]any{"days": []any{}, "until_ts": time.Now()})
 	case "/api/v1/behind":

@@ -110,6 +110,7 @@ func TestANightOnThePage(t *testing.T) {
 	}
 
 	task("the first screen shows what runs and what is wrong", func(t *testing.T) {
+		tab.awaitPart("What is wrong", "1 warning .* orders Node pg-2 .*replication has stopped")
 		tab.awaitPart("Needs a person", "compact search Look at 1 node with an unknown result: es-1")
 		tab.awaitPart("Running", "compact demo stage compact")
 		tab.awaitPart("Queued", "rolling-restart demo run compact of the same cluster has to end first.*failing-node demo")
@@ -117,7 +118,7 @@ func TestANightOnThePage(t *testing.T) {
 			"payments 1 node all healthy settings not checked, writes unknown frozen peak")
 		tab.awaitPart("Next 12 hours", "in 2 h.* tonight starts compact on sessions .* Freeze peak ends")
 		tab.await("the data is called live", "document.querySelector('.freshness').innerText.endsWith('live')")
-		if headings := eval[string](tab, "[...document.querySelectorAll('h2')].filter((e) => e.parentNode.getBoundingClientRect().bottom < innerHeight).map((e) => e.firstChild.data.trim()).join()"); !strings.HasPrefix(headings, "Needs a person,Running,Queued,Clusters,Next 12 hours") {
+		if headings := eval[string](tab, "[...document.querySelectorAll('h2')].filter((e) => e.parentNode.getBoundingClientRect().bottom < innerHeight).map((e) => e.firstChild.data.trim()).join()"); !strings.HasPrefix(headings, "What is wrong,Needs a person,Running,Queued") {
 			t.Errorf("without scrolling, the reader sees %s", headings)
 		}
 		tab.checkWithAxe("Now")

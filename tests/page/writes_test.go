@@ -48,14 +48,16 @@ func TestThePageShowsOtherWorkAndPutsAnOutageFirst(t *testing.T) {
 	tab.awaitText("What will happen")
 	tab.await("the run tells the outage once", once)
 	tab.checkRunScreen("writes-run")
-	for _, screen := range []string{"/", "/clusters", "/playbooks/builtin.restart", "/schedules", "/runs"} {
+	for _, screen := range []string{"/clusters", "/playbooks/builtin.restart", "/schedules", "/runs"} {
 		tab.move(screen)
 		tab.awaitIn(".outages .bad", "The disk is full. Make room. builtin.restart on orders")
 		tab.await(screen+" tells the outage once", once)
 	}
 	tab.awaitIn("tr[data-row] .state.bad", "writes down")
 	tab.move("/")
+	tab.awaitIn("#wrong .bad", "The disk is full. Make room.")
 	tab.awaitIn("#person", "Restore writes")
+	tab.await("Now tells the outage once", once)
 	tab.checkRunScreen("writes-now")
 
 	in.Do("run", "cancel", id)

@@ -2,6 +2,7 @@ import {useSignal} from '@preact/signals'
 import type {JSX} from 'preact'
 import {useEffect, useLayoutEffect, useRef} from 'preact/hooks'
 import {NoRole} from './access/missing'
+import {errors, watchErrors} from './data/errors'
 import {useMaySomewhere} from './data/rights'
 import {Header} from './header'
 import {LinkForOther, Login} from './login'
@@ -22,9 +23,10 @@ export function App(): JSX.Element {
   useLayoutEffect(() => listenToKeys(help, jump), [])
   const found = screenFor(path.value)
   const title = isIn.value ? [subject.value || Object.values(found?.named ?? {}).join(' '), found?.screen.title ?? 'Not found'] : []
+  useEffect(() => (isIn.value ? watchErrors() : undefined), [isIn.value])
   useEffect(() => {
-    document.title = [...title, 'Replicante Playbooks'].filter(Boolean).join(' – ')
-  }, [title.join()])
+    document.title = (errors.value ? `(${errors.value.toLocaleString('en')}) ` : '') + [...title, 'Replicante Playbooks'].filter(Boolean).join(' – ')
+  }, [title.join(), errors.value])
   const main = useRef<HTMLElement>(null)
   useLayoutEffect(() => {
     if (visits.value > 0 && !main.current!.contains(document.activeElement)) main.current!.focus({preventScroll: true})

@@ -32,14 +32,19 @@ export function Header({help, jump}: {help: () => void; jump: () => void}): JSX.
   )
 }
 
-/** Screens links to the screens that the caller may use. If the links overflow, it scrolls the current link into view. */
+/** fade is the width of the navigation's faded end, in pixels. */
+const fade = 32
+
+/** Screens links to the screens that the caller may use. If the links overflow, it scrolls the current link into view, and the first link stays. */
 function Screens(): JSX.Element {
   const here = screenFor(path.value)?.screen
   const isRefused: Record<string, boolean> = {start: useMaySomewhere({permission: 'start'}) === false, audit: useMaySomewhere({permission: 'audit'}) === false}
   const nav = useRef<HTMLElement>(null)
   useEffect(() => {
     const current = nav.current?.querySelector<HTMLElement>('[aria-current]')
-    if (current) nav.current!.scrollLeft = current.offsetLeft - nav.current!.offsetLeft - (nav.current!.clientWidth - current.offsetWidth) / 2
+    if (!current) return
+    const [left, room] = [current.offsetLeft - nav.current!.offsetLeft, nav.current!.clientWidth - current.offsetWidth]
+    nav.current!.scrollLeft = current === nav.current!.firstElementChild || left < room - fade ? 0 : left - room / 2
   }, [here])
   return (
     <nav aria-label="Screens" ref={nav}>
@@ -72,7 +77,7 @@ function Trouble(): JSX.Element | null {
   if (unreachableSince.value)
     return (
       <p class="trouble" role="status">
-        Reconnecting: {location.host} has not answered since <Time ts={unreachableSince.value} />. The screen shows the data from that time. Runs do not depend on this page.
+        Reconnecting: {location.host} has not answered since <Time ts={unreachableSince.value} />. The screen shows the data from that time. If no other replicore process is running, all runs wait until one is back.
       </p>
     )
   if (!isIn.value) return null

@@ -1417,6 +1417,33 @@ export interface Failure {
   type?: string
 }
 
+export interface FleetFinding {
+  cluster: string
+  code: string
+  data?: {
+    [k: string]: unknown
+  }
+  explained_by?: string
+  explains?: string[]
+  explanation?: Explanation
+  id?: string
+  more_nodes?: number
+  nodes?: string[]
+  rank?: string
+  severity: string
+  shard?: string
+  since: string
+  summary?: string
+}
+
+export interface FleetFindings {
+  /** The number of errors, including those beyond the limit. */
+  errors: number
+  items: FleetFinding[]
+  /** The number of warnings, including those beyond the limit. */
+  warnings: number
+}
+
 export interface FoundNodes {
   items: NodeHead[]
   /** True if more nodes match than the limit allows. */
@@ -1507,6 +1534,7 @@ export interface HistoryEntry {
 }
 
 export interface HistoryLine {
+  cluster?: string
   entries?: HistoryEntry[]
   id?: string
   kind: string

@@ -22,6 +22,9 @@ export const lookOf = ({severity}: ClusterFinding): string => severity.toUpperCa
 
 export const isOutage = ({code}: ClusterFinding): boolean => code === 'writes_down'
 
+/** meansOutage reports whether a finding is an outage of writes, or the cause of one. */
+export const meansOutage = (finding: ClusterFinding): boolean => isOutage(finding) || Boolean(finding.explains?.includes('writes_down'))
+
 const statusCodes = ['node_unhealthy', 'node_unreachable', 'node_disabled', 'hold_overdue']
 
 /** besideStatus returns the problems of a node, without those that would repeat the status next to them. */

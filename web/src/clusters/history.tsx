@@ -29,14 +29,12 @@ const formatted = (ts: string, parts: Intl.DateTimeFormatOptions): string => new
 const headingOf = ({ts, lasts}: HistoryLine): string => lasts ? 'Still going on' : formatted(ts, {weekday: 'long', day: 'numeric', month: 'long'})
 
 /** placeOf sorts what still lasts before any time. */
-const placeOf = ({ts, id, lasts}: HistoryLine): string => (lasts ? 'now' : placeAt(ts, id!))
+export const placeOf = ({ts, id, lasts}: HistoryLine): string => (lasts ? 'now' : placeAt(ts, id!))
 
 /** ClusterHistory lists what still lasts in a cluster, and then what has happened, day by day. */
 export function ClusterHistory({cluster}: {cluster: string}): JSX.Element {
   const since = query.value.get('since') ?? ''
   const {rows, newest, older, newer, problem} = usePages<HistoryLine>(pathOf(cluster) + '/history/lines', {since, limit: 100}, placeOf, 5000)
-  const days = new Map<string, HistoryLine[]>()
-  for (const line of rows ?? []) days.get(headingOf(line))?.push(line) ?? days.set(headingOf(line), [line])
   return (
     <section class="cluster-history" aria-label="History">
       <div class="periods" role="group" aria-label="Period">
@@ -52,16 +50,7 @@ export function ClusterHistory({cluster}: {cluster: string}): JSX.Element {
           Newer entries
         </button>
       )}
-      {[...days].map(([day, lines]) => (
-        <section key={day}>
-          <h2>{day}</h2>
-          <ol class="card">
-            {lines.map((line, i) => (
-              <Line key={line.id ?? i} of={line} />
-            ))}
-          </ol>
-        </section>
-      ))}
+      <Days of={rows ?? []} heading="h2" />
       {rows?.length === 0 && <p class="card empty">Nothing has happened in this period.</p>}
       {older && (
         <button type="button" onClick={() => void older()}>
@@ -74,6 +63,26 @@ export function ClusterHistory({cluster}: {cluster: string}): JSX.Element {
   )
 }
 
+/** Days lists the lines of a history, with a heading for each day. */
+export function Days({of, heading: Heading}: {of: HistoryLine[]; heading: 'h2' | 'h3'}): JSX.Element {
+  const days = new Map<string, HistoryLine[]>()
+  for (const line of of) days.get(headingOf(line))?.push(line) ?? days.set(headingOf(line), [line])
+  return (
+    <>
+      {[...days].map(([day, lines]) => (
+        <section key={day}>
+          <Heading>{day}</Heading>
+          <ol class="card">
+            {lines.map((line, i) => (
+              <Line key={line.id ?? i} of={line} />
+            ))}
+          </ol>
+        </section>
+      ))}
+    </>
+  )
+}
+
 const timeOf = (ts: string): JSX.Element => (
   <time dateTime={ts} title={ts}>
     {formatted(ts, {timeStyle: 'medium'})}
@@ -81,13 +90,14 @@ const timeOf = (ts: string): JSX.Element => (
 )
 
 function Line({of}: {of: HistoryLine}): JSX.Element {
-  const {ts, kind, run_id, nodes = [], entries = []} = of
+  const {ts, kind, cluster, run_id, nodes = [], entries = []} = of
   const text = <Message of={{explanation: {headline: of.text}}} />
   return (
     <li class={styleOf(lookOf(of)).tone} data-kind={kind}>
       {timeOf(ts)}
       <Sign state={lookOf(of)} />
       <div>
+        {cluster && cluster !== '*' && <a class="cluster" href={pathOf(cluster) + '?view=history'}>{cluster}</a>}
         {entries.length > 1 || entries[0]?.explanation?.cause ? (
           <details>
             <summary>{text}</summary>
@@ -109,7 +119,7 @@ function Line({of}: {of: HistoryLine}): JSX.Element {
           {kind === 'hold' ? 'Open the hold' : 'Open the run'}
         </a>
       ) : (
-        nodes.length === 1 && (
+        !cluster && nodes.length === 1 && (
           <button data-row type="button" class="plain" onClick={() => setQuery({node: nodes[0]})}>
             Open the node
           </button>

@@ -46,7 +46,7 @@ export function NodeTable({cluster, nodes, versions = [], partial, selected}: Pr
     hasRole && {name: 'Role', cell: roleOf},
     hasLag && {name: 'Lag', cell: (node) => (node.behind ? <span class="older">{lagOf(node)}</span> : lagOf(node) || greatestLag(node)), number: true},
     hasVersion && {name: 'Version', cell: (node) => <Version of={node.store_version} older={isOlder(node)} />},
-    {name: 'Attributes', cell: (node) => pairs(node.attributes), wide: true, grows: !hasWhy},
+    {name: 'Attributes', cell: (node) => <span class="attributes" title={pairs(node.attributes)}>{pairs(node.attributes)}</span>, wide: true, grows: !hasWhy},
     hasWhy && {name: 'Why', cell: (node) => whyOf(node) && (isLong(rows) ? whyOf(node) : <Fold>{whyOf(node)}</Fold>), wide: true, grows: true},
     {name: 'Observed', cell: (node) => <Ago ts={node.observed_ts} />, when: true, number: true},
     hasProblems && {name: 'Findings', cell: (node) => <Worst of={besideStatus(node)} />, wide: isLong(rows)},

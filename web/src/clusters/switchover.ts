@@ -1,4 +1,5 @@
-import type {Node} from '../api/types'
+import type {Node, Plan} from '../api/types'
+import {namesOf} from '../data/runs'
 
 // Offers the choices that the primaries report. The server decides whether a switchover may start.
 
@@ -14,4 +15,11 @@ export const whyNoChoice = ({upkeep}: Node): string | undefined => upkeep!.switc
 export function maySucceed({role, status, disabled, shards, upkeep}: Node, primaries: Node[]): boolean {
   const accepts = (primary: Node) => !whyNoChoice(primary) && primary.shards?.some(({id}) => id === shards?.[0]?.id) && !primary.upkeep!.switchover!.barred?.some(({id}) => id === upkeep?.member_id)
   return role !== 'PRIMARY' && status === 'HEALTHY' && !disabled && primaries.some(accepts)
+}
+
+/** switchoverFacts names the primaries that a planned switchover moves, and their successor. */
+export function switchoverFacts({stages, params}: Plan): [string, string][] {
+  const planned = stages[0]?.batches.flatMap(({nodes}) => nodes) ?? []
+  const old = planned.filter(({role, steps}) => role === 'PRIMARY' && !steps[0]?.skipped).map(({node}) => node)
+  return old.length ? [['old primary', namesOf(old)], ['new primary', String(params?.to || 'a replica that the driver chooses')]] : []
 }

@@ -1,4 +1,5 @@
 import type {ComponentChildren, JSX} from 'preact'
+import {useState} from 'preact/hooks'
 import {pathWith, type Query} from '../api/client'
 import type {Behind, BehindNode, Remedy, Updates, VersionUse} from '../api/types'
 import {Missing} from '../access/missing'
@@ -31,12 +32,19 @@ export function PendingUpdates({of}: {of: Updates}): JSX.Element {
   return of.count === undefined ? <>unknown: {of.unknown}</> : <>{count(of.count, 'pending update')}; the package lists are from <Ago ts={of.lists_ts} /></>
 }
 
-/** Overview counts the nodes by need and by version. Clicking a count lists its nodes, and clicking again closes the list. */
+/**
+ * Overview counts the nodes by need and by version. Clicking a count lists its nodes, and clicking again closes the list.
+ * On a phone it is folded, so that the clusters come first.
+ */
 export function Overview({of, asked}: {of: Behind; asked: Query}): JSX.Element {
   const datastores = [...new Set(of.versions.map((use) => use.datastore))].map((name) => of.versions.filter((use) => use.datastore === name))
+  const [open, setOpen] = useState(Boolean(asked.need || asked.version))
   const link = (to: Query, chosen: boolean) => ({href: showing(chosen ? {} : to), 'aria-current': chosen || undefined})
   return (
     <section class="behind" aria-label="What is behind">
+      <button type="button" class="filter-toggle" aria-expanded={open} onClick={() => setOpen(!open)}>
+        What is behind
+      </button>
       <ul class="counters">
         {Object.entries(needs).map(([need, [one, many]]) => {
           const n = of.needs[need] ?? 0

@@ -28,10 +28,10 @@ export function Part<T>({id, title, rows, needs, children}: Props<T>): JSX.Eleme
   )
 }
 
-export function More({all, of, set}: {all: boolean; of: number; set: (all: boolean) => void}): JSX.Element {
+export function More({all, of, set, label = 'Show all'}: {all: boolean; of: number; label?: string; set: (all: boolean) => void}): JSX.Element {
   return (
     <button type="button" class="plain show-all" aria-expanded={all} onClick={() => set(!all)}>
-      {all ? 'Show fewer' : `Show all ${of.toLocaleString('en')}`}
+      {all ? 'Show fewer' : `${label} ${of.toLocaleString('en')}`}
     </button>
   )
 }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import {test} from 'node:test'
-import {sorted, tilesOf} from './picture'
+import {mostSevere, sorted, tilesOf} from './picture'
 
 const run = (id, state, more = {}) => ({id, state, cluster: 'a', counts: {}, created_ts: '2026-01-01T00:00:00Z', ...more})
 const ids = (runs) => runs.map((one) => one.id).join(' ')
@@ -34,4 +34,9 @@ test('tiles come by urgency, with the freezes that hold there', () => {
   const clusters = [{cluster_id: 'shop-0'}, {cluster_id: 'shop-1', freezes: [{name: 'sale'}]}, {cluster_id: 'a'}, found('n', 'note'), found('y', 'warning'), found('z', 'error')]
   const tiles = tilesOf(clusters, [run('1', 'PENDING'), run('2', 'RUNNING')])
   assert.deepEqual(tiles.map((tile) => [tile.cluster.cluster_id, tile.freezes.length, ids(tile.runs)]), [['z', 0, ''], ['y', 0, ''], ['a', 0, '2 1'], ['shop-1', 1, ''], ['shop-0', 0, ''], ['n', 0, '']])
+})
+
+test('routine work does not hide an earlier outage', () => {
+  const lines = [{id: 'run'}, {id: 'failover', severity: 'warning'}, {id: 'other run'}, {id: 'outage', severity: 'error'}]
+  assert.equal(ids(mostSevere(lines, 3)), 'run failover outage')
 })

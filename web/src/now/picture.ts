@@ -1,8 +1,8 @@
-import type {Cluster, ClusterFinding, ClusterFreeze, Run} from '../api/types'
+import type {Cluster, ClusterFinding, ClusterFreeze, HistoryLine, Run} from '../api/types'
 import {harmless, harmOf, problemsOf, verdictOf} from '../clusters/condition'
 import {hasAlarm} from '../run/figures'
 
-// Selects and sorts the runs and clusters of the Now screen.
+// Selects and sorts the runs, clusters and history of the Now screen.
 
 /** unknownOf counts the nodes of a run on which a step has an unknown result or may still be running. */
 export const unknownOf = (run: Run): number => Math.max(run.unsettled ?? 0, run.counts.UNKNOWN ?? 0)
@@ -64,4 +64,11 @@ export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
   return clusters
     .map((cluster) => ({cluster, worst: problemsOf(cluster.condition)[0], freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
     .sort((a, b) => rank(a) - rank(b))
+}
+
+/** mostSevere keeps n lines in their order. It prefers errors to warnings, and those to routine work, which would otherwise hide a night's outages. */
+export function mostSevere(lines: HistoryLine[], n: number): HistoryLine[] {
+  const rank = ({severity}: HistoryLine): number => (severity === 'error' ? 0 : severity ? 1 : 2)
+  const kept = new Set(lines.toSorted((a, b) => rank(a) - rank(b)).slice(0, n))
+  return lines.filter((line) => kept.has(line))
 }

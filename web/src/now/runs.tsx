@@ -75,6 +75,7 @@ function ToDo({run, named}: {run: Run; named: boolean}): JSX.Element {
   if (needsApproval(run)) return isOwn(run) ? <>Have somebody else approve it</> : <IfAllowed run={run} asks={named} permission="approve" does="approve or reject it" />
   if (run.activity === 'OVERDUE') return <>Look at <a class="in-text" href={pathWith(pathOf(run.cluster), {node: run.hold!.node})}>{run.hold!.node}</a></>
   if (run.campaign?.attention_total) return <>Look at {count(run.campaign.attention_total, 'waiting run')}</>
+  if (unknownOf(run) === 0 && run.state !== 'PAUSED' && run.waiting?.node) return <>Look at <a class="in-text" href={pathWith(pathOf(run.cluster), {node: run.waiting.node})}>{run.waiting.node}</a></>
   if (unknownOf(run) === 0) return <IfAllowed run={run} asks={named} permission="control" does="resume or cancel it" />
   return (
     <>

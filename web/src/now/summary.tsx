@@ -7,9 +7,9 @@ import {failoverOf, kinds, type Sorted, type Tile} from './picture'
 export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Element {
   const worst = tiles[0]?.worst
   const numbers: [id: string, like: string, n: number, one: string, many?: string][] = [
+    ['wrong', worst ? lookOf(worst) : 'HEALTHY', tiles.filter(kinds.unhealthy).length, 'cluster with problems', 'clusters with problems'],
     ['person', 'NEEDS_APPROVAL', lists.person.length, 'run needs a person', 'runs need a person'],
     ['failed', 'FAILED', lists.failed.length, 'failed run', 'failed runs'],
-    ['clusters', worst ? lookOf(worst) : 'HEALTHY', tiles.filter(kinds.unhealthy).length, 'cluster with problems', 'clusters with problems'],
     ['clusters', 'FAILOVER', tiles.filter(failoverOf).length, 'cluster had a failover', 'clusters had a failover'],
     ['waiting', 'WAITING', lists.waiting.length, 'waiting'],
     ['running', 'RUNNING', lists.running.length, 'running'],

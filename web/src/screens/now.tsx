@@ -1,18 +1,22 @@
 import type {JSX} from 'preact'
 import {useMemo} from 'preact/hooks'
 import {read} from '../api/client'
-import type {List, Run} from '../api/types'
+import type {FleetFindings, List, Run} from '../api/types'
+import {meansOutage} from '../clusters/condition'
 import {readClusters} from '../clusters/health'
 import {useAll} from '../data/all'
+import {readFindings} from '../data/errors'
 import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
 import {awaitsFirstNode, FirstNode} from '../fleet/invite'
 import {NextHours} from '../now/coming'
+import {SinceYesterday} from '../now/happened'
 import {sorted, tilesOf} from '../now/picture'
 import {Runs} from '../now/runs'
 import {Summary} from '../now/summary'
 import {showsAllTiles, Tiles} from '../now/tiles'
 import {Undelivered} from '../now/undelivered'
+import {Wrong} from '../now/wrong'
 import {StartLink} from '../playbooks/start_link'
 import {ListedOutages} from '../run/writes'
 import {Problems} from '../ui/problems'
@@ -26,6 +30,8 @@ function Now(): JSX.Element {
   const ended = useLoaded('ended', () => read<List<Run>>('/runs', {state: 'FAILED', limit: 100}), 5000)
   const unknown = useAll<Run>('/runs', {state: 'FAILED,CANCELLED', unknown: 'true', children: 'true'}, 15_000)
   const clusters = useLoaded('clusters', async () => (await readClusters()).items, 5000)
+  const findings = useLoaded<FleetFindings>('findings', () => readFindings(100), 5000)
+  const wrong = findings.value.value
   const open = current.value.value
   const past = ended.value.value?.items ?? []
   useMemo(() => knowRuns(open ?? []), [open])
@@ -35,12 +41,13 @@ function Now(): JSX.Element {
   return (
     <>
       <h1>Now</h1>
-      <ListedOutages runs={open} />
+      <ListedOutages runs={open?.filter((run) => !wrong?.items.some((one) => one.cluster === run.cluster && meansOutage(one)))} />
       {open && tiles && ended.value.value && <Summary lists={lists} tiles={tiles} />}
-      {open ? <Problems of={[current, ended, unknown, clusters].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
+      {open ? <Problems of={[current, ended, unknown, clusters, findings].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}
       {open && (
         <div class={showsAllTiles() ? 'now stacked' : 'now'}>
           <div>
+            {wrong && <Wrong of={wrong} />}
             <Runs id="person" title="Needs a person" runs={lists.person} />
             <Runs id="failed" title="Failed in the last 24 hours" runs={lists.failed} />
             <Undelivered />
@@ -54,6 +61,7 @@ function Now(): JSX.Element {
               </p>
             )}
           </div>
+          <SinceYesterday />
           <div class="around">
             {tiles && <Tiles tiles={tiles} />}
             <NextHours />

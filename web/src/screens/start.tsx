@@ -6,6 +6,7 @@ import {CampaignPlanView, concerned} from '../campaigns/plan'
 import {problemsOf} from '../clusters/condition'
 import {Findings} from '../clusters/findings'
 import {isPattern, scopeOf} from '../clusters/selector'
+import {switchoverFacts, switchoverPlaybook} from '../clusters/switchover'
 import {useLoaded} from '../data/load'
 import {count, isCampaign} from '../data/runs'
 import {atField, givenParams, paramArgs, Refused, type Refusal} from '../playbooks/params'
@@ -256,6 +257,8 @@ function StartDialog({plan, request, lifted: {freeze, rule}, close}: {plan: Plan
         [campaign ? 'selects from' : 'cluster', <b>{scopeOf([request.cluster])}</b>],
         [campaign ? 'campaign' : 'playbook', `${request.playbook} revision ${request.revision}`],
         ['concerns', campaign ? concerned(campaign) : count(touched(plan), 'node')],
+        ...(request.playbook === switchoverPlaybook && !campaign ? switchoverFacts(plan) : []),
+        ['clients', plan.clients?.join(' ')],
         ['findings', problems.length > 0 && <Findings of={problems} />],
         ['refused', isRefused(plan) && <Message of={plan.error} />],
         [rule && !isRefused(plan) ? 'blocked by' : 'would wait', plan.would_wait && <Message of={plan.would_wait} />],

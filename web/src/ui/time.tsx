@@ -49,8 +49,8 @@ export function Ago({ts}: {ts: string | number | undefined}): JSX.Element | null
   )
 }
 
-/** Lasting is how long something took, or has taken so far. */
-export function Lasting({from, to}: {from: string | undefined; to: string | undefined}): JSX.Element | null {
+/** Lasting is how long something took, or has taken so far. A rough length drops the seconds, like an age. */
+export function Lasting({from, to, rough}: {from: string | undefined; to: string | undefined; rough?: boolean}): JSX.Element | null {
   if (!from) return null
-  return <span>{span((to ? new Date(to).getTime() : now.value) - new Date(from).getTime())}</span>
+  return <span>{(rough ? age : span)((to ? new Date(to).getTime() : now.value) - new Date(from).getTime())}</span>
 }
