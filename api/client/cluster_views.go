@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -27,9 +28,15 @@ func (c *Client) History(ctx context.Context, since, until time.Time, limit int)
 	return all[record.HistoryEntry](ctx, c, "/history", queryOf(map[string]string{"since": timeText(since), "until": timeText(until)}), limit)
 }
 
-// HistoryLines is like ClusterHistoryLines, for all clusters that the caller may see.
-func (c *Client) HistoryLines(ctx context.Context, since, until time.Time, limit int) ([]record.HistoryLine, error) {
-	return all[record.HistoryLine](ctx, c, "/history/lines", queryOf(map[string]string{"since": timeText(since), "until": timeText(until)}), limit)
+// HistoryLines is like ClusterHistoryLines, for all clusters that the caller may see. The limit applies only to the past lines.
+func (c *Client) HistoryLines(ctx context.Context, since, until time.Time, limit int) (lasting, past []record.HistoryLine, err error) {
+	query := queryOf(map[string]string{"since": timeText(since), "until": timeText(until)})
+	if lasting, err = all[record.HistoryLine](ctx, c, "/history/lines", query, 1); err != nil {
+		return nil, nil, err
+	}
+	query.Set("past", "true")
+	past, err = all[record.HistoryLine](ctx, c, "/history/lines", query, limit)
+	return slices.DeleteFunc(lasting, func(l record.HistoryLine) bool { return !l.Lasts }), past, err
 }
 
 // Differences compares the versions and attributes of a cluster's nodes. If settings is true, it also compares their settings.

@@ -173,6 +173,9 @@ func TestTheHistoryOfAllClustersNamesEachAndCoversTheLastDay(t *testing.T) {
 	if got := h.ok("cluster", "history", "-A"); !want.MatchString(got) {
 		t.Errorf("got\n%s", got)
 	}
+	if got := h.ok("cluster", "history", "-A", "--limit", "1"); !strings.Contains(got, "would not") || !strings.Contains(got, "joined") || strings.Contains(got, "writes") {
+		t.Errorf("want one line that lasts, and one that does not; got\n%s", got)
+	}
 	if got := h.ok("cluster", "history", "-A", "--since", "7d", "-o", "wide"); !strings.Contains(got, "old: node n joined") {
 		t.Errorf("want the whole week; got\n%s", got)
 	}

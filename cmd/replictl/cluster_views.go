@@ -131,14 +131,14 @@ With -o wide, json, yaml or name, the command lists each single change instead, 
 	})
 }
 
-// fleetHistory prints the history of all clusters.
+// fleetHistory prints the history of all clusters. What lasts has a limit of its own, or it could fill the whole list.
 func (t *tool) fleetHistory(ctx context.Context, c *client.Client, period client.RunFilter, limit int, asLines bool) error {
 	if asLines {
-		lines, err := c.HistoryLines(ctx, period.Since, period.Until, oneMore(limit))
+		lasting, past, err := c.HistoryLines(ctx, period.Since, period.Until, oneMore(limit))
 		if err != nil {
 			return err
 		}
-		lines = cutList(t, lines, limit, "entries")
+		lines := append(cutList(t, lasting, limit, "lasting entries"), cutList(t, past, limit, "entries")...)
 		return t.List(lines, render.HistoryLines(lines))
 	}
 	entries, err := c.History(ctx, period.Since, period.Until, oneMore(limit))
