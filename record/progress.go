@@ -153,10 +153,15 @@ func (r *Run) HeldUpBy() WaitReason {
 	return r.NeedsOperator()
 }
 
-// awaitsDeadAgent reports whether the run has waited for an agent for longer than the agent's restart takes.
+// agentRestart is how long an agent may be away before somebody has to start it. It is well below the grace period, after which the
+// node fails.
+const agentRestart = 10 * time.Second
+
+// awaitsDeadAgent reports whether the run has waited for an agent for longer than the agent's restart takes. A wait without a deadline is
+// for an agent that has only lost its connection, as at the beginning of a reboot, and gets more time.
 func (r *Run) awaitsDeadAgent(now time.Time) bool {
 	w := r.Waiting
-	if w == nil || r.State.Final() || now.Sub(w.Since) < RoutineFor {
+	if w == nil || r.State.Final() || now.Sub(w.Since) < agentRestart || w.Until == nil && now.Sub(w.Since) < RoutineFor {
 		return false
 	}
 	return w.For == WaitAgent || w.For == WaitNode && w.Cause() == CauseKeyGone || w.For == WaitFacts && keyStatus.Get(w.Data) == StatusUnreachable

@@ -77,8 +77,10 @@ func TestTheFirstScreenAfterABadNightSaysWhatIsWrongAndWhatHasHappened(t *testin
 func TestARunThatWaitsForADeadAgentNeedsAPerson(t *testing.T) {
 	t.Parallel()
 	in, agents := installWith(t, []simulated{{cluster: "search", name: "es-1"}}, "--agents", "1")
+	in.applyText(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: patient}, spec: {membership: {grace: 1h},
+  stages: [{name: all, steps: [{name: work, action: agent.replicante.io/test.success}]}]}}`)
 	agents.change(0, func(n *simulated) { n.silent = true })
-	in.begin("rolling-restart", "--cluster", "search")
+	in.begin("patient", "--cluster", "search")
 	tab := openTab(t, openBrowser(t), in.link())
 	tab.awaitIn("#person", "Look at es-1")
 	tab.awaitIn(".counters", "1 run needs a person")
