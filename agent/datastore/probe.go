@@ -67,7 +67,9 @@ func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Up
 	u.UnfinishedPackages, u.NeedsReboot, u.Updates = packages.Unfinished, packages.NeedsReboot, d.updates.Latest()
 	u.WatchesFiles, u.RestartUnknown = len(d.file.WatchFiles) > 0, status.files.Unknown
 	u.Switchover, u.StopsInPlace = d.switchoverLimits(status), status.Role == record.RolePrimary && d.stopsInPlace(status)
-	u.ReturnsAsPrimary = !status.answers() && status.primaryMode == driver.CannotHandOver
+	// A server that only rejects the driver still serves its clients, so its restart makes no second primary. A failed probe does not show that.
+	serves := status.answers() || status.rejectsDriver() && d.server.probe == nil
+	u.ReturnsAsPrimary = !serves && status.primaryMode == driver.CannotHandOver
 	u.Individual = slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })
 	u.NextStart, u.Certificates = d.predictions.report(status)
 	return &u

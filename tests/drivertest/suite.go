@@ -432,7 +432,7 @@ func (tr *trial) wrongPassword() {
 		}
 	}
 	for _, n := range tr.Nodes() { // the plan has made all agents check their servers
-		if n.Status == record.StatusUnavailable || n.Hangs || n.Upkeep != nil && n.Upkeep.Writes.Is(record.WritesDown) {
+		if n.Status == record.StatusUnavailable || n.Hangs || n.ReturnsAsPrimary() || n.Upkeep != nil && n.Upkeep.Writes.Is(record.WritesDown) {
 			tr.T.Errorf("want neither the node nor its writes down; got %+v and %+v", n, n.Upkeep)
 		}
 	}

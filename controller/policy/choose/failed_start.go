@@ -173,7 +173,7 @@ func Replaced(v *View, n *ledger.Node, seen *Facts) (why *record.Error) {
 			}
 			return &record.Error{Code: record.CodePrimaryReplaced, Data: data}
 		}
-		if why == nil && fact.Status.ServerSilent() && fact.Status != record.StatusUnavailable {
+		if why == nil && fact.Status.ServerSilent() && fact.Status != record.StatusUnavailable && !v.Simulated { // it may answer by then
 			data["silent"] = other.ID()
 			why = &record.Error{Code: record.CodePrimaryReplaced, Data: data}
 		}
