@@ -52,6 +52,8 @@ type Config struct {
 	// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts. It may be
 	// nil. See record.FeatureUnpredicted.
 	PredictAfter func(context.Context, []record.UnpredictedChange) *record.StartReport
+	// CheckSeries says whether the datastore can be upgraded between two release series. It may be nil. See record.FeatureSeries.
+	CheckSeries func(ctx context.Context, from, to string) record.SeriesCheck
 	// Settings reads the datastore's settings. It may be nil. See record.FeatureSettings.
 	Settings func(context.Context) record.Settings
 	// Secrets maps the name in ${secret('name')} to a function that reads the secret. The functions are called concurrently whenever

@@ -65,6 +65,7 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle("GET", "/info/digests", (*Agent).getDigests)
 	handle("GET", "/info/node", (*Agent).getNode)
 	handle("GET", "/info/restart", (*Agent).getRestart)
+	handle("GET", "/info/series", (*Agent).getSeries)
 	handle("GET", "/info/settings", (*Agent).getSettings)
 	handle("GET", "/info/store", (*Agent).getStore)
 	handle("GET", "/info/shards", (*Agent).getShards)
@@ -230,6 +231,13 @@ func (a *Agent) getRestart(w http.ResponseWriter, r *http.Request) error {
 		return invalid("unpredicted must be a JSON list of changes")
 	}
 	return answer(w, http.StatusOK, a.cfg.PredictAfter(r.Context(), shown))
+}
+
+func (a *Agent) getSeries(w http.ResponseWriter, r *http.Request) error {
+	if a.cfg.CheckSeries == nil {
+		return wire.ErrNotFound
+	}
+	return answer(w, http.StatusOK, a.cfg.CheckSeries(r.Context(), r.URL.Query().Get("from"), r.URL.Query().Get("to")))
 }
 
 func (a *Agent) getSettings(w http.ResponseWriter, r *http.Request) error {

@@ -93,6 +93,9 @@ func (a *Agent) Kinds() []string {
 	if a.cfg.PredictAfter != nil {
 		kinds = append(kinds, record.FeatureUnpredicted, record.FeatureAnnounced)
 	}
+	if a.cfg.CheckSeries != nil {
+		kinds = append(kinds, record.FeatureSeries)
+	}
 	if a.cfg.Settings != nil {
 		kinds = append(kinds, record.FeatureSettings)
 	}

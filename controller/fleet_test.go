@@ -246,6 +246,10 @@ func (f *fleet) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, error)
 	return wire.ShardsInfo{}, nil
 }
 
+func (f *fleet) SeriesInfo(context.Context, wire.Agent, string, string) (record.SeriesCheck, error) {
+	return record.SeriesCheck{}, nil
+}
+
 func (f *fleet) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

@@ -32,6 +32,16 @@ func (s *Step) CaveatKind() string {
 // HandsOver reports whether the step moves the primary role to another node with the built-in action.
 func (s *Step) HandsOver() bool { return s.Action == record.ActionHandOver }
 
+// ChangesSeries reports whether a step of the playbook upgrades to another release series with the built-in action.
+func (s *Spec) ChangesSeries() bool {
+	for _, step := range s.AllSteps {
+		if step.Action == record.ActionUpgradeSeries {
+			return true
+		}
+	}
+	return false
+}
+
 // StopsServer reports whether the step's action is a built-in action that stops the datastore.
 func (s *Step) StopsServer() bool { return slices.Contains(record.StopActions, s.Action) }
 

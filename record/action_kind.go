@@ -32,13 +32,13 @@ func (c *Caveat) ExcludesNode() bool { return c.Code == CodeNoHandOver }
 
 // StartsServer reports whether a built-in action restarts the server, and starts it if it is down.
 func StartsServer(kind string) bool {
-	return kind == ActionRestart || kind == ActionUpgrade || kind == ActionReboot
+	return kind == ActionRestart || kind == ActionUpgrade || kind == ActionUpgradeSeries || kind == ActionReboot
 }
 
 // Installed returns the package changes that the action has made, such as "libssl3 3.0.15 -> 3.0.17". The second result is true if a
 // user's command has taken the place of the installer, so that the changes are unknown.
 func (a *Action) Installed() (changes []string, byCommand bool) {
-	if a.Kind != ActionUpgrade && a.Kind != ActionPatch {
+	if a.Kind != ActionUpgrade && a.Kind != ActionUpgradeSeries && a.Kind != ActionPatch {
 		return nil, false
 	}
 	listed, _ := a.Payload["changes"].([]any)

@@ -98,6 +98,8 @@ type Child struct {
 	LeftOut []OmissionReason `json:"left_out,omitempty"`
 	// Unchanged names the settings whose announced change has not happened on some node.
 	Unchanged []string `json:"unchanged,omitempty"`
+	// Unfinalized is that of the run's Conclusion.
+	Unfinalized *Unfinalized `json:"unfinalized,omitempty"`
 }
 
 // Watch tracks the health of a cluster after its child run has ended. Its node lists are sorted. Treat it as immutable: to change

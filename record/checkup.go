@@ -204,6 +204,9 @@ const (
 	FindingRestartRisky       FindingCode = "restart_risky"
 	FindingRestartCaveat      FindingCode = "restart_caveat"
 	FindingRestartChanges     FindingCode = "restart_changes_settings"
+	FindingReplicaTooOld      FindingCode = "replica_too_old"
+	FindingMixedSeries        FindingCode = "mixed_series"
+	FindingNotFinalized       FindingCode = "upgrade_not_finalized"
 )
 
 // The findings that only a client can make.

@@ -44,6 +44,9 @@ const (
 	// The datastore has neither carried out a hand-over nor given it up, so the role [may still move](../datastores/writes.md#a-hand-over-with-an-unknown-result).
 	// The agent does not repeat the hand-over until a person retries the run. Data: message.
 	CodeHandOverUnknown = "hand_over_unknown"
+	// A hand-over could give the role to a release series that [another replica cannot follow](../tasks/upgrade-series.md#mixed-series-of-redis).
+	// The agent refuses it before writes pause. Data: message.
+	CodeStrandsReplica = "strands_replica"
 	// The action did not stop the server, because other work was under way, the hand-over could not begin, or the command in
 	// `replace.restart` asked for a later try. The run waits, and uses up no attempt. The node fails only if its step is
 	// postponed 60 times. Data: message.
@@ -161,6 +164,8 @@ const (
 	// Stopping a node has a risk that the driver cannot rule out. For example, a standby may miss the log that it needs to catch up.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeRisk = "risk"
+	// An upgrade to another release series has a [point of no return](../tasks/upgrade-series.md#the-point-of-no-return). Data: point.
+	CodeNoReturn = "no_return"
 	// CodeBadBoot is a warning that a node's server would not come back well from a reboot.
 	CodeBadBoot = "bad_boot"
 	// A primary has replicas, but cannot hand its role over to any of them. The built-in playbooks skip this primary. Data: node, why
@@ -344,6 +349,10 @@ const (
 	// The primary's role [cannot move](../datastores/switchover.md) as requested. No run was created.
 	// Data: from, to, why.
 	CodeNoSwitchover = "no_switchover"
+	// A node cannot take the requested [step to another release series](../tasks/upgrade-series.md#what-refuses-the-upgrade). No run was
+	// created. This refusal cannot be overridden. Data: node, why (the reason), others (a sample of other affected nodes), count (the
+	// number of affected nodes).
+	CodeNoUpgrade = "no_upgrade"
 	// The document or run needs a feature that some replicore processes or agents lack. The message says which of them to upgrade.
 	// Data: run, playbook, revision, replicas, feature and unknown (if agents lack the feature).
 	CodeUnknownFeature = "unknown_feature"

@@ -11,6 +11,8 @@ type Conclusion struct {
 	Clusters bool `json:"clusters,omitempty"`
 	// Primaries is nil if no node reports the role of primary.
 	Primaries *SomeNodes `json:"primaries,omitempty"`
+	// Unfinalized is set if the run has brought all nodes to another release series, and a person has yet to finalize that.
+	Unfinalized *Unfinalized `json:"unfinalized,omitempty"`
 
 	// Message and Notes are not stored: the API builds them. Message is one line. Notes are sentences about what the run could not see.
 	Message string   `json:"message,omitempty"`

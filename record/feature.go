@@ -28,10 +28,12 @@ const (
 	FeatureUnpredicted = FeaturePrefix + "unpredicted"
 	// FeatureAnnounced means that the agent's built-in actions accept the argument announced, and report StartReport.Unchanged.
 	FeatureAnnounced = FeaturePrefix + "announced"
+	// FeatureSeries means that the agent gives a SeriesCheck on request, whether or not it allows the upgrade.
+	FeatureSeries = FeaturePrefix + "series"
 )
 
 // AptActions are the built-in actions that use apt.
-var AptActions = []string{ActionPrepareUpgrade, ActionUpgrade, ActionPreparePatch, ActionPatch}
+var AptActions = []string{ActionPrepareUpgrade, ActionUpgrade, ActionPreparePatch, ActionPatch, ActionPrepareSeries, ActionUpgradeSeries}
 
 // FeatureOf returns the feature that an up-to-date agent reports together with the given built-in action, or "" if there is none.
 func FeatureOf(kind string) string {
@@ -90,7 +92,7 @@ func (n *Node) WithUnpredicted(kind string, args Document, changes []Unpredicted
 // WithAnnounced adds the argument announced if there are changes, and the action checks a start on an agent that accepts them. It does
 // not modify its input.
 func (n *Node) WithAnnounced(kind string, args Document, changes []SettingChange) Document {
-	if len(changes) == 0 || !slices.Contains([]string{ActionRestart, ActionUpgrade, ActionCheckStart}, kind) || !slices.Contains(n.Kinds, FeatureAnnounced) {
+	if len(changes) == 0 || !slices.Contains([]string{ActionRestart, ActionUpgrade, ActionUpgradeSeries, ActionCheckStart}, kind) || !slices.Contains(n.Kinds, FeatureAnnounced) {
 		return args
 	}
 	var list []any

@@ -286,6 +286,18 @@ func (s *PlanStage) HandsOver(n *PlanNode) bool {
 	return n.Role == RolePrimary && !n.InPlace && s.runs(n, func(step PlanStep) bool { return step.Action == ActionHandOver })
 }
 
+// StopsServer reports whether the stage would stop a node's server with a built-in action.
+func (s *PlanStage) StopsServer(n *PlanNode) bool {
+	return s.runs(n, func(step PlanStep) bool { return slices.Contains(StopActions, step.Action) })
+}
+
+// SurelyHandsOver is like HandsOver, but is false if the results of earlier steps decide.
+func (s *PlanStage) SurelyHandsOver(n *PlanNode) bool {
+	return s.HandsOver(n) && s.runs(n, func(step PlanStep) bool {
+		return step.Action == ActionHandOver && !slices.Contains(step.AtRunTime, "when")
+	})
+}
+
 // StopsPrimary reports whether the stage would stop a node whose agent says that it keeps the primary's role until the stop.
 func (s *PlanStage) StopsPrimary(n *PlanNode) bool {
 	return n.InPlace && s.runs(n, func(step PlanStep) bool { return step.Effect.TakesOut() })

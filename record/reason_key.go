@@ -8,7 +8,7 @@ type ReasonKey string
 var needPerson = map[ReasonKey]bool{
 	ReasonNotMember: true, ReasonReplayPaused: true, ReasonReplicationStopped: true, ReasonReplicationError: true,
 	ReasonReplicationLogin: true, ReasonLogGone: true, ReasonErrantWrites: true, ReasonNoSource: true, ReasonNotRelayed: true,
-	ReasonSecondPrimary: true, ReasonDiskOffline: true, ReasonAfterStartFailed: true, ReasonSentinelDown: true,
+	ReasonSecondPrimary: true, ReasonDiskOffline: true, ReasonAfterStartFailed: true, ReasonSentinelDown: true, ReasonTooOld: true,
 }
 
 // NeedsPerson reports whether only a person can end the reason's cause. It depends on the key alone, and is false for an unknown key.
@@ -49,6 +49,7 @@ const (
 	ReasonRoleConflict       ReasonKey = "role_conflict"       // Members disagree about which of them is the primary.
 	ReasonSecondPrimary      ReasonKey = "second_primary"      // Another member is a primary too, or has left this one, and nothing settles that by itself.
 	ReasonErrantWrites       ReasonKey = "errant_writes"       // The replica has writes that its primary lacks.
+	ReasonTooOld             ReasonKey = "too_old"             // A replica runs an earlier release series than its primary, and may be unable to load that primary's dump.
 )
 
 // Quorums and failover.
@@ -87,10 +88,13 @@ const (
 	ReasonUnmetNeed      ReasonKey = "unmet_need"        // The machine lacks something that the next start needs, and the start may fail.
 	ReasonNoStartAtBoot  ReasonKey = "no_start_at_boot"  // After a reboot, the server would not be started, or its start may fail.
 	ReasonDataGoneAtBoot ReasonKey = "data_gone_at_boot" // After a reboot, the server's data would be missing.
+	ReasonOtherSeries    ReasonKey = "other_series"      // Another release series is installed, so the next start would be an upgrade or a downgrade.
 )
 
 // OfNextStart reports whether a reason comes from the agent's check of what the next start needs.
-func (k ReasonKey) OfNextStart() bool { return k == ReasonUnmetNeed || k.OfBoot() }
+func (k ReasonKey) OfNextStart() bool {
+	return k == ReasonUnmetNeed || k == ReasonOtherSeries || k.OfBoot()
+}
 
 // OfBoot reports whether only a reboot or a power cut would show a reason's cause.
 func (k ReasonKey) OfBoot() bool { return k == ReasonNoStartAtBoot || k == ReasonDataGoneAtBoot }

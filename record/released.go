@@ -132,6 +132,11 @@ func ReleasedNotReadyFinding(reason string) FindingCode {
 // instruction matches the start of the advice in a message, such as "; restart ".
 var instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
 
+// ReleasedIsValkey reports whether the server is Valkey. Released agents do not give it the attribute flavor.
+func (u *Upkeep) ReleasedIsValkey() bool {
+	return u.Driver == "redis" && strings.HasPrefix(u.Product, "Valkey")
+}
+
 // GuessParts splits a message of the form "problem; instruction" that has come without its parts. Any other text is all cause.
 func GuessParts(message string) Reason {
 	for _, at := range instruction.FindAllStringIndex(message, -1) {

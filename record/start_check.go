@@ -17,6 +17,9 @@ type StartReport struct {
 	// Caveats is set only in a prediction. It has the current caveats for which ReasonKey.OfNextStart is true, whereas the node's own
 	// may be some seconds old.
 	Caveats []Caveat `json:"caveats,omitempty"`
+	// NextProduct and NextVersion are set only in a prediction, if the next start runs another version than the server does now.
+	NextProduct string `json:"next_product,omitempty"`
+	NextVersion string `json:"next_version,omitempty"`
 	// Limits is set only in a prediction. It includes the limits that do not change.
 	Limits []ReplicaLimit `json:"limits,omitempty"`
 	// Unpredicted is set only after a restart. It lists the settings that have other values than the agent had predicted.
@@ -60,10 +63,13 @@ const (
 
 	HarmExpiredCertificate HarmKind = "expired_certificate" // The server starts with an expired certificate, which its peers verify.
 	HarmUnmetNeed          HarmKind = "unmet_need"          // The server does not start, because the machine lacks something that it needs.
+	HarmOtherVersion       HarmKind = "other_version"       // The server does not start, because the installed version cannot take over its data or its plugins.
 )
 
 // PreventsStart reports whether the server stays down with this harm.
-func (k HarmKind) PreventsStart() bool { return k == HarmFileError || k == HarmUnmetNeed }
+func (k HarmKind) PreventsStart() bool {
+	return k == HarmFileError || k == HarmUnmetNeed || k == HarmOtherVersion
+}
 
 // Harm is a reason why a server does not come back well from a restart.
 type Harm struct {
@@ -135,6 +141,7 @@ func (r *StartReport) Storable() *StartReport {
 	short := func(text string) string { return CleanText(text, maxSettingText) }
 	stored := &StartReport{NotChecked: CleanCause(r.NotChecked, maxSentences), Unpredicted: StorableUnpredicted(r.Unpredicted)}
 	stored.NotCheckedKey = ReasonKey(short(string(r.NotCheckedKey)))
+	stored.NextProduct, stored.NextVersion = short(r.NextProduct), short(r.NextVersion)
 	for _, c := range r.Changes[:min(len(r.Changes), MaxSettingChanges)] {
 		c.Name, c.Before, c.After, c.File = short(c.Name), short(c.Before), short(c.After), short(c.File)
 		stored.Changes = append(stored.Changes, c)

@@ -12,6 +12,8 @@ const (
 	ActionRestart        = "agent.replicante.io/restart"
 	ActionPrepareUpgrade = "agent.replicante.io/prepare_upgrade"
 	ActionUpgrade        = "agent.replicante.io/upgrade"
+	ActionPrepareSeries  = "agent.replicante.io/prepare_upgrade_series"
+	ActionUpgradeSeries  = "agent.replicante.io/upgrade_series"
 	ActionPreparePatch   = "agent.replicante.io/prepare_patch"
 	ActionPatch          = "agent.replicante.io/patch"
 	ActionReboot         = "agent.replicante.io/reboot"
@@ -24,14 +26,15 @@ const (
 // AllowedBy maps each built-in action to the entry of datastore.allow that enables it.
 var AllowedBy = map[string]string{
 	ActionHandOver: "hand_over", ActionRestart: "restart", ActionPrepareUpgrade: "upgrade", ActionUpgrade: "upgrade",
+	ActionPrepareSeries: "upgrade_series", ActionUpgradeSeries: "upgrade_series",
 	ActionPreparePatch: "patch", ActionPatch: "patch", ActionReboot: "reboot", ActionLeave: "hand_over", ActionRejoin: "hand_over",
 }
 
 // StopActions are the built-in actions that stop the datastore, or let a holder stop it.
-var StopActions = []string{ActionRestart, ActionUpgrade, ActionReboot, ActionLeave}
+var StopActions = []string{ActionRestart, ActionUpgrade, ActionReboot, ActionLeave, ActionUpgradeSeries}
 
 // MachineActions are the built-in actions that affect everything on a machine.
-var MachineActions = []string{ActionUpgrade, ActionPatch, ActionReboot}
+var MachineActions = []string{ActionUpgrade, ActionPatch, ActionReboot, ActionUpgradeSeries}
 
 // BuiltinPrefix begins the names of the built-in playbooks. No other playbook has a dot in its name.
 const BuiltinPrefix = "builtin."
@@ -114,6 +117,8 @@ type Upkeep struct {
 	Unpredicted []UnpredictedChange `json:"unpredicted,omitempty" urgent:"value"`
 	// Lasting repeats, with their advice, the obstacles that only a person can end. Like the two facts below, it decides nothing in a run.
 	Lasting []Obstacle `json:"lasting,omitempty" urgent:"value"`
+	// Unfinalized is set while the datastore keeps to the features of an earlier release series than this server runs.
+	Unfinalized *Unfinalized `json:"unfinalized,omitempty" urgent:"value"`
 	// NextStart is nil if the server does not answer, or the agent keeps no prediction.
 	NextStart *NextStart `json:"next_start,omitempty" urgent:"value"`
 	// Certificates are those that the server presents. Each Name is a noun phrase for its port, such as "peer port".

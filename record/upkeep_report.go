@@ -100,7 +100,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.VotingShard, stored.MemberID, stored.LeftFor = storableID(u.VotingShard), storableID(u.MemberID), storableID(u.LeftFor)
 	stored.MemberCount = min(max(u.MemberCount, 0), maxMemberCount)
 	stored.Side, stored.Switchover, stored.Writes, stored.Updates = u.Side.storable(), u.Switchover.storable(), u.Writes.storable(), u.Updates.storable()
-	stored.FailedStart = u.FailedStart.Storable()
+	stored.FailedStart, stored.Unfinalized = u.FailedStart.Storable(), u.Unfinalized.storable()
 	stored.OtherWork, stored.Unpredicted = storableWork(u.OtherWork), StorableUnpredicted(u.Unpredicted)
 	stored.Individual, stored.Marks = storableList(u.Individual, maxIndividual, storableID), storableList(u.Marks, MaxMarks, storableID)
 	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })

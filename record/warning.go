@@ -6,7 +6,7 @@ import (
 )
 
 // worstWarnings are the codes of the warnings that come first: a loss of data before a downtime, and a downtime before a risk.
-var worstWarnings = []string{CauseSplit, CodeDataLoss, CodePrimaryDown, CodeBadStart, CodeBadBoot, CodeLostSlot, CodeDowntime, CodeNoSpareCopy,
+var worstWarnings = []string{CauseSplit, CodeDataLoss, CodePrimaryDown, CodeNoReturn, CodeStrandsReplica, CodeBadStart, CodeBadBoot, CodeLostSlot, CodeDowntime, CodeNoSpareCopy,
 	CodeSharedMachine, CodeSharedReboot, CodeRisk}
 
 // SortWarnings puts the worst warnings first. Warnings of the same severity keep their order.

@@ -54,7 +54,7 @@ func (e event) whySkipped() string {
 			return "the primary does not have to stop"
 		}
 		return "not the primary"
-	case record.ActionPatch, record.ActionUpgrade:
+	case record.ActionPatch, record.ActionUpgrade, record.ActionUpgradeSeries:
 		return "nothing to install"
 	case record.ActionRestart:
 		return "no restart is needed"
@@ -225,7 +225,7 @@ func (e event) nodesState() string {
 // stepFailed names the attempt that has failed. It omits the number for hand-overs, because postponed actions have numbers too.
 func (e event) stepFailed() string {
 	switch step := e.Stage + "/" + e.Step; e.text("code") {
-	case record.CodePostponed:
+	case record.CodePostponed, record.CodeStrandsReplica:
 		return step + " could not begin"
 	case record.CodeHandOverFailed:
 		return step + " failed"

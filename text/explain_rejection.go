@@ -123,6 +123,9 @@ var rejectionExplainers = map[string]explainer{
 		return v.headline("the primary's role cannot move to {to}", "the primary's role cannot move away from {from}", "the primary's role cannot move").
 			cause("Reason: {why}.").advice(nothingStarted)
 	},
+	record.CodeNoUpgrade: func(v values) draft {
+		return caveat("node {Node} cannot take this upgrade", "")(v).cause(nothingStarted)
+	},
 	record.CodeArgumentRefused: func(v values) draft {
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").
 			advice(nothingStarted, "Correct the params"+v.forAuthor(" or the step's args")+", or allow the value in the agent's configuration.")

@@ -20,6 +20,7 @@ func warningExplainers() map[string]explainer {
 		record.CodeSharedMachine:    caveat("node {Node} is not alone on its machine", "Make sure that the other servers may be interrupted."),
 		record.CodeLostSlot:         caveat("node {Node} would leave a logical slot behind", "Make sure that the next primary has the slot too."),
 		record.CodeRisk:             caveat("stopping node {Node} has a risk", "The run does not wait for this. Fix the cause first if you cannot accept the risk."),
+		record.CodeNoReturn:         parts("the upgrade has a point of no return", "That point is {point}.", "Take a backup first."),
 		record.CodeBadBoot:          caveat("node {Node} might not come back well from a reboot", "Fix the cause first."),
 		record.CodeUnsupported:      caveat("the built-in actions are not safe on node {Node}", "Change the set-up, or use a playbook with your own actions."),
 		record.CodeHidesAptFailures: caveat("the agent of node {Node} hides failures of apt", "Upgrade the agent first."),

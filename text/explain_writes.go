@@ -29,6 +29,12 @@ func writesExplainers() map[string]explainer {
 				cause("The role may still move. The agent has not stopped the server, and does not repeat the hand-over.").
 				advice("See which node is the primary, then retry the run.", "If the role has moved by then, the run goes on without another hand-over.")
 		},
+		record.CodeStrandsReplica: func(v values) draft {
+			if v["why"] != nil { // a plan foresees it
+				return caveat("the hand-over of {Node} would be refused", "")(v)
+			}
+			return v.headline("the hand-over was refused, because it could strand a replica").quoted("message").cause("Writes were not paused.").advice("Then retry the run.")
+		},
 		record.CodeServerDown:      explainServerDown,
 		record.CodePrimaryReplaced: explainPrimaryReplaced,
 	}

@@ -14,6 +14,8 @@ var actionWords = map[string]string{
 	record.ActionRestart:        "restarting",
 	record.ActionPrepareUpgrade: "downloading the new version",
 	record.ActionUpgrade:        "upgrading",
+	record.ActionPrepareSeries:  "checking the step, and downloading the new version",
+	record.ActionUpgradeSeries:  "upgrading",
 	record.ActionPreparePatch:   "downloading updates",
 	record.ActionPatch:          "installing updates",
 	record.ActionReboot:         "rebooting",

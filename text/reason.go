@@ -27,6 +27,7 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonNoCandidate:        {"", "", "Repair a replica, or allow one to become the primary."},
 	record.ReasonNoLeader:           {"", "", "Check whether the node can reach the other members."},
 	record.ReasonAfterStartFailed:   {"after_start has failed", "the after_start action has failed on {Nodes}", "Repair what the action needs. The agent then repeats it."},
+	record.ReasonOtherSeries:        {"restart changes the series", "a restart would move {Nodes} to another release series", ""},
 	record.ReasonUnmetNeed:          {"might not start again", "{Nodes} might not come back well from a restart", ""},
 	record.ReasonDataGoneAtBoot:     {"data would be missing after a reboot", "after a reboot, the data of {Nodes} would be missing", ""},
 }
@@ -43,7 +44,7 @@ func textOfKey(f *record.ClusterFinding) reasonText {
 const seeInspect = "For the details, run repliagent inspect on the node."
 
 func ofNeed(harm, key string) bool {
-	return harm == string(record.HarmUnmetNeed) || record.ReasonKey(key).OfNextStart()
+	return harm == string(record.HarmUnmetNeed) || key == string(record.ReasonUnmetNeed) || record.ReasonKey(key).OfBoot()
 }
 
 // findingAdvice returns the advice that belongs to the cause of a finding, or "".

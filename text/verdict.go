@@ -50,12 +50,13 @@ func Refused(start record.RunRequest) string {
 
 // operations has the titles of the built-in playbooks. The first complete template is used.
 var operations = map[string][]string{
-	"builtin.restart":    {"Restart of {Place}"},
-	"builtin.reboot":     {"Reboot of {Place}"},
-	"builtin.patch":      {"Patching of {Place}"},
-	"builtin.hold":       {"Hold in {Place}"},
-	"builtin.upgrade":    {"Upgrade of {Place} to {version}", "Upgrade of {Place}"},
-	"builtin.switchover": {"Switchover of {Place} to {to}", "Switchover of {Place}"},
+	"builtin.restart":        {"Restart of {Place}"},
+	"builtin.reboot":         {"Reboot of {Place}"},
+	"builtin.patch":          {"Patching of {Place}"},
+	"builtin.hold":           {"Hold in {Place}"},
+	"builtin.upgrade":        {"Upgrade of {Place} to {version}", "Upgrade of {Place}"},
+	"builtin.upgrade-series": {"Upgrade of {Place} from {from} to {to}", "Upgrade of {Place}"},
+	"builtin.switchover":     {"Switchover of {Place} to {to}", "Switchover of {Place}"},
 }
 
 // Operation names a run by what it does, such as "Restart of orders" or "backup on orders".

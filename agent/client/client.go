@@ -198,6 +198,14 @@ func (c *Client) RestartInfoAfter(ctx context.Context, agent wire.Agent, shown [
 	return report, err
 }
 
+// SeriesInfo asks whether the node's datastore can be upgraded between two release series. Agents without record.FeatureSeries respond
+// with 404.
+func (c *Client) SeriesInfo(ctx context.Context, agent wire.Agent, from, to string) (record.SeriesCheck, error) {
+	var check record.SeriesCheck
+	err := c.do(ctx, agent, http.MethodGet, []string{"info", "series"}, url.Values{"from": {from}, "to": {to}}.Encode(), nil, &check)
+	return check, err
+}
+
 // SettingsInfo reads the settings of the node's datastore. Agents without record.FeatureSettings respond with 404.
 func (c *Client) SettingsInfo(ctx context.Context, agent wire.Agent) (record.Settings, error) {
 	var settings record.Settings

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -33,6 +34,8 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 		record.ActionReboot:         {record.EffectReboot, (*attempt).reboot},
 		record.ActionPrepareUpgrade: {record.EffectNone, (*attempt).prepareUpgrade},
 		record.ActionUpgrade:        {record.EffectRestart, (*attempt).upgrade},
+		record.ActionPrepareSeries:  {record.EffectNone, (*attempt).prepareSeries},
+		record.ActionUpgradeSeries:  {record.EffectRestart, (*attempt).upgradeSeries},
 		record.ActionPreparePatch:   {record.EffectNone, (*attempt).preparePatch},
 		record.ActionPatch:          {record.EffectNone, (*attempt).patch},
 	} {
@@ -49,10 +52,10 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 	return builtins
 }
 
-// allows reports whether the config file allows a built-in action. Allowing restart, upgrade or reboot also allows the hand-over.
+// allows reports whether the config file allows a built-in action. Allowing any stop also allows the hand-over.
 func (d *Datastore) allows(kind string) bool {
 	word := record.AllowedBy[kind]
-	return d.file.Allows(word) || word == record.AllowedBy[record.ActionHandOver] && d.file.Allows("restart", "upgrade", "reboot")
+	return d.file.Allows(word) || word == record.AllowedBy[record.ActionHandOver] && d.file.Stops()
 }
 
 // commandsOf returns the names of the user-defined actions that a built-in action may run.
@@ -66,7 +69,7 @@ func (d *Datastore) commandsOf(kind string) []string {
 		return stop
 	case record.ActionRestart:
 		return append(stop, replace.Restart)
-	case record.ActionUpgrade:
+	case record.ActionUpgrade, record.ActionUpgradeSeries:
 		return append(stop, replace.Restart, replace.Upgrade)
 	case record.ActionReboot:
 		return append(stop, replace.Reboot)
@@ -84,6 +87,7 @@ type attempt struct {
 	args struct {
 		EvenUnknown       bool              `json:"even_unknown"`
 		Version           string            `json:"version"`
+		From              string            `json:"from"`
 		Versions          map[string]string `json:"versions"`
 		SkipFailedSources bool              `json:"skip_failed_sources"`
 		StartCheck        record.StartCheck `json:"start_check"`
@@ -99,6 +103,7 @@ type attempt struct {
 	inPlace  bool // true if a primary skips its hand-over; see decideInPlace
 	underWay bool // true once the action has gone too far to be postponed
 	progress progress
+	target   release.Release // the zero value unless the action changes the release series
 	covered  driver.Settings // what the last start check has predicted; see driver.Prediction
 	watch    *startWatch     // nil until the action restarts the server or waits for its start
 }
@@ -126,6 +131,9 @@ func (d *Datastore) asBuiltin(kind string, run func(*attempt, context.Context) e
 		}
 		if a.args.InPlace && kind != record.ActionRestart {
 			return errors.New("only the action restart takes the argument in_place")
+		}
+		if a.args.From != "" && kind != record.ActionPrepareSeries && kind != record.ActionUpgradeSeries {
+			return errors.New("only the actions prepare_upgrade_series and upgrade_series take the argument from")
 		}
 		if a.args.Switchover && kind != record.ActionHandOver || a.args.To != "" && !a.args.Switchover {
 			return errors.New("only the action hand_over takes the argument switchover, and the argument to requires it")

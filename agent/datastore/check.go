@@ -50,7 +50,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 		}
 	}
 	// If one of these actions is allowed, the caveats above already report a wrong unit.
-	if d.file.Replace.Restart == "" && !d.file.Allows("restart", "upgrade", "reboot") {
+	if d.file.Replace.Restart == "" && !d.file.Stops() {
 		if why := d.machineCheck.wrongUnit(ctx, &status); why != nil {
 			problems = append(problems, why)
 		}

@@ -67,6 +67,8 @@ type Datastore struct {
 	failure atomic.Pointer[failure]
 
 	predictions predictionCache
+	installed   releaseCache  // the release of the next start
+	router      releaseCache  // the release that a router of MongoDB runs
 	probed      chan struct{} // wakes KeepFresh after a status check
 	actions     atomic.Uint64 // counts the starts and the ends of built-in actions, so it is odd while one runs
 }
@@ -127,7 +129,7 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	}
 	switch {
 	case file.Unit != "":
-	case file.Allows("restart", "upgrade") && file.Replace.Restart == "" && !kind.Restarts:
+	case file.Restarts() && file.Replace.Restart == "" && !kind.Restarts:
 		problems = append(problems, errors.New("datastore.allow: the agent has no way to restart the datastore; set datastore.unit, or replace.restart to the name of an action"))
 	case file.Allows("reboot") && file.Replace.Reboot == "" && !file.Accepts(config.AcceptManualStart):
 		problems = append(problems, errors.New("datastore.allow: before a reboot, the agent must verify that the server starts at boot; set datastore.unit, or replace.reboot"))

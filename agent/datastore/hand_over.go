@@ -80,6 +80,9 @@ func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
 	failed := a.requestHandOver(ctx)
 	unfinished := a.finishHandOver(ctx)
 	if _, notBegun := errors.AsType[*driver.NotBegunError](failed); notBegun && unfinished == nil {
+		if driver.IsStranding(failed) { // a run that waited would keep others from upgrading the replica
+			return errors.Join(agent.Coded(record.CodeStrandsReplica, reason.Of(failed)), remember(&earlier))
+		}
 		if a.args.Switchover { // after a long wait, the role would move when nobody expects it
 			return errors.Join(fmt.Errorf("the switchover has not begun: %w", failed), remember(&earlier))
 		}
@@ -163,6 +166,9 @@ func (a *attempt) prepareHandOver(ctx context.Context, status *serverStatus) err
 func (a *attempt) requestHandOver(ctx context.Context) error {
 	a.call.Say("handing the primary's role over")
 	if name := a.file.Replace.HandOver; name != "" {
+		if err := a.checkSuccessors(ctx); err != nil {
+			return driver.NotBegun(err)
+		}
 		return a.call.Command(ctx, name)
 	}
 	return a.server.with(func(d driver.Driver) error {
@@ -174,6 +180,16 @@ func (a *attempt) requestHandOver(ctx context.Context) error {
 			return switcher.SwitchOver(ctx, a.pending, a.args.To)
 		}
 		return switcher.HandOver(ctx, a.pending)
+	})
+}
+
+// checkSuccessors returns an error if a user's command could choose a successor that does harm.
+func (a *attempt) checkSuccessors(ctx context.Context) error {
+	return a.server.with(func(d driver.Driver) error {
+		if checker, checks := d.(driver.SuccessorChecker); checks {
+			return checker.CheckSuccessors(ctx)
+		}
+		return nil
 	})
 }
 

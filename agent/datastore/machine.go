@@ -55,8 +55,8 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 // fresh returns the problems that refuse an action, without using the cache.
 func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
 	var byUnit []string
-	if s.file.Replace.Restart == "" && s.file.Allows("restart", "upgrade") {
-		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade)
+	if s.file.Replace.Restart == "" && s.file.Restarts() {
+		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade, record.ActionUpgradeSeries)
 	}
 	reboots := s.rebootsByUnit()
 	if reboots {
@@ -72,7 +72,7 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, why, record.ActionReboot))
 		}
 	}
-	if s.file.Allows("upgrade", "patch", "reboot") {
+	if s.file.Upgrades() || s.file.Allows("patch", "reboot") {
 		if why := otherInstances(status); why != "" {
 			caveats = append(caveats, driver.Obstacle(record.ObstacleSharedMachine, reason.New(record.ReasonSharedMachine, "%s", why), record.MachineActions...))
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
+	"github.com/replicante-io/playbooks/agent/internal/installer/apt"
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
@@ -28,6 +29,13 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 	if s.file.Accepts(config.AcceptManualStart) {
 		why := reason.New(record.ReasonUnit, "its server is started by hand, so after the reboot the run waits until somebody has started it")
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(config.AcceptManualStart), record.ActionReboot))
+	}
+	if own := s.file.Replace; own.Restart != "" && own.Upgrade == "" && s.file.Upgrades() && machine.Service(status.PID) != "" {
+		if name := apt.RestartingPackage(s.file.Packages); name != "" {
+			why := reason.New(record.ReasonUnit, "the scripts of package %s restart the server themselves, without the action %s in replace.restart", name, own.Restart).
+				Advise("to prevent that, let /usr/sbin/policy-rc.d exit with 101 during the upgrade")
+			caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("scripts"), record.ActionUpgrade, record.ActionUpgradeSeries))
+		}
 	}
 	if !s.file.Allows("patch", "reboot") {
 		return caveats

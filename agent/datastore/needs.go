@@ -52,6 +52,7 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 			a.caveats, p.Details[why.Value().CauseID()] = append(a.caveats, d.caveatOf(f.Verdict, why)), f.Detail
 		}
 	}
+	d.checkNextVersion(ctx, status, p, lists, &a)
 	for _, caveat := range a.caveats {
 		p.Caveats = append(p.Caveats, caveat.Caveat())
 	}
@@ -59,9 +60,10 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 	p.Harms, p.machine = append(p.Harms, a.harms...), a
 }
 
+func asSentence(clause string) string { return strings.ToUpper(clause[:1]) + clause[1:] + "." }
+
 func harmOf(kind record.HarmKind, f needs.Finding, details map[string]string) record.Harm {
-	sentence := func(clause string) string { return strings.ToUpper(clause[:1]) + clause[1:] + "." }
-	h := record.Harm{Kind: kind, Setting: f.Setting, Cause: sentence(f.Cause), Advice: sentence(f.Advice)}
+	h := record.Harm{Kind: kind, Setting: f.Setting, Cause: asSentence(f.Cause), Advice: asSentence(f.Advice)}
 	details[h.CauseID()] = strings.TrimSpace(details[h.CauseID()] + " " + f.Detail)
 	return h
 }

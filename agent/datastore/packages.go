@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,7 +24,7 @@ func newInstaller(c installer.Config) installer.Installer {
 // installer returns the machine's installer, with the settings of this attempt.
 func (a *attempt) installer() installer.Installer {
 	c := a.installing
-	c.Action, c.SkipFailedSources = a.call, a.args.SkipFailedSources
+	c.Action, c.SkipFailedSources, c.Series = a.call, a.args.SkipFailedSources, a.target.Series()
 	return newInstaller(c)
 }
 
@@ -185,7 +186,7 @@ func (a *attempt) restartOnce(ctx context.Context, before *serverStatus) error {
 		return err
 	}
 	// The installation may have replaced files. The old server would mistake a setting of the new version for an error.
-	if err := a.refuseBadStart(ctx, &status, record.HarmFileError); err != nil {
+	if err := cmp.Or(a.checkInstalled(ctx, &status), a.refuseBadStart(ctx, &status, record.HarmFileError)); err != nil {
 		return fmt.Errorf("the packages are installed, but the datastore was not restarted: %w", err)
 	}
 	// A failover during the installation or the start check may have made this server the primary.
@@ -208,7 +209,7 @@ func (a *attempt) checkVersion(plan installer.Plan, before, after *serverStatus)
 		return fmt.Errorf("process %d still runs the old program", after.PID)
 	}
 	todo, err := a.pending.read()
-	if err != nil {
+	if err := cmp.Or(err, a.checkTarget(after)); err != nil {
 		return err
 	}
 	var wanted *installer.Change

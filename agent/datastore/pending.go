@@ -30,6 +30,8 @@ type pendingWork struct {
 	// Upgrade lists the package changes of the last upgrade that changed anything. A retry of that upgrade finds nothing to
 	// install, but must still check that these changes took effect.
 	Upgrade []installer.Change `json:"upgrade,omitempty"`
+	// Series is the last step to another release series that has passed its check.
+	Series *checkedStep `json:"series,omitempty"`
 	// Runtime is set while the update of a container runtime waits for a restart.
 	Runtime *runtimeUpdate `json:"runtime,omitempty"`
 	// Baseline is the server's state before the last stop that had a start check.

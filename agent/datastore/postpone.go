@@ -111,7 +111,9 @@ func (d *Datastore) checkHandOver(ctx context.Context) error {
 	defer cancel()
 	return d.server.with(func(dr driver.Driver) error {
 		if checker, checks := dr.(driver.Switcher); checks {
-			return checker.CheckHandOver(ctx)
+			if err := checker.CheckHandOver(ctx); !driver.IsStranding(err) { // no waiting ends that, so let the next attempt fail
+				return err
+			}
 		}
 		return nil
 	})

@@ -42,7 +42,7 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
 	flags.StringVar(&o.Token, "token", "", "the `token` of the invitation; - reads it from the standard input")
 	flags.StringVar(&o.TokenFile, "token-file", "", "the `file` that contains the invitation's token")
 	flags.StringVar(&o.Node, "node", "", "the `name` of the node (default: the host name)")
-	flags.StringSliceVar(&o.Allow, "allow", nil, "the built-in `actions` to allow: restart, upgrade, patch, reboot; or none")
+	flags.StringSliceVar(&o.Allow, "allow", nil, "the built-in `actions` to allow: restart, upgrade, upgrade_series, patch, reboot; or none")
 	flags.StringVar(&o.Driver, "driver", "", "the datastore's `driver`, \"service\" for any systemd unit, or \"none\" (default: found)")
 	addLoginFlags(flags, &o.Flags, "; join keeps a copy")
 	flags.StringVar(&o.Unit, "unit", "", "the systemd `unit` of the server (default: found)")

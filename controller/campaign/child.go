@@ -204,6 +204,7 @@ func (e *Engine) sync(n *ledger.Node) {
 	child.PausedWith = child.PausedWith && (child.Order != "" || stopped && run.Error == nil)
 	child.State, child.Begun, child.Needs = run.State, run.StartTS != nil, run.NeedsOperator()
 	child.LeftOut, child.Unchanged = omissions(run)
+	child.Unfinalized = cmp.Or(run.Conclusion, &record.Conclusion{}).Unfinalized
 	e.ledger.SetChild(n, child)
 	switch {
 	case child.Order != "" && (child.Order != record.OrderPause || !run.State.Final()): // wait for the order's result
@@ -235,12 +236,15 @@ func omissions(run *record.Run) (reasons []record.OmissionReason, unchanged []st
 
 // conclusion lists the clusters in which child runs have left nodes out, or settings unchanged. It returns nil if there are none.
 func (e *Engine) conclusion() *record.Conclusion {
-	c := &record.Conclusion{Clusters: true}
+	c, commands := &record.Conclusion{Clusters: true}, map[string]bool{}
 	for _, n := range e.ledger.Nodes {
 		listed := map[record.OmissionReason]bool{}
 		var unchanged []string
 		for _, child := range n.Children {
 			unchanged = append(unchanged, child.Unchanged...)
+			if u := child.Unfinalized; u != nil {
+				c.Unfinalized, commands[u.Command] = u, true
+			}
 			for _, why := range child.LeftOut {
 				if doneEarlier := child.From != "" && why.Code == record.CauseSubset; !doneEarlier && !listed[why] {
 					listed[why] = true
@@ -251,7 +255,10 @@ func (e *Engine) conclusion() *record.Conclusion {
 		slices.Sort(unchanged)
 		c.AddUnchanged(n.ID(), slices.Compact(unchanged))
 	}
-	if len(c.LeftOut)+len(c.Unchanged) == 0 {
+	if len(commands) > 1 || len(c.LeftOut) > 0 { // doctor has each cluster's own command
+		c.Unfinalized = nil
+	}
+	if len(c.LeftOut)+len(c.Unchanged) == 0 && c.Unfinalized == nil {
 		return nil
 	}
 	return c

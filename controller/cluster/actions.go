@@ -58,6 +58,14 @@ func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node) map[st
 	})
 }
 
+// AskSeries asks agents whether their servers can be upgraded between two release series. It omits nodes that do not respond.
+func (v *Inventory) AskSeries(ctx context.Context, nodes []record.Node, from, to string) map[string]record.SeriesCheck {
+	return askEach(ctx, v, nodes, func(agent wire.Agent) (record.SeriesCheck, bool) {
+		check, err := v.Agents.SeriesInfo(ctx, agent, from, to)
+		return check.Storable(), err == nil
+	})
+}
+
 // AskSettings asks agents for the settings of their servers. It omits nodes that do not respond.
 func (v *Inventory) AskSettings(ctx context.Context, nodes []record.Node) map[string]record.Settings {
 	return askEach(ctx, v, nodes, func(agent wire.Agent) (record.Settings, bool) {

@@ -51,6 +51,10 @@ func (a *answers) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, erro
 	return *a.shards, nil
 }
 
+func (a *answers) SeriesInfo(context.Context, wire.Agent, string, string) (record.SeriesCheck, error) {
+	return record.SeriesCheck{}, nil
+}
+
 func (a *answers) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

@@ -28,6 +28,10 @@ func (answersOf) StoreInfo(context.Context, wire.Agent) (wire.StoreInfo, error) 
 
 func (answersOf) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, error) { panic("not asked") }
 
+func (answersOf) SeriesInfo(context.Context, wire.Agent, string, string) (record.SeriesCheck, error) {
+	return record.SeriesCheck{}, nil
+}
+
 func (answersOf) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

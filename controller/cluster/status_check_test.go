@@ -31,6 +31,10 @@ func (slowAgents) ShardsInfo(context.Context, wire.Agent) (wire.ShardsInfo, erro
 	panic("not asked")
 }
 
+func (slowAgents) SeriesInfo(context.Context, wire.Agent, string, string) (record.SeriesCheck, error) {
+	return record.SeriesCheck{}, nil
+}
+
 func (slowAgents) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

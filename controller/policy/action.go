@@ -261,7 +261,7 @@ func (e *stepper) stepPostponed(n *ledger.Node) {
 func failsAgain(a *record.Action) bool {
 	switch a.Error.Code {
 	case record.CodeRejected, record.CodeTermRefused, record.CodeRecordTooLarge, record.CodeNotStorable, record.CodeExpression,
-		record.CodeBadStart, record.CodeStartedBadly, record.CodeHandOverFailed, record.CodeHandOverUnknown, record.CodePostponed:
+		record.CodeBadStart, record.CodeStartedBadly, record.CodeHandOverFailed, record.CodeHandOverUnknown, record.CodeStrandsReplica, record.CodePostponed:
 		return a.State == record.ActionFailed
 	}
 	return false

@@ -87,6 +87,7 @@ func Judge(facts *Facts, previous *record.ConditionRecord) record.ConditionRecor
 	}
 	j.judgeSplits()
 	j.judgeDatastores()
+	j.judgeSeries()
 	explain(j.found)
 	j.result.Findings, j.result.Pending = grouped(j.found), grouped(j.pending)
 	return j.result

@@ -49,6 +49,8 @@ var kinds = []kind{
 		record.FindingWritesDown: accompanies | byMember, record.FindingNodeUnhealthy: accompanies | byMember, record.FindingNoFailover: byMember,
 		record.FindingRestartWaits: byMember, record.FindingRestartRisky: byMember, record.FindingNodeUnreachable: accompanies}},
 	{record.FindingNoFailover, aWarning, redundancy, explains{record.FindingRestartWaits: sameCause}},
+	{record.FindingReplicaTooOld, anError, redundancy, explains{
+		record.FindingNodeUnhealthy: sameCause, record.FindingMixedSeries: accompanies}},
 	{record.FindingHoldOverdue, anError, redundancy, nil},
 	{record.FindingDatastoreCertEnded, anError, redundancy, explains{record.FindingNodeUnhealthy: accompanies}},
 	// The rank of node_unhealthy is visibility if its reason is of the kind "not checked", unless the server hangs.
@@ -64,6 +66,8 @@ var kinds = []kind{
 	{record.FindingBadBoot, aWarning, restart, nil},
 	{record.FindingNodeWarns, aWarning, restart, nil},
 	{record.FindingUnfinishedPackages, aWarning, restart, nil},
+	{record.FindingMixedSeries, aWarning, restart, nil},
+	{record.FindingNotFinalized, aNote, restart, nil},
 	{record.FindingRestartChanges, aNote, restart, nil},
 	{record.FindingRestartCaveat, aNote, restart, nil},
 

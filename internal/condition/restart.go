@@ -30,7 +30,7 @@ func (j *judge) judgeRestart(n *record.Node) {
 		}
 	}
 	if silent {
-		j.keep(n, record.FindingRestartWaits, record.FindingRestartRefused, record.FindingRestartRisky, record.FindingBadBoot, record.FindingRestartCaveat)
+		j.keep(n, record.FindingReplicaTooOld, record.FindingRestartWaits, record.FindingRestartRefused, record.FindingRestartRisky, record.FindingBadBoot, record.FindingRestartCaveat)
 	} else {
 		j.judgeObstacles(n)
 	}
@@ -79,11 +79,13 @@ func (j *judge) judgeNextStart(n *record.Node, next *record.NextStart) {
 func (j *judge) judgeObstacles(n *record.Node) {
 	lasting := n.LastingReasons()
 	for _, r := range lasting {
-		code := record.FindingRestartRisky
+		code, expected := record.FindingRestartRisky, j.disturbed
 		if makesWait(r) {
 			code = record.FindingRestartWaits
+		} else if r.Key == record.ReasonTooOld { // each upgrade ends with the old primary as a replica
+			code, expected = record.FindingReplicaTooOld, j.anyWork() || j.Busy
 		}
-		j.addIfLasting(because(code, n, r), lastingAfter, j.disturbed)
+		j.addIfLasting(because(code, n, r), lastingAfter, expected)
 	}
 	var objections []record.NodeReason
 	for _, r := range n.StopReasons() {
@@ -130,7 +132,7 @@ func caveatFinding(o record.NodeReason) record.FindingCode {
 	switch restart := o.Concerns(record.ActionRestart); {
 	case o.Key.OfBoot():
 		return record.FindingBadBoot
-	case o.Key == record.ReasonUnmetNeed:
+	case o.Key.OfNextStart():
 		return record.FindingRestartRisky
 	case restart && (o.Obstacle == record.ObstacleUnsupported || o.Obstacle == record.ObstacleLostSlot):
 		return record.FindingRestartRefused

@@ -31,7 +31,7 @@ type Datastore struct {
 
 	Unit       string   `key:"unit" usage:"the systemd unit that runs the server"`
 	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
-	Allow      []string `key:"allow" empty:"unset" usage:"the built-in actions that runs may use: restart, upgrade, patch, reboot, hand_over (default: none)"`
+	Allow      []string `key:"allow" empty:"unset" usage:"the built-in actions that runs may use: restart, upgrade, upgrade_series, patch, reboot, hand_over (default: none)"`
 	WatchFiles []string `key:"watch_files" empty:"unset" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file's content has changed since the server started, the node needs a restart"`
 	LogFile    string   `key:"log_file" usage:"the absolute path of the server's log. If the server does not start or is not healthy, the agent searches this file as the server's user, and reports only a known cause and the place of the error"`
 	ShowLog    bool     `key:"show_log" usage:"if the server does not start, adds the log entry that ended it to the error and to the action's output. Logs can contain passwords and data (default: false)"`
@@ -71,6 +71,15 @@ type Replace struct {
 	Patch    string `key:"patch" usage:"the name of your own action that installs operating system updates"`
 	Reboot   string `key:"reboot" usage:"the name of your own action that reboots the machine"`
 }
+
+// Upgrades reports whether the file allows any upgrade of the datastore's packages.
+func (d *Datastore) Upgrades() bool { return d.Allows("upgrade", "upgrade_series") }
+
+// Restarts reports whether the file allows an action that restarts the server without a reboot.
+func (d *Datastore) Restarts() bool { return d.Allows("restart") || d.Upgrades() }
+
+// Stops reports whether the file allows an action that stops the server.
+func (d *Datastore) Stops() bool { return d.Restarts() || d.Allows("reboot") }
 
 // Allows reports whether the file allows any of these built-in actions.
 func (d *Datastore) Allows(words ...string) bool {
@@ -117,7 +126,7 @@ func (d *Datastore) complete(s *source) {
 }
 
 var (
-	allowable   = []string{"restart", "upgrade", "patch", "reboot", "hand_over"}
+	allowable   = []string{"restart", "upgrade", "upgrade_series", "patch", "reboot", "hand_over"}
 	unitName    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9:_.@\\-]{0,250}$`)
 	commandName = regexp.MustCompile(`^[A-Za-z]+$`)
 	packageName = regexp.MustCompile(`^[A-Za-z0-9][\w+.-]*[A-Za-z0-9+]$`)
@@ -265,7 +274,7 @@ func (d *Datastore) checkPackages(s *source) {
 		}
 	}
 	switch {
-	case d.Allows("upgrade") && d.Replace.Upgrade == "" && len(d.Packages) == 0:
+	case d.Upgrades() && d.Replace.Upgrade == "" && len(d.Packages) == 0:
 		s.invalid("datastore.allow", "the upgrade action needs a list of packages to install; set datastore.packages, or replace.upgrade")
 	case d.Allows("patch") && d.Replace.Patch == "" && d.Packages == nil:
 		s.invalid("datastore.allow", "the patch action needs a list of packages to skip; set datastore.packages (write [none] if the datastore was not installed from packages)")

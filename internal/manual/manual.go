@@ -28,6 +28,7 @@ var contents = []struct{ Title, File string }{
 	{"Restart", "docs/tasks/restart.md"},
 	{"Roll out a setting", "docs/tasks/settings.md"},
 	{"Upgrade", "docs/tasks/upgrade.md"},
+	{"Major upgrade", "docs/tasks/upgrade-series.md"},
 	{"Patch and reboot", "docs/tasks/patch.md"},
 	{"Read a plan", "docs/tasks/plan.md"},
 	{"A run waits or has failed", "docs/tasks/waiting.md"},

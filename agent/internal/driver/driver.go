@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/internal/units"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -246,6 +247,9 @@ type Kind struct {
 	LocalLogin bool
 	// Programs are the process, script or class names by which repliagent join finds the server.
 	Programs []string
+	// ReleaseIn returns the release of a program, given the texts with a version that are compiled into it. The result has no version if
+	// the texts do not tell. It may be nil.
+	ReleaseIn func(texts []string) release.Release
 	// IsCompanion reports whether the process with this program name and title is a helper process and not a server. It may be nil.
 	IsCompanion func(program, title string) bool
 	// Manages names the program that the manager runs, such as Patroni's postgres. It applies only if Manager is true. Processes of

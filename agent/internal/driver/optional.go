@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/replicante-io/playbooks/agent/internal/needs"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -51,6 +52,24 @@ type Snapshotter interface {
 	Snapshot(ctx context.Context) (Snapshot, error)
 	// Review returns the harms that two snapshots prove, in the past or present tense. It queries nothing.
 	Review(before, after Snapshot) []record.Harm
+}
+
+// Upgrader is a Driver that knows what another version of its server requires. Package release has what follows from the versions alone.
+// Both methods get the result of a status check in which the server has answered. They change nothing, and calls may overlap.
+type Upgrader interface {
+	Driver
+	// StartsAs returns nil if it knows no reason why the server could not start as another version. It returns a WontStartError if the
+	// start would certainly fail, and any other error if it cannot tell.
+	StartsAs(ctx context.Context, f Facts, next release.Release) error
+	// CheckUpgrade returns why a rolling upgrade to a later series must not begin, apart from the reasons of StartsAs.
+	CheckUpgrade(ctx context.Context, f Facts, next release.Release) error
+}
+
+// SuccessorChecker is a Driver whose primary must not hand over to every replica.
+type SuccessorChecker interface {
+	Driver
+	// CheckSuccessors is called before a user's command chooses the successor. It returns a StrandsError if a choice could do harm.
+	CheckSuccessors(ctx context.Context) error
 }
 
 // Cleaner is a Driver whose Prepare changes the whole cluster. Any agent can undo that change if the node never returns.

@@ -27,6 +27,8 @@ type Prediction struct {
 	// Needs has what the next start needs from the machine: a List for the server, and one for each other process of its node. Without
 	// a List, the agent checks only what the server's unit needs.
 	Needs []needs.List
+	// Program is set by a driver whose server is not the executable of its process. See NoteJar.
+	Program *NextProgram
 	// Details adds sentences to harms, by their CauseID. They may quote a file, and so stay on the node.
 	Details map[string]string
 	// Undecided lists the harms that could not be judged, because a server did not answer. The agent keeps reporting such a harm if it

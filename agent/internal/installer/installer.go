@@ -21,7 +21,8 @@ type Installer interface {
 	// SkipFailedSources it warns of such sources instead, and returns them.
 	Update(ctx context.Context) (skipped []string, err error)
 	// PlanUpgrade plans the upgrade of the datastore's packages. A package that is listed in the "chosen" map gets that exact version.
-	// Any other package gets the newest version that matches the version argument, or the manager's choice if that argument is empty.
+	// Any other package gets the newest version that matches the version argument. If that argument is empty, it gets the manager's
+	// choice among the versions of its series.
 	// Only versions from the manager's own lists reach a command line. Installed packages from the same sources follow, because a
 	// patch leaves them out.
 	PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error)
@@ -41,6 +42,8 @@ type Installer interface {
 	AwaitIdle(ctx context.Context) error
 	// Family returns the result of Sources.Family for the given files. It returns nil if the packages cannot be read.
 	Family(ctx context.Context, paths ...string) []string
+	// Owner returns the installed package that has a file, with its version. Both are empty if there is none.
+	Owner(ctx context.Context, path string) (name, version string, err error)
 	// Inspect reads the state of the installed packages. Use an Audit, which caches the result.
 	Inspect(ctx context.Context) (State, error)
 	// LastChange returns when the package database last changed, and whether it is changing now. It starts no program.
@@ -56,6 +59,8 @@ type Config struct {
 	Action action
 	// SkipFailedSources makes Update skip sources that cannot be refreshed, instead of failing. Plans then ignore those sources.
 	SkipFailedSources bool
+	// Series is the release series to which an upgrade may move the datastore's packages, or "".
+	Series string
 }
 
 // action is the running action on whose behalf the package manager is called. See agent.Call.

@@ -54,15 +54,20 @@ func (t *Tool) WarnOfSibling(name, version string) {
 		Advise("to upgrade it, add it to datastore.packages"))
 }
 
-// CheckUpgrade refuses a plan that lacks the requested version, moves one of the packages to another release series, or leaves an
-// outdated plugin behind. The function ownerOf() returns the package that has a file, or "".
+// SayOfOtherSeries tells the action's log that an upgrade leaves out a version of another series.
+func (t *Tool) SayOfOtherSeries(name, version string) {
+	fmt.Fprintf(t.Action, "%s offers %s %s, but this upgrade stays within the installed series\n", t.Name, name, version)
+}
+
+// CheckUpgrade refuses a plan that lacks the requested version, moves one of the packages to another release series than Config.Series,
+// or leaves an outdated plugin behind. The function ownerOf() returns the package that has a file, or "".
 func (t *Tool) CheckUpgrade(plan Plan, packages []string, version string, ownerOf func(string) (string, error)) error {
 	if version != "" && !slices.ContainsFunc(packages, func(name string) bool { return IsVersion(plan.Versions[name], version) }) {
 		return fmt.Errorf("%s has no version %s of %s", t.Name, version, strings.Join(packages, " or "))
 	}
 	for _, change := range plan.Changes {
-		if slices.Contains(packages, change.Package) && !sameSeries(change, false) {
-			return otherSeries(change)
+		if slices.Contains(packages, change.Package) && !change.InSeries() && !IsVersion(change.To, t.Series) {
+			return reason.Of(otherSeries(change)).Advise("for another series, see docs/tasks/upgrade-series.md")
 		}
 	}
 	return checkPlugins(plan, pluginsDir, ownerOf)
@@ -72,7 +77,7 @@ func (t *Tool) CheckUpgrade(plan Plan, packages []string, version string, ownerO
 // "system" names the package whose version is that release.
 func (t *Tool) CheckPatch(plan Plan, kept []string, system string) error {
 	for _, change := range plan.Changes {
-		if change.Package == system && !sameSeries(change, true) {
+		if change.Package == system && !change.keepsSystem() {
 			return otherSeries(change)
 		}
 		if slices.Contains(kept, change.Package) {

@@ -6,10 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 
 	"github.com/replicante-io/playbooks/agent/internal/machine"
+	"github.com/replicante-io/playbooks/internal/release"
 )
 
 // OpenSearch does not start with a plugin that was built for another version. Its package replaces only the plugins that it contains.
@@ -17,10 +17,6 @@ const (
 	openSearch = "opensearch"
 	pluginsDir = "/usr/share/opensearch/plugins"
 )
-
-// pluginNeeds matches the version of OpenSearch in a plugin's descriptor. A tilde also allows other patch releases, and a caret other
-// minor releases. A range in brackets does not match, so such a plugin refuses no upgrade.
-var pluginNeeds = regexp.MustCompile(`(?m)^(?:opensearch\.version|dependencies)\s*=[^\d\[(\n]*?([~^]?)(\d+\.\d+\.\d+)`)
 
 // checkPlugins refuses a plan that would leave OpenSearch with a plugin for another version. The function ownerOf() returns the package
 // that has a file, or "".
@@ -38,9 +34,9 @@ func checkPlugins(plan Plan, dir string, ownerOf func(string) (string, error)) e
 	}
 	var outdated []string
 	for _, plugin := range plugins {
-		path := filepath.Join(dir, plugin.Name(), "plugin-descriptor.properties")
+		path := filepath.Join(dir, plugin.Name(), release.PluginDescriptor)
 		descriptor, _, _ := machine.ReadFile(path) // an entry without a descriptor is no plugin
-		if pluginFits(descriptor, plan.Changes[at].To) {
+		if release.PluginFits(descriptor, plan.Changes[at].To) {
 			continue
 		}
 		owner, err := ownerOf(path)
@@ -57,13 +53,4 @@ func checkPlugins(plan Plan, dir string, ownerOf func(string) (string, error)) e
 			plan.Changes[at], machine.Some(outdated))
 	}
 	return nil
-}
-
-func pluginFits(descriptor []byte, version string) bool {
-	match := pluginNeeds.FindSubmatch(descriptor)
-	if match == nil {
-		return true
-	}
-	fixed, has := map[string]int{"": 3, "~": 2, "^": 1}[string(match[1])], numbers(version)
-	return len(has) < fixed || slices.Equal(has[:fixed], numbers(string(match[2]))[:fixed])
 }

@@ -17,7 +17,11 @@ func TestAReleaseSeriesIsAVersionWithoutItsLastNumber(t *testing.T) {
 		{"base-files", "12.4+deb12u5", "13.8"}:                   false,
 		{"base-files", "12ubuntu4.6", "13ubuntu10"}:              false,
 	} {
-		if got := sameSeries(change, change.Package == "base-files"); got != want {
+		got := change.InSeries()
+		if change.Package == "base-files" {
+			got = change.keepsSystem()
+		}
+		if got != want {
 			t.Errorf("%s: want the same series %v; got %v", change, want, got)
 		}
 	}

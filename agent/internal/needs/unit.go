@@ -120,10 +120,10 @@ func (c *checker) adoptUser() {
 }
 
 // nextProgram returns the path of the program that the next start runs, as far as that is known.
-func (c *checker) nextProgram() string {
-	program, _ := machine.Program(c.PID)
-	if c.FromUnit && machine.Script(c.PID) == "" && filepath.IsAbs(c.Unit.Start[0].Program) {
-		return c.Unit.Start[0].Program
+func (p *Process) nextProgram() string {
+	program, _ := machine.Program(p.PID)
+	if p.FromUnit && machine.Script(p.PID) == "" && filepath.IsAbs(p.Unit.Start[0].Program) {
+		return p.Unit.Start[0].Program
 	} else if program == machine.Unnamed {
 		return ""
 	}

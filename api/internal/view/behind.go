@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -37,8 +38,8 @@ func (s *Survey) Newest(sees func(cluster string) bool) Newest {
 	newest := Newest{}
 	for _, cluster := range s.clusters {
 		for r := range cluster.releases {
-			if r.datastore != "" && sees(cluster.id) {
-				newest.Add(r.datastore, r.version)
+			if r.Product != "" && sees(cluster.id) {
+				newest.Add(r.Product, r.Version)
 			}
 		}
 	}
@@ -53,11 +54,11 @@ func (s *Survey) Behind(q Question) record.Behind {
 	newest, inSeries := Newest{}, Newest{}
 	for _, cluster := range visible {
 		for r := range cluster.releases {
-			newest.Add(r.comparedIn(cluster.id), r.version)
-			inSeries.Add(r.series(), r.version)
+			newest.Add(comparedIn(r, cluster.id), r.Version)
+			inSeries.Add(r.Product+" "+r.Series(), r.Version)
 		}
 	}
-	versions, remedies := map[release]record.VersionUse{}, remedies{}
+	versions, remedies := map[release.Release]record.VersionUse{}, remedies{}
 	for _, cluster := range visible {
 		if q.Asks != nil && !q.Asks(cluster.id) {
 			continue
@@ -67,14 +68,14 @@ func (s *Survey) Behind(q Question) record.Behind {
 		for need, at := range cluster.oldest {
 			keepOldest(answer.OldestTS, need, at)
 		}
-		newer, upgrades := map[release]string{}, map[release]string{}
+		newer, upgrades := map[release.Release]string{}, map[release.Release]string{}
 		for r, nodes := range cluster.releases {
-			use := record.VersionUse{Datastore: r.datastore, Version: r.version, Nodes: nodes}
-			if than := newest[r.comparedIn(cluster.id)]; Older(r.version, than) {
+			use := record.VersionUse{Datastore: r.Product, Version: r.Version, Nodes: nodes}
+			if than := newest[comparedIn(r, cluster.id)]; release.Older(r.Version, than) {
 				newer[r], use.Older = than, nodes
 			}
-			if to := inSeries[r.series()]; r.datastore != "" && Older(r.version, to) {
-				upgrades[r] = numbers(to)
+			if to := inSeries[r.Product+" "+r.Series()]; r.Product != "" && release.Older(r.Version, to) {
+				upgrades[r] = release.Plain(to)
 			}
 			short.Versions = append(short.Versions, use)
 			sum := versions[r]
@@ -82,7 +83,7 @@ func (s *Survey) Behind(q Question) record.Behind {
 			versions[r] = use
 		}
 		for _, n := range cluster.nodes {
-			r := release{n.Datastore, n.Version}
+			r := release.Release{Product: n.Datastore, Version: n.Version}
 			n.Newest = newer[r]
 			needs := needsOf(&n.BehindNode)
 			for _, need := range needs {
@@ -123,5 +124,5 @@ func newestFirst(a, b record.VersionUse) int {
 	if a.Datastore != b.Datastore && (a.Datastore == "" || b.Datastore == "") {
 		return cmp.Compare(b.Datastore, a.Datastore)
 	}
-	return cmp.Or(cmp.Compare(a.Datastore, b.Datastore), record.CompareIDs(numbers(b.Version), numbers(a.Version)), cmp.Compare(a.Version, b.Version))
+	return cmp.Or(cmp.Compare(a.Datastore, b.Datastore), release.Compare(b.Version, a.Version), cmp.Compare(a.Version, b.Version))
 }

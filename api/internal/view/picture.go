@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -101,7 +102,7 @@ func Draw(nodes []record.Node, silent map[string]string, newest Newest, wanted s
 	p := Picture{Total: len(nodes), Nodes: []PictureNode{}, Needs: map[string]int{}}
 	for i := range nodes {
 		if !nodes[i].Disabled {
-			newest.Add(Datastore(&nodes[i]), nodes[i].StoreVersion)
+			newest.Add(release.Of(&nodes[i]).Product, nodes[i].StoreVersion)
 		}
 	}
 	datastores, versions, zones, roles, older := map[string]int{}, map[string]int{}, map[string]int{}, map[string]int{}, map[string]bool{}
@@ -109,7 +110,7 @@ func Draw(nodes []record.Node, silent map[string]string, newest Newest, wanted s
 	var unusual []PictureNode
 	for i := range nodes {
 		n := describe(&nodes[i], silent[nodes[i].NodeID], newest, now)
-		datastores[Datastore(&n.Node)]++
+		datastores[release.Of(&n.Node).Product]++
 		versions[n.StoreVersion]++
 		zones[n.Zone]++
 		roles[n.Role]++
@@ -145,7 +146,7 @@ func Draw(nodes []record.Node, silent map[string]string, newest Newest, wanted s
 }
 
 func describe(node *record.Node, silent string, newest Newest, now time.Time) PictureNode {
-	n := PictureNode{Node: *node, Silent: silent, Older: Older(node.StoreVersion, newest[Datastore(node)])}
+	n := PictureNode{Node: *node, Silent: silent, Older: release.Older(node.StoreVersion, newest[release.Of(node).Product])}
 	n.Zone, _ = n.Attributes["zone"].(string)
 	n.Stale = n.Present && (silent != "" || n.ObservedTS == nil || now.Sub(*n.ObservedTS) > staleAfter)
 	for _, s := range shardsOf(node) {

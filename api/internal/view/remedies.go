@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -20,7 +21,7 @@ var remedyActions = map[record.Need]string{record.NeedVersion: record.ActionUpgr
 // remedyKey identifies a remedy. Only an upgrade has a target.
 type remedyKey struct {
 	need   record.Need
-	target release
+	target release.Release
 }
 
 // remedyNodes summarises the nodes that one remedy would fix.
@@ -38,7 +39,7 @@ func (all remedies) add(q *Question, n *surveyedNode, needs []record.Need, upgra
 	for _, need := range needs {
 		c, action := remedyKey{need: need}, remedyActions[need]
 		if need == record.NeedVersion {
-			c.target = release{n.Datastore, upgrade}
+			c.target = release.Release{Product: n.Datastore, Version: upgrade}
 		}
 		if action == "" || need == record.NeedVersion && upgrade == "" || need != q.Need && q.Need != "" || need != record.NeedVersion && q.Version != "" {
 			continue
@@ -71,7 +72,7 @@ func (all remedies) list(whole bool) []record.Remedy {
 // remedy builds a remedy with its run request. The request selects nodes with a `where` expression. It also lists the clusters if
 // the expression alone could match nodes in other clusters.
 func (p *remedyNodes) remedy(c remedyKey, whole bool) record.Remedy {
-	r := record.Remedy{Need: c.need, Action: record.AllowedBy[remedyActions[c.need]], Datastore: c.target.datastore, Version: c.target.version, NotAllowed: len(p.refusing)}
+	r := record.Remedy{Need: c.need, Action: record.AllowedBy[remedyActions[c.need]], Datastore: c.target.Product, Version: c.target.Version, NotAllowed: len(p.refusing)}
 	clusters := slices.DeleteFunc(slices.Sorted(maps.Keys(p.nodes)), func(cluster string) bool { return p.refusing[cluster] })
 	if len(clusters) == 0 {
 		return r

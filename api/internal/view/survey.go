@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/replicante-io/playbooks/api/internal/limit"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -33,7 +33,7 @@ type Survey struct {
 type surveyed struct {
 	id       string
 	nodes    []surveyedNode
-	releases map[release]int // the number of nodes per release
+	releases map[release.Release]int // the number of nodes per release
 	// oldest has the time of the oldest fact about each need.
 	oldest         map[record.Need]time.Time
 	updatesUnknown int
@@ -44,23 +44,9 @@ type surveyedNode struct {
 	lacks []string // the remedy actions that the node's agent is known not to allow
 }
 
-// release is a version of a datastore.
-type release struct{ datastore, version string }
-
 // comparedIn returns a key that is equal for releases whose versions can be compared. Nodes without a driver are compared only
 // within their cluster, because another cluster may run a different datastore.
-func (r release) comparedIn(cluster string) string {
-	if r.datastore == "" {
-		return "/" + cluster
-	}
-	return r.datastore
-}
-
-// series returns the release series, such as 7.0 for 7.0.15 or 15 for 15.8. builtin.upgrade only upgrades within a series.
-func (r release) series() string {
-	parts := strings.Split(numbers(r.version), ".")
-	return r.datastore + " " + strings.Join(parts[:max(1, min(len(parts), 3)-1)], ".")
-}
+func comparedIn(r release.Release, cluster string) string { return cmp.Or(r.Product, "/"+cluster) }
 
 // Surveyor caches one survey for all callers.
 type Surveyor struct {
@@ -116,11 +102,11 @@ func (s *Survey) add(n *record.Node) {
 		return
 	}
 	if len(s.clusters) == 0 || s.clusters[len(s.clusters)-1].id != n.ClusterID {
-		s.clusters = append(s.clusters, &surveyed{id: n.ClusterID, releases: map[release]int{}, oldest: map[record.Need]time.Time{}})
+		s.clusters = append(s.clusters, &surveyed{id: n.ClusterID, releases: map[release.Release]int{}, oldest: map[record.Need]time.Time{}})
 	}
 	cluster := s.clusters[len(s.clusters)-1]
-	version := cmp.Or(n.StoreVersion, n.LastVersion) // a server that is down has not been upgraded by that
-	short := surveyedNode{BehindNode: record.BehindNode{ClusterID: cluster.id, NodeID: n.NodeID, Datastore: Datastore(n), Version: version,
+	runs := release.Of(n)
+	short := surveyedNode{BehindNode: record.BehindNode{ClusterID: cluster.id, NodeID: n.NodeID, Datastore: runs.Product, Version: runs.Version,
 		Primary: n.IsPrimary(), ObservedTS: n.ObservedTS, Updates: uncounted}}
 	if n.Upkeep != nil {
 		short.NeedsRestart, short.NeedsReboot = n.Upkeep.NeedsRestart, n.Upkeep.NeedsReboot
@@ -140,7 +126,7 @@ func (s *Survey) add(n *record.Node) {
 		}
 	}
 	if short.Version != "" {
-		cluster.releases[release{short.Datastore, short.Version}]++
+		cluster.releases[runs]++
 	}
 	cluster.nodes = append(cluster.nodes, short)
 }

@@ -67,7 +67,6 @@ func (p *Planner) forRequest(ctx context.Context, req start.Request) (record.Pla
 		return record.Plan{}, err
 	}
 	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, p.differences(ctx, &plan, d.Spec, known))
-	record.SortWarnings(plan.Warnings)
 	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
 	plan.Objections = slices.DeleteFunc(plan.Objections, func(e record.Error) bool { // omit those that are overridden, or that repeat WouldWait
 		return create.Run.Overrides(record.RuleUnsafeToStop) ||
@@ -75,6 +74,8 @@ func (p *Planner) forRequest(ctx context.Context, req start.Request) (record.Pla
 	})
 	explainObjections(&plan, known)
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
+	judgeHandOvers(&plan, d.Spec, known, d.Installed)
+	record.SortWarnings(plan.Warnings)
 	plan.Overridden = slices.DeleteFunc(slices.Clone(record.Rules), func(rule record.Rule) bool { return !create.Run.Overrides(rule) })
 	if plan.Freeze != nil {
 		plan.Freeze.Overridden = req.OverrideFreeze

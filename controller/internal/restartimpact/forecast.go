@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -84,6 +85,17 @@ func (r *Result) WithCaveats(known []record.Node) []record.Node {
 		}
 	}
 	return known
+}
+
+// Installed returns the release of each node whose next start would run another version.
+func (r *Result) Installed() map[string]release.Release {
+	installed := map[string]release.Release{}
+	for node, report := range r.reports {
+		if report.NextVersion != "" {
+			installed[node] = release.Release{Product: report.NextProduct, Version: report.NextVersion}
+		}
+	}
+	return installed
 }
 
 // Refusals returns all harms that block a run with the given start check. An override accepts them all.

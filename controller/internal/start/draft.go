@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -24,6 +25,8 @@ type Draft struct {
 	CampaignError *record.Error
 	// BadStart is set if the rule bad_start refuses the run. A plan shows this refusal together with the settings that cause it.
 	BadStart *record.Error
+	// Installed has the release of each node whose next start would run another version.
+	Installed map[string]release.Release
 
 	req              Request
 	applied          record.Playbook // becomes the run's own copy of its playbook

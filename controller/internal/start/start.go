@@ -116,6 +116,9 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	if err := d.checkSwitchover(selected); err != nil {
 		return err
 	}
+	if err := s.checkSeries(ctx, d); err != nil {
+		return err
+	}
 	if req.Hold == nil { // a hold skips the actions that its agent does not have
 		if d.applied.Spec, err = s.resolveActions(ctx, d.applied.Spec, spec, selectedOf(known, selected)); err != nil {
 			return err
@@ -144,7 +147,7 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	for i := range create.Nodes {
 		create.Nodes[i].Announced = predicted.Announced[create.Nodes[i].Node]
 	}
-	create.Run.Forecast, d.BadStart = predicted.Forecast, predicted.Refusal
+	create.Run.Forecast, d.BadStart, d.Installed = predicted.Forecast, predicted.Refusal, predicted.Installed()
 	create.Run.Warnings = append(create.Run.Warnings, predicted.Warnings...)
 	record.SortWarnings(create.Run.Warnings)
 	if req.ApprovedBy != "" {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -100,7 +101,7 @@ func Conclusion(r *ledger.Records) *record.Conclusion {
 	if r.Spec.FinalCheck == 0 {
 		return nil
 	}
-	c := &record.Conclusion{}
+	c := &record.Conclusion{Unfinalized: unfinalized(r)}
 	for _, n := range r.Nodes {
 		why := omissionReason(cmp.Or(NeededLater(n), n.LastCause()))
 		why.Forgotten = why.Code == record.CauseDisabled && n.Forgotten()
@@ -118,4 +119,22 @@ func Conclusion(r *ledger.Records) *record.Conclusion {
 		}
 	}
 	return c
+}
+
+// unfinalized returns what finalizes an upgrade to another series. It returns nil while a node is left behind, which that would cut off.
+func unfinalized(r *ledger.Records) (u *record.Unfinalized) {
+	if !r.Spec.ChangesSeries() {
+		return nil
+	}
+	var releases []release.Release
+	for _, n := range r.Nodes {
+		releases = append(releases, release.Of(&n.Fact))
+		if n.Fact.Upkeep != nil {
+			u = cmp.Or(u, n.Fact.Upkeep.Unfinalized)
+		}
+	}
+	if release.Mixed(releases) {
+		return nil
+	}
+	return u
 }

@@ -26,6 +26,7 @@ var (
 type answers struct {
 	Node            *node
 	Cluster         *kmsg.DescribeClusterResponse
+	Features        features    `json:",omitzero"` // read only from a broker
 	Partitions      []partition `json:",omitempty"`
 	Degraded        []partition `json:",omitempty"` // the partitions of other brokers that lack a leader or an in-sync replica
 	Quorum          *quorum     `json:",omitempty"` // nil if the active controller cannot be asked
@@ -66,6 +67,9 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 		return a, err
 	}
 	if a.Node.Broker {
+		if a.Features, err = readFeatures(ctx, k.own()); err != nil {
+			return a, err
+		}
 		if a.Partitions, a.Degraded, err = readPartitions(ctx, k.own(), a.Node.ID); err != nil {
 			return a, err
 		}

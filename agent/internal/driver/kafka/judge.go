@@ -55,6 +55,7 @@ func judge(a answers, maxLag time.Duration) (f driver.Facts) {
 			f.Attributes["rack"] = *broker.Rack
 		}
 	}
+	judgeFeatures(a, &f)
 	if cluster.ClusterID != "" {
 		f.Marks = []string{cluster.ClusterID}
 	}

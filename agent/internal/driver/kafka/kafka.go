@@ -46,6 +46,7 @@ type kafka struct {
 var (
 	_ driver.Predictor   = (*kafka)(nil)
 	_ driver.Snapshotter = (*kafka)(nil)
+	_ driver.Upgrader    = (*kafka)(nil)
 )
 
 // node holds the properties of the server that cannot change while its process runs.
@@ -97,13 +98,8 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	if n := k.known.Load(); n != nil && machine.StartID(n.PID) == n.StartID {
 		return n, nil
 	}
-	request := kmsg.NewPtrApiVersionsRequest()
-	request.ClientSoftwareName, request.ClientSoftwareVersion = "repliagent", "1"
-	versions, err := request.RequestWith(ctx, k.own())
+	versions, err := askVersions(ctx, k.own())
 	if err != nil {
-		return nil, err
-	}
-	if err := refusal("ApiVersions", versions.ErrorCode); err != nil {
 		return nil, err
 	}
 	var keys []kmsg.Key

@@ -42,6 +42,7 @@ func (k *kafka) Predict(ctx context.Context, restart driver.Restart) (p driver.P
 		p.NoteEdits(process, l.Files)
 	}
 	p.Needs, p.Files = []needs.List{l}, l.Files
+	p.NoteJar(process, jarDirs(&l), clientsName, restart.Facts.StoreVersion)
 	return p, nil
 }
 

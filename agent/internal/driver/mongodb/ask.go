@@ -17,6 +17,7 @@ import (
 type answers struct {
 	Own       *hello
 	Version   string           `json:",omitempty"`
+	FCV       compatibility    `json:",omitzero"` // empty for an arbiter, and without the right to ask
 	View      view             `json:",omitzero"`
 	ViewError string           `json:",omitempty"` // why View is incomplete
 	Removed   bool             `json:",omitempty"` // true if ViewError says that the member was removed from its replica set
@@ -115,6 +116,9 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	// In a sharded cluster, only the routers apply the default write concern.
 	if (own.Writable || own.Secondary) && a.View.ClusterRole == "" && count(a.View.Config.Members, member.hasData) > 1 {
 		a.Concern = m.askConcern(peers, a.View.Config)
+	}
+	if own.Writable || own.Secondary {
+		a.FCV = m.askCompatibility(peers)
 	}
 	var asking sync.WaitGroup // a hung member uses up all the time of askMembers
 	asking.Go(func() { a.Activity = m.askActivity(peers, own, newSet(a.View.Config, own.Me)) })

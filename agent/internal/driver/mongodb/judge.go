@@ -53,6 +53,7 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 			f.Side = s.side(own, a.View.Status)
 		}
 	}
+	judgeCompatibility(a, &f)
 	f.Knows("msg in the response to hello", own.Msg, "")
 	s.judgeWork(own, a.Activity, &f)
 	if a.holdsChunks() && a.Activity.Refused {

@@ -17,7 +17,7 @@ import (
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"},
 	LogName: regexp.MustCompile(`\.log$`),
-	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin,
+	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin, ReleaseIn: releaseIn,
 	Individual: []string{"net.port", "net.bindIp"}}
 
 const actions = `["replSetGetStatus", "replSetGetConfig", "replSetStateChange", "getCmdLineOpts", "getDefaultRWConcern"]`
@@ -27,7 +27,8 @@ func rights(c driver.Config) string {
 db.getSiblingDB("admin").createRole({role: "replicante", roles: [], privileges: [{resource: {cluster: true},
   actions: %s}]})
 db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})
-// optional actions: "getParameter" shows changed parameters; "serverStatus" (standalone: "listDatabases") detects an empty start
+// optional action: "getParameter" shows changed parameters and the feature compatibility version, and an upgrade to another series needs it
+// optional action: "serverStatus" (standalone: "listDatabases") detects an empty start
 // optional action: "inprog" lets a run wait for mongodump, for backup cursors and for chunk migrations
 // in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard; from MongoDB 8.0, also on the config servers`,
 		actions, authSource(c), cmp.Or(c.User, "replicante"))
@@ -49,6 +50,8 @@ type mongodb struct {
 	writes              writesHistory                           // only Status uses it
 	membership          membership                              // only Status uses it
 	concernRefused      time.Time                               // only Status uses it; see askConcern
+	fcv                 compatibility                           // only Status uses it
+	fcvRefused          time.Time                               // only Status uses it
 
 	reportedWork      atomic.Pointer[[]record.NodeReason] // from the last status check
 	operationsRefused atomic.Pointer[time.Time]           // see readOperations
@@ -58,6 +61,7 @@ var (
 	_ driver.Switcher    = (*mongodb)(nil)
 	_ driver.Predictor   = (*mongodb)(nil)
 	_ driver.Snapshotter = (*mongodb)(nil)
+	_ driver.Upgrader    = (*mongodb)(nil)
 )
 
 func open(c driver.Config) (driver.Driver, error) {

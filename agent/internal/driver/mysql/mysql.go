@@ -19,11 +19,12 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/internal/release"
 )
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketName, AdmitsSystemUsers: true, Programs: []string{"mysqld", "mariadbd"},
-	Options: []string{"shard", "size"}, Rights: rights, IsFull: isFull, Open: open,
+	Options: []string{"shard", "size"}, Rights: rights, IsFull: isFull, Open: open, ReleaseIn: releaseIn,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
 		"admin_port", "extra_port", "mysqlx_port", "report_port"}}
@@ -174,4 +175,11 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 		}
 	}
 	return peers, nil
+}
+
+var mariaVersion = regexp.MustCompile(`(\d+\.\d+\.\d+)-MariaDB`)
+
+// releaseIn implements driver.Kind.ReleaseIn. MySQL's program has no text that is known to be its version.
+func releaseIn(texts []string) release.Release {
+	return release.Release{Product: release.MariaDB, Version: driver.NewestText(texts, mariaVersion)}
 }

@@ -52,6 +52,7 @@ var (
 	_ driver.Predictor   = (*opensearch)(nil)
 	_ driver.Snapshotter = (*opensearch)(nil)
 	_ driver.Cleaner     = (*opensearch)(nil)
+	_ driver.Upgrader    = (*opensearch)(nil)
 )
 
 func open(c driver.Config) (driver.Driver, error) {

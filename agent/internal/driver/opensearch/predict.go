@@ -74,6 +74,7 @@ func (o *opensearch) Predict(ctx context.Context, restart driver.Restart) (p dri
 	}
 	p.NoteEdits(process, l.Files)
 	p.Needs, p.Files = []needs.List{l}, l.Files
+	noteProgram(&p, &l, s.home, restart.Facts.StoreVersion)
 	return p, nil
 }
 

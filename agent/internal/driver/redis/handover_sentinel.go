@@ -59,6 +59,9 @@ func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *grou
 	if err := r.sentinel.checkReady(ctx, g); err != nil {
 		return nil, nil, err
 	}
+	if err := r.checkSentinelsChoice(ctx, own, g); err != nil {
+		return nil, nil, err
+	}
 	// Sentinel may reconnect to a replica at any moment. So a replica is left out only if neither Sentinel nor the driver reaches it.
 	candidates = slices.Concat(driver.Each(g.promotable(), func(replica fields) []string {
 		if flagged(replica, "s_down") && r.askRole(ctx, replica.address()).err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/driver"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -97,9 +98,12 @@ func judge(c driver.Config, a *answers) driver.Facts {
 func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 	own := a.Own
 	f.Info = agent.Info{Status: wire.StatusHealthy, Role: roleSecondary, StartID: own.Info.text("run_id"), StoreID: c.Address,
-		StoreVersion: cmp.Or(own.Info.text("valkey_version"), own.Info.text("redis_version")),
+		StoreVersion: own.release().Version,
 		Shards:       []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
 		Attributes:   map[string]any{"topology": "replication", "persistence": own.persistence()}}
+	if product := own.release().Product; product != release.Redis {
+		f.Attributes["flavor"] = product
+	}
 	if own.Info.is("loading") {
 		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "it is loading its data"))
 	}
@@ -109,6 +113,7 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 		own.judgePrimary(a.File, &f)
 	} else {
 		judgeReplica(a, &f)
+		judgeSeries(a, &f)
 	}
 	f.Shards[0].Role = f.Role
 	return f
@@ -244,19 +249,16 @@ func judgeCandidate(primary, replica *server, address string) candidate {
 // identify sets Product, Marks and Members in the facts. With Sentinel or Cluster, a later step sets a more complete member list.
 func identify(c driver.Config, a *answers, f *driver.Facts) {
 	own, primary := a.Own, a.primary()
-	product := "Redis"
-	if own.Info.text("valkey_version") != "" {
-		product = "Valkey"
-	}
+	product := own.release().SeriesName()
 	switch {
 	case own.Info.is("cluster_enabled"):
-		f.SetProduct(product, driver.Release(f.StoreVersion), "Cluster")
+		f.SetProduct(product, "Cluster")
 		return
 	case a.Sentinel != nil || own.Watched:
-		f.SetProduct(product, driver.Release(f.StoreVersion), "with Sentinel")
+		f.SetProduct(product, "with Sentinel")
 		f.Switchover.NoChoice = "Sentinel chooses the new primary by replica-priority; leave out the param to"
 	default:
-		f.SetProduct(product, driver.Release(f.StoreVersion))
+		f.SetProduct(product)
 	}
 	if primary == nil || len(primary.replicas()) == 0 { // report no replication ID yet, because it changes when the first replica connects
 		return

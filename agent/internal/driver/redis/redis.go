@@ -27,7 +27,7 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms, Socket: regexp.MustCompile(``), OwnLogin: ownLogin,
+var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms, Socket: regexp.MustCompile(``), OwnLogin: ownLogin, ReleaseIn: releaseIn,
 	IsCompanion: isSentinel, Options: []string{"shard"}, Section: "sentinel", Rights: rights, IsFull: isFull, Open: open,
 	Rewrites: []string{"nodes*.conf", "sentinel.conf"},
 	Individual: []string{"primary", "replicaof", "bind", "bind-source-addr", "port", "tls-port", "cluster-port", "cluster-announce-ip", "cluster-announce-port",
@@ -77,10 +77,12 @@ type redis struct {
 }
 
 var (
-	_ driver.Switcher    = (*redis)(nil)
-	_ driver.LogFinder   = (*redis)(nil)
-	_ driver.Predictor   = (*redis)(nil)
-	_ driver.Snapshotter = (*redis)(nil)
+	_ driver.Switcher         = (*redis)(nil)
+	_ driver.LogFinder        = (*redis)(nil)
+	_ driver.Predictor        = (*redis)(nil)
+	_ driver.Snapshotter      = (*redis)(nil)
+	_ driver.Upgrader         = (*redis)(nil)
+	_ driver.SuccessorChecker = (*redis)(nil)
 )
 
 func open(c driver.Config) (driver.Driver, error) {

@@ -103,3 +103,16 @@ func FuzzOnlyAListedVersionIsChosen(f *testing.F) {
 		}
 	})
 }
+
+func TestTheCandidateStaysInTheInstalledSeries(t *testing.T) {
+	for want, lines := range map[string][]string{
+		"5:7.0.15-2": {"  Candidate: 6:8.0.1-1", "     6:8.0.1-1 500", "     5:7.0.15-2 500", "     5:7.0.14-1 500", " *** 5:7.0.11-1 100"},
+		"5:7.0.14-1": {"  Candidate: 6:8.0.1-1", "     6:8.0.1-1 990", "     5:7.0.15-2 100", "     5:7.0.14-1 500", " *** 5:7.0.11-1 100"},
+		"5:7.0.11-1": {"  Candidate: 6:8.0.1-1", "     6:8.0.1-1 500", "     5:7.0.15-2 -1", " *** 5:7.0.11-1 100"},
+		"5:7.0.12-1": {"  Candidate: 5:7.0.12-1", "     6:8.0.1-1 100", "     5:7.0.15-2 100", "     5:7.0.12-1 500", " *** 5:7.0.11-1 100"},
+	} {
+		if got := readPolicy(lines).withinSeries("redis-server", "5:7.0.11-1").candidate; got != want {
+			t.Errorf("%q: want %s; got %s", lines, want, got)
+		}
+	}
+}

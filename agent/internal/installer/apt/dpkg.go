@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -133,4 +134,21 @@ func (a *Apt) Inspect(ctx context.Context) (installer.State, error) {
 // LastChange implements installer.Installer.
 func (a *Apt) LastChange() (time.Time, bool) {
 	return installer.Modified(dpkgDir+"/status", dpkgDir+"/updates"), a.HeldLock() != ""
+}
+
+// restartingScript matches the commands with which Debian's packages restart a service. PostgreSQL's have a function for that.
+var restartingScript = regexp.MustCompile(`\b(invoke-rc\.d|deb-systemd-invoke|configure_version)\b`)
+
+// RestartingPackage returns one of the installed packages whose scripts restart a service in an upgrade, or "". If the machine has a
+// policy for such restarts, it assumes that the policy forbids them. It starts no program.
+func RestartingPackage(packages []string) string {
+	if _, err := os.Stat("/usr/sbin/policy-rc.d"); err == nil {
+		return ""
+	}
+	for _, name := range packages {
+		if script, _, _ := machine.ReadFile(dpkgDir + "/info/" + name + ".postinst"); restartingScript.Match(script) {
+			return name
+		}
+	}
+	return ""
 }

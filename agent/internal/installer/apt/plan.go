@@ -147,3 +147,12 @@ func (a *Apt) Family(ctx context.Context, paths ...string) []string {
 	}
 	return have.sources().Family(paths, func(path string) (string, error) { return a.search(ctx, path) })
 }
+
+// Owner implements installer.Installer.
+func (a *Apt) Owner(ctx context.Context, path string) (name, version string, err error) {
+	if name, err = a.search(ctx, path); name == "" {
+		return "", "", err
+	}
+	have, err := a.packages(ctx)
+	return name, have[name].version, err
+}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/internal/installer"
@@ -17,6 +18,7 @@ type policy struct {
 	candidate string
 	available []string
 	phased    []string // the updates whose phased release has not reached this machine
+	priority  map[string]int
 }
 
 func (a *Apt) policy(ctx context.Context, name string) (policy, error) {
@@ -30,14 +32,31 @@ var policyVersion = regexp.MustCompile(`^ (\*\*\*|   ) (\S+) (-?\d+)( \(phased)?
 // readPolicy parses the output of apt-cache policy.
 func readPolicy(lines []string) (p policy) {
 	isUpdate := true
+	p.priority = map[string]int{}
 	for _, line := range lines {
 		if version, found := strings.CutPrefix(line, "  Candidate: "); found {
 			p.candidate = version
 		} else if match := policyVersion.FindStringSubmatch(line); match != nil {
 			p.available = append(p.available, match[2])
+			p.priority[match[2]], _ = strconv.Atoi(match[3])
 			isUpdate = isUpdate && match[1] != "***"
 			if isUpdate && match[3] == "1" && match[4] != "" {
 				p.phased = append(p.phased, match[2])
+			}
+		}
+	}
+	return p
+}
+
+// withinSeries returns the policy as if no source had another series. Like apt, it prefers a higher priority to a newer version.
+func (p policy) withinSeries(name, now string) policy {
+	other := func(v string) bool { return !(installer.Change{Package: name, From: now, To: v}).InSeries() }
+	p.available, p.phased = slices.DeleteFunc(slices.Clone(p.available), other), slices.DeleteFunc(slices.Clone(p.phased), other)
+	if other(p.candidate) {
+		p.candidate = now
+		for _, v := range slices.Backward(p.available[:max(0, slices.Index(p.available, now))]) {
+			if p.priority[v] >= p.priority[p.candidate] {
+				p.candidate = v
 			}
 		}
 	}
@@ -63,6 +82,13 @@ func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (st
 	p, err := a.policy(ctx, name)
 	if err != nil || chosen != "" {
 		return chosen, cmp.Or(err, a.CheckChosen(name, chosen, p.available))
+	}
+	if version == "" {
+		newest := p.candidate
+		p = p.withinSeries(name, now)
+		if p.candidate != newest {
+			a.SayOfOtherSeries(name, newest)
+		}
 	}
 	target := p.choose(now, version)
 	if version == "" && len(p.phased) > 0 && slices.Index(p.available, p.phased[0]) < slices.Index(p.available, target) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/internal/installer"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/internal/release"
 )
 
 // These options show the versions that the plugin versionlock or the option excludepkgs hide. ignoringHolds respects that option in a
@@ -92,9 +93,9 @@ func (p planner) targetsWith(ctx context.Context, options, packages []string, ve
 	}
 	newest := map[string]string{}
 	if open := slices.DeleteFunc(slices.Clone(packages), func(name string) bool { return chosen[name] != "" }); len(open) > 0 && version == "" {
-		newest, err = p.updates(ctx, append([]string{"--best", "upgrade"}, open...))
+		newest, err = p.newestInSeries(ctx, available, open)
 	} else if len(open) > 0 {
-		newest, err = p.newestMatching(ctx, available, version)
+		newest, err = p.newestMatching(ctx, available, func(_, v string) bool { return installer.IsVersion(v, version) })
 	}
 	targets := map[string]string{}
 	for _, name := range packages {
@@ -103,12 +104,37 @@ func (p planner) targetsWith(ctx context.Context, options, packages []string, ve
 	return targets, available, err
 }
 
-// newestMatching lets dnf compare the available versions that match a requested version.
-func (p planner) newestMatching(ctx context.Context, available map[string][]string, version string) (map[string]string, error) {
+// newestInSeries returns dnf's choice for each package, unless that is of another series. It then returns the newest update in the
+// installed series, if there is one.
+func (p planner) newestInSeries(ctx context.Context, available map[string][]string, packages []string) (map[string]string, error) {
+	inSeries := func(name, v string) bool {
+		return installer.Change{Package: name, From: p.have.latest(name).version, To: v}.InSeries()
+	}
+	newest, err := p.updates(ctx, append([]string{"--best", "upgrade"}, packages...))
+	bound := map[string][]string{}
+	for _, name := range packages {
+		if v := newest[name]; !inSeries(name, v) {
+			p.SayOfOtherSeries(name, v)
+			bound[name] = available[name]
+			delete(newest, name)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	within, err := p.newestMatching(ctx, bound, func(name, v string) bool {
+		return inSeries(name, v) && !release.Older(v, p.have.latest(name).version)
+	})
+	maps.Copy(newest, within)
+	return newest, err
+}
+
+// newestMatching lets dnf compare the available versions that match.
+func (p planner) newestMatching(ctx context.Context, available map[string][]string, matches func(name, version string) bool) (map[string]string, error) {
 	var specs []string
 	for name, versions := range available {
 		for _, v := range versions {
-			if installer.IsVersion(v, version) {
+			if matches(name, v) {
 				specs = append(specs, name+"-"+v)
 			}
 		}

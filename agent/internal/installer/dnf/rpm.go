@@ -166,6 +166,15 @@ func (d *Dnf) Family(ctx context.Context, paths ...string) []string {
 	return have.sources().Family(paths, func(path string) (string, error) { return d.ownerOf(ctx, path) })
 }
 
+// Owner implements installer.Installer.
+func (d *Dnf) Owner(ctx context.Context, path string) (name, version string, err error) {
+	if name, err = d.ownerOf(ctx, path); name == "" {
+		return "", "", err
+	}
+	have, err := d.packages(ctx)
+	return name, have.latest(name).version, err
+}
+
 // rebootPackages take full effect only after a reboot. rpm packages have no way to ask for one.
 var rebootPackages = []string{"dbus", "dbus-broker", "dbus-daemon", "glibc", "kernel", "kernel-core", "kernel-rt", "linux-firmware", "microcode_ctl", "systemd"}
 

@@ -31,7 +31,7 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 		}
 		return nil
 	}
-	if store.Allows("restart", "upgrade") && store.Unit == "" && i.file.restart == "" && !trial.Restarts {
+	if store.Restarts() && store.Unit == "" && i.file.restart == "" && !trial.Restarts {
 		if err := i.askForRestartCommand(ctx); err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 	if err := checkCommand(ctx, i.file.restart); err != nil {
 		return fmt.Errorf("--restart-command: %w", err)
 	}
-	if trial.InPlace && i.Primary == "" && i.Interactive && store.Allows("restart", "upgrade", "reboot") {
+	if trial.InPlace && i.Primary == "" && i.Interactive && store.Stops() {
 		i.Say("Whenever this server is the primary, it cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
 			"Answer yes only if the cluster has no automatic failover. If you answer no, runs skip this server while it is the primary.\n" +
 			"Give the same answer on all nodes.")
@@ -89,7 +89,7 @@ func (i *interview) askToShowLog(ctx context.Context) error {
 	case i.ShowLog != nil:
 		store.ShowLog = *i.ShowLog
 		return nil
-	case !i.Interactive || !known || !store.Allows("restart", "upgrade", "reboot"):
+	case !i.Interactive || !known || !store.Stops():
 		return nil
 	}
 	i.Say("If the server does not start, a run can quote the error from the server's log. Such an entry can contain passwords or data.")

@@ -110,7 +110,7 @@ func nodeToAccept(v View) string {
 // server. Such a node should not be resolved as DONE just because it is healthy.
 func leftUndone(n *record.RunNode) bool {
 	last := &n.Actions[len(n.Actions)-1]
-	undone := []string{record.CodeHandOverFailed, record.CodeHandOverUnknown, record.CodePostponed, record.CodeServerDown, record.CodePrimaryReplaced}
+	undone := []string{record.CodeHandOverFailed, record.CodeHandOverUnknown, record.CodeStrandsReplica, record.CodePostponed, record.CodeServerDown, record.CodePrimaryReplaced}
 	if last.Error != nil && slices.Contains(undone, last.Error.Code) || n.Error != nil && slices.Contains(undone, n.Error.Code) {
 		return true
 	}
