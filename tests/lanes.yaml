@@ -265,6 +265,8 @@
       flags: [-parallel=6]
       repeats: [agent/internal/driver/mysql]
 
+    - {part: series, budget: 40m, cores: 2, needs: [programs], tags: [outside], tests: [tests/robustness/series]}
+
     # Do today's servers still give the answers that the drivers' unit tests have on record?
     - part: versions-recorded
       budget: 30m

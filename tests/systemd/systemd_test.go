@@ -161,6 +161,7 @@ idle_wildcard=0 running=
 two_poolers=DONE errors=0
 agent_killed=DONE errors=0 restarted_once=yes later_pause_kept=1
 script_hangs: paused=0
+scripts_named: upgrade=yes restart=
 slow_start: resumed_before_the_start=yes DONE
 failed_start=FAILED paused=0
 complete=yes`)

@@ -176,6 +176,7 @@ func TestAgentsOf0630310AreWarnedOfAndNotSentTheNewArgument(t *testing.T) {
 	must(t, exec.Command("cp", strings.TrimSpace(string(dir))+"/repliagent", s.Shared()).Run())
 	const warning = "the agent of node redis-2 hides failures of apt"
 	use := func(program string, warned bool) {
+		run(t, s.nodes[1], "sed -i /log_file:/d /etc/replicante/repliagent.yaml") // join has written it, and the older agent does not know that key
 		run(t, s.nodes[1], "install "+program+" /usr/bin && systemctl restart repliagent")
 		wait.Until(t, "the plan knows the agent", func() bool {
 			return strings.Contains(oneLine(run(t, s.core, "replictl plan builtin.upgrade -c orders")), warning) == warned
