@@ -44,3 +44,8 @@ func (u *Unfinalized) storable() *Unfinalized {
 	}
 	return &Unfinalized{storableID(u.Setting), storableID(u.Value), storableName(u.Command), storableID(u.Where), storableID(u.GivesUp)}
 }
+
+// Advice says what finalizing gives up, and ends with the command.
+func (u *Unfinalized) Advice() string {
+	return u.GivesUp + " To finalize the upgrade, run " + u.Where + ": " + u.Command
+}

@@ -99,8 +99,8 @@ func ForConclusion(c *record.Conclusion) *record.Conclusion {
 		clauses = append(clauses, "the primaries are "+listOf(p.Nodes, p.Count))
 	}
 	if u := c.Unfinalized; u != nil { // the command comes last, so that it is easy to copy
-		clauses = append(clauses, "to finalize the upgrade, run "+u.Where+": "+u.Command)
-		text.Notes = append(text.Notes, "The run has not raised "+u.Setting+". "+u.GivesUp)
+		clauses = append(clauses, u.Setting+" is not raised")
+		text.Notes = append(text.Notes, u.Advice())
 	}
 	text.Message = strings.Join(clauses, "; ")
 	return &text

@@ -124,7 +124,7 @@ var rejectionExplainers = map[string]explainer{
 			cause("Reason: {why}.").advice(nothingStarted)
 	},
 	record.CodeNoUpgrade: func(v values) draft {
-		return caveat("node {Node} cannot take this upgrade", "")(v).cause(nothingStarted)
+		return caveat("node {Node}"+when(v.text("cluster") != "", " of cluster {cluster}")+" cannot take this upgrade", "")(v).cause(nothingStarted)
 	},
 	record.CodeArgumentRefused: func(v values) draft {
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").

@@ -33,6 +33,9 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 			lists = []needs.List{{Process: process}}
 		}
 	}
+	for i := range lists {
+		lists[i].OtherJar = p.Program != nil && p.Program.Changed
+	}
 	a := machineAnswer{Result: *needs.Check(ctx, needs.Options{Systemd: d.systemd, OwnRestart: d.file.Replace.Restart != "",
 		ManualStart: d.file.Accepts(config.AcceptManualStart), VolatileData: d.file.Accepts(config.AcceptVolatileData)}, lists...)}
 	if p.Details == nil {

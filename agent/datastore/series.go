@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/internal/machine"
 	"github.com/replicante-io/playbooks/agent/internal/needs"
 	"github.com/replicante-io/playbooks/agent/internal/reason"
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -20,7 +21,12 @@ import (
 
 // CheckSeries says whether the server can be part of an upgrade between two release series. It changes nothing.
 func (d *Datastore) CheckSeries(ctx context.Context, from, to string) record.SeriesCheck {
-	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
+	var status serverStatus
+	if last := d.server.latest.Load(); last != nil && last.Status == wire.StatusUnknown { // a server that hangs would outlast the request
+		status = *last
+	} else {
+		status, _ = d.server.check(ctx) // if the check fails, the status is UNKNOWN
+	}
 	if err := d.checkStep(ctx, &status, from, to); err != nil {
 		return record.SeriesCheck{Refusal: new(reason.Of(err).Value().Parts())}
 	}

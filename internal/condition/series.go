@@ -58,5 +58,5 @@ func (j *judge) judgeFinalized(nodes []*record.Node) {
 	}
 	u := nodes[at].Upkeep.Unfinalized
 	data := record.Document{"runs": release.Of(nodes[at]).SeriesName(), "setting": u.Setting, "value": u.Value, "command": u.Command}
-	j.add(with(record.FindingNotFinalized, nil, data).saying("", u.GivesUp+" To raise it, run "+u.Where+": "+u.Command))
+	j.add(with(record.FindingNotFinalized, nil, data).saying("", u.Advice()))
 }

@@ -17,6 +17,8 @@ type List struct {
 	// Managed is true if a manager such as Patroni starts the process, and may repair anything first. The manager has a List too.
 	Managed  bool
 	Wrappers []Wrapper
+	// OtherJar is true if the server's own jar has been replaced. The new one may need other libraries.
+	OtherJar bool
 
 	// Files are the paths and patterns of the configuration files. The driver itself reports their errors.
 	Files     []string

@@ -130,7 +130,7 @@ func stem(path string) string { return version.ReplaceAllString(filepath.Base(pa
 
 // checkLoaded warns of a library that the process has loaded by itself, and that is gone without a successor.
 func (c *checker) checkLoaded() {
-	if _, replaced := machine.Program(c.PID); replaced {
+	if _, replaced := machine.Program(c.PID); replaced || c.OtherJar {
 		return
 	}
 	deleted, _ := machine.Replaced(c.PID)

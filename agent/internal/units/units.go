@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -70,6 +71,8 @@ type Unit struct {
 	Result         string // "success", or the kind of failure
 	ExitStatus     int    // the exit status of the main process, or the signal that killed it
 	Restarts       int    // how often systemd has restarted the service by itself, because of Restart=
+	// Unprepared is true if a command of ExecStartPre has failed, so that the last start had no main process.
+	Unprepared bool
 	// Died is true if the unit is still "active", but the processes that it had are gone. A unit made from an init script stays so.
 	Died bool
 	Type string // such as "notify"
@@ -82,6 +85,9 @@ type Unit struct {
 func (u Unit) End() string {
 	if u.Died {
 		return "exited"
+	}
+	if u.Unprepared {
+		return "not been started, because a command in the unit's ExecStartPre has failed"
 	}
 	switch u.Result {
 	case "exit-code", "success":
@@ -157,6 +163,10 @@ func readUnit(all map[string]any) Unit {
 	if began > 0 && ready > began {
 		u.LastStart = ready - began
 	}
+	u.Unprepared = u.Result != "success" && slices.ContainsFunc(property[[][]any](all, "ExecStartPre"), func(c []any) bool {
+		const ignoresFailure, status = 2, 9
+		return !field[bool](c, ignoresFailure) && field[int32](c, status) != 0
+	})
 	// A unit that was empty from the start proves nothing, because its script may have started the server elsewhere, for example with su.
 	u.Died = u.Sub == "exited" && u.Type != "oneshot" && duration("StateChangeTimestampMonotonic") > ready
 	return u

@@ -55,9 +55,11 @@ func (s *Starter) prepareCampaign(ctx context.Context, d *Draft) error {
 	d.CampaignPlan, d.CampaignError = campaign.Create(d.Commit, d.Spec, s.fleet)
 	d.Commit.Events[0].Data["nodes"] = int64(d.Commit.Run.Counts[record.NodePending])
 	policy.AwaitApproval(d.Commit, d.Spec, nil)
-	err = s.checkChildParams(ctx, d)
 	addShares(d.CampaignPlan, shares)
-	return err
+	if err := s.checkChildParams(ctx, d); err != nil {
+		return err
+	}
+	return s.checkChildSeries(ctx, d)
 }
 
 func notForCampaign(what string, isCampaign bool) error {

@@ -116,9 +116,11 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	if err := d.checkSwitchover(selected); err != nil {
 		return err
 	}
-	if err := s.checkSeries(ctx, d); err != nil {
+	noReturn, err := s.checkSeries(ctx, stepOf(spec, d.params, known))
+	if err != nil {
 		return err
 	}
+	req.warnings = append(req.warnings, noReturn...)
 	if req.Hold == nil { // a hold skips the actions that its agent does not have
 		if d.applied.Spec, err = s.resolveActions(ctx, d.applied.Spec, spec, selectedOf(known, selected)); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
-// diskSize is the capacity of a machine's disk, not counting the shared base image. The used part of the disk takes host memory.
+// diskSize is the usual capacity of a machine's disk, not counting the shared base image. The used part of the disk takes host memory.
 const diskSize = 1 << 30
 
 // disk returns the mount point of the machine's own file system, which is overlaid on the shared base image.
@@ -30,7 +31,7 @@ func (m *Machine) makeDisk(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(file.Truncate(diskSize), file.Close(), os.Mkdir(m.disk(), 0o755), os.Mkdir(m.Root(), 0o755),
+	return errors.Join(file.Truncate(cmp.Or(m.lab.DiskSize, diskSize)), file.Close(), os.Mkdir(m.disk(), 0o755), os.Mkdir(m.Root(), 0o755),
 		run(ctx, "mkfs.ext4", "-q", "-m", "0", "-O", "^resize_inode", "-E", "lazy_itable_init=1,nodiscard", image))
 }
 
@@ -85,7 +86,7 @@ func (m *Machine) FillDisk() error {
 	}
 	defer func() { _ = file.Close() }()
 	const block = 4096
-	for size, more := int64(0), int64(diskSize); more >= block; {
+	for size, more := int64(0), cmp.Or(m.lab.DiskSize, diskSize); more >= block; {
 		switch err := unix.Fallocate(int(file.Fd()), 0, size, more); {
 		case err == nil:
 			size += more

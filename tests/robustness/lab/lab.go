@@ -17,6 +17,9 @@ import (
 
 // Lab is a network with machines.
 type Lab struct {
+	// DiskSize is the capacity in bytes of the machines that are added next, if it is not 0.
+	DiskSize int64
+
 	dir      string // holds all files that are not on a machine's disk
 	base     string // root directory that all machines begin with
 	packages string // directory that the machines see as /srv/replicante

@@ -97,11 +97,11 @@ func (s *site) upgrade(from, to, noReturn string) (lastLine string) {
 	})
 	s.do(first, "systemctl kill -s KILL --kill-who main repliagent")
 	s.do(s.core, "systemctl kill -s KILL --kill-who main replicore; until replictl run get last >/dev/null 2>&1; do sleep 1; done")
-	s.want(s.show(s.core, "replictl run watch last --wait-timeout 12m | tail -n 40"), "FAILED", second.Name)
+	s.want(s.show(s.core, "replictl run watch last --wait-timeout 12m | tail -n 40"), "FAILED", second.Name, "ExecStartPre has failed")
 	s.wantRun(record.RunFailed)
 
 	s.do(second, "rm /run/refuse-store")
-	printed, _ := s.try(s.core, "replictl run retry last --yes --wait --wait-timeout 12m 2>&1")
+	printed, _ := s.try(s.core, "replictl run retry last --wait --wait-timeout 12m 2>&1")
 	s.Log(printed)
 	s.wantRun(record.RunDone)
 	for _, m := range s.nodes {
@@ -119,7 +119,7 @@ func (s *site) version(node string) string {
 // commandIn returns the command that finalizes, and checks that doctor has it too.
 func (s *site) commandIn(lastLine string) string {
 	s.Helper()
-	found := regexp.MustCompile(`to finalize the upgrade, run [^:]*: (.*)$`).FindStringSubmatch(lastLine)
+	found := regexp.MustCompile(`To finalize the upgrade, run [^:]*: (.*)$`).FindStringSubmatch(lastLine)
 	if found == nil {
 		s.Fatalf("want the command that finalizes in the last line; got %s", lastLine)
 	}

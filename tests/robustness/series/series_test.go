@@ -131,8 +131,14 @@ func TestTheCampaignUpgradesAShardedMongoDB(t *testing.T) {
 	_, c := s.mongoClient([]string{router.Address}, "")
 	s.whileWriting(c, func() {
 		commands := strings.NewReplacer("/usr/share/replicante", "$SHARED/deploy/recipes", "--wait", "--yes --wait").Replace(s.block(sharded, "Upgrade it", "7.0", "8.0"))
-		printed := s.show(s.core, "replictl apply -f /clusters.yaml\n"+commands)
+		s.do(shard, "systemctl kill -s STOP store")
+		s.await("node list -c orders-a", "UNKNOWN", true)
+		s.want(s.show(s.core, "replictl apply -f /clusters.yaml\n"+commands), shard.Name+" of cluster orders-a cannot take this upgrade", "Nothing was started")
+		s.do(shard, "systemctl kill -s CONT store")
+		s.awaitHealthy("orders-a", 1)
+		printed := s.show(s.core, commands)
 		s.wantRun(record.RunDone)
+		s.want(printed, "point of no return")
 		finalize := s.block(page, "Finalize it", "7.0", "8.0")
 		s.want(printed, "on a router", finalize)
 		s.want(s.do(router, "/proc/$(systemctl show -p MainPID --value store)/exe --version"), "v8.0.")
@@ -158,7 +164,11 @@ func TestKafkaGoesFrom3To4(t *testing.T) {
 		finalize := s.commandIn(s.upgrade("3.9", "4.3", "metadata.version"))
 		m := s.nodes[0]
 		s.do(m, "install_series kafka 3.9")
-		s.want(s.show(m, "repliagent inspect"), "WARNING", "Kafka 4.3.2", "Kafka 3.9.1", "downgrade")
+		printed := s.show(m, "repliagent inspect")
+		s.want(printed, "WARNING", "Kafka 4.3.2", "Kafka 3.9.1", "downgrade")
+		if strings.Contains(printed, "is gone") {
+			t.Error("want no warning about the jars that only the other series has")
+		}
 		s.do(s.nodes[1], "PATH=$PATH:/usr/share/kafka/bin; "+finalize)
 		s.await("doctor -c orders", notFinalized, false)
 		s.await("plan "+restart, "metadata.version is 4.3, which Kafka 3.9 does not know", true)

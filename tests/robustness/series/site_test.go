@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 }
 
 // patient waits for servers that share two cores.
-var patient = wait.Within(8 * time.Minute)
+var patient = wait.Within(4 * time.Minute)
 
 // The tests run one after the other, and share a network. Each has its own machines, in the next subnet.
 var (
@@ -69,7 +69,7 @@ func boot(t *testing.T, nodes int, dependency string, folders ...string) *site {
 		listener, err := net.Listen("tcp", "10.77.0.1:80") // the lab's own network
 		s.must(err)
 		go func() { _ = http.Serve(listener, http.FileServer(http.Dir(made.Shared()+"/repositories"))) }() // it runs until the lab exits
-		network = made
+		network, made.DiskSize = made, 4<<30
 	}
 	subnets++
 	for i := range nodes + 1 {
@@ -78,7 +78,7 @@ func boot(t *testing.T, nodes int, dependency string, folders ...string) *site {
 		s.must(m.PowerOn(context.WithoutCancel(t.Context())))
 		t.Cleanup(func() {
 			if t.Failed() {
-				log, _ := s.try(m, "journalctl -b -n 15 -o cat -u store | cut -c -300; journalctl -b -n 8 -o cat -u repliagent")
+				log, _ := s.try(m, "{ journalctl -b -n 6 -o cat -u store; journalctl -b -n 3 -o cat -u repliagent; } | cut -c -300")
 				t.Logf("%s:\n%s", m.Name, log)
 			}
 			_, _ = m.PowerOff(context.WithoutCancel(t.Context()))

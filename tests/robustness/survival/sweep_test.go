@@ -44,7 +44,6 @@ type site struct {
 
 var theSite *site
 
-// DBG
 func siteFor(t *testing.T) *site {
 	if theSite != nil {
 		return theSite

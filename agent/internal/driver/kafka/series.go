@@ -94,15 +94,11 @@ func judgeFeatures(a answers, f *driver.Facts) {
 		return
 	}
 	first := slices.MinFunc(a.Cluster.Brokers, func(a, b kmsg.DescribeClusterResponseBroker) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	flag := "--release-version " + now.Series()
-	if !now.Known() { // a vendor's own version does not name the level
-		flag = fmt.Sprintf("--feature %s=%d", metadataVersion, stable)
-	} else if now.Behind(at("4.0")) {
-		flag = "--metadata " + now.Series()
-	}
+	// The flag --release-version would also raise kraft.version, and fails as a whole if the voters are static.
+	flag := fmt.Sprintf("--feature %s=%d", metadataVersion, stable)
 	f.Unfinalized = &record.Unfinalized{Setting: metadataVersion, Value: levelName(a.Features.Finalized), Where: "on any broker",
 		Command: "kafka-features.sh --bootstrap-server " + addressOf(a.Cluster, first.NodeID) + " upgrade " + flag,
-		GivesUp: "After that, no node can go back to the earlier series."}
+		GivesUp: "Once it is raised, no node can go back to the earlier series."}
 }
 
 // StartsAs implements driver.Upgrader.

@@ -60,7 +60,7 @@ func at(version string) release.Release {
 // finalizing returns how to raise the feature compatibility version to a series.
 func finalizing(series string, sharded bool) *record.Unfinalized {
 	u := &record.Unfinalized{Setting: fcvName, Where: "in mongosh on the primary", Command: fmt.Sprintf(`db.adminCommand({setFeatureCompatibilityVersion: %q})`, series),
-		GivesUp: "That turns on features whose data the earlier series cannot read."}
+		GivesUp: "Raising it turns on features whose data the earlier series cannot read."}
 	if !at(series).Behind(at("7.0")) {
 		u.Command = fmt.Sprintf(`db.adminCommand({setFeatureCompatibilityVersion: %q, confirm: true})`, series)
 	}

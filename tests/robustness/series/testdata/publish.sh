@@ -47,7 +47,7 @@ case $product in
     cp -r "$whole/libexec/opensearch/lib" "$home"
     cp -r "$whole/libexec/opensearch/modules/transport-netty4" "$home/modules"
     [[ $series == 2 ]] || cp "$whole"/libexec/opensearch/agent/*bootstrap*.jar "$home/lib"
-    version=$(find "$home/lib" -name 'opensearch-[0-9]*' | sed 's/.*opensearch-\([0-9.]*[0-9]\).*/\1/')
+    version=$(find "$home/lib" -maxdepth 1 -name 'opensearch-[0-9]*' | sed 's/.*opensearch-\([0-9.]*[0-9]\).*/\1/')
     script opensearch "$java $quick -Xms512m -Xmx512m -Dlog4j2.disable.jmx=true -Dlog4j.shutdownHookEnabled=false -Dio.netty.noUnsafe=true \
       -Dopensearch.path.home=/usr/share/opensearch -Dopensearch.path.conf=/etc/store -Dopensearch.distribution.type=tar \
       -cp '/usr/share/opensearch/lib/*' org.opensearch.bootstrap.OpenSearch" ;;
