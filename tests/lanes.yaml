@@ -265,7 +265,7 @@
       flags: [-parallel=6]
       repeats: [agent/internal/driver/mysql]
 
-    - {part: series, budget: 40m, cores: 2, needs: [programs], tags: [outside], tests: [tests/robustness/series]}
+    - {part: series, budget: 20m, cores: 2, needs: [programs], tags: [outside], tests: [tests/robustness/series]}
 
     # Do today's servers still give the answers that the drivers' unit tests have on record?
     - part: versions-recorded

@@ -93,6 +93,8 @@ export interface StartReport {
   harms?: Harm[]
   limits?: ReplicaLimit[]
   more_changes?: number
+  next_product?: string
+  next_version?: string
   not_checked?: string
   not_checked_key?: string
   unchanged?: string[]
@@ -519,6 +521,7 @@ export interface Conclusion {
   notes?: string[]
   primaries?: SomeNodes
   unchanged?: UnchangedSetting[]
+  unfinalized?: Unfinalized
 }
 
 export interface Omission {
@@ -539,6 +542,14 @@ export interface UnchangedSetting {
   count: number
   name: string
   nodes: string[]
+}
+
+export interface Unfinalized {
+  command: string
+  gives_up: string
+  setting: string
+  value: string
+  where: string
 }
 
 export interface Wait {
@@ -954,6 +965,7 @@ export interface Child {
   state?: string
   then?: string
   unchanged?: string[]
+  unfinalized?: Unfinalized
 }
 
 export interface OmissionReason {
@@ -1243,6 +1255,7 @@ export interface Upkeep {
   stops_in_place?: boolean
   store_start_ts?: string
   switchover?: Switchover
+  unfinalized?: Unfinalized
   unfinished_packages?: string
   unpredicted?: UnpredictedChange[]
   updates?: Updates

@@ -67,9 +67,15 @@ start_kafka() {
   unit store "/usr/share/kafka/bin/kafka-server-start.sh /etc/store/server.properties"
 }
 
+forward() { systemd-run -q --socket-property "ListenStream=$1" /usr/lib/systemd/systemd-socket-proxyd "$2"; }
+
+# Unless its transport is on a loopback address, OpenSearch demands higher limits than a container may have.
 start_opensearch() {
-  printf '%s\n' "node.name: $ADDRESS" "network.host: [$ADDRESS, 127.0.0.1]" "network.publish_host: $ADDRESS" 'path: {data: /var/lib/store/data, logs: /var/lib/store}' \
-    "discovery.seed_hosts: $(each '%.0s%s')" "cluster.initial_cluster_manager_nodes: $(each '%.0s%s')" 'cluster.routing.allocation.disk.threshold_enabled: false' \
+  local peer own=127.0.1.${ADDRESS##*.}
+  forward "$ADDRESS:9301" "$own:9300"
+  for peer in "${peers[@]}"; do [[ $peer == "$ADDRESS" ]] || forward "127.0.1.${peer##*.}:9300" "$peer:9301"; done
+  printf '%s\n' "node.name: $ADDRESS" "http.host: [$ADDRESS, 127.0.0.1]" "transport.host: $own" 'path: {data: /var/lib/store/data, logs: /var/lib/store}' \
+    "discovery.seed_hosts: $(each '127.0.1.%s%.0s')" "cluster.initial_cluster_manager_nodes: $(each '%.0s%s')" 'cluster.routing.allocation.disk.threshold_enabled: false' \
     >/etc/store/opensearch.yml
   printf '%s\n' appender.c.type=Console appender.c.name=c rootLogger.level=info rootLogger.appenderRef.c.ref=c >/etc/store/log4j2.properties
   unit store /usr/share/opensearch/bin/opensearch
