@@ -124,7 +124,8 @@ func (a *attempt) upgradeSeries(ctx context.Context) error {
 // checkTarget returns an error if the action changes the series, and the server does not run its target.
 func (a *attempt) checkTarget(status *serverStatus) error {
 	if now := a.upgradable(status); now.OtherSeries(a.target) {
-		return reason.Errorf("the datastore runs %s, and not %s", now, a.target.SeriesName()).Advise("check which program its unit starts")
+		return reason.Errorf("after its restart, the datastore runs %s, and not %s", now, a.target.SeriesName()).
+			Advise("check what the upgrade has installed, and which program the restart starts")
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func (d *draft) text() string {
 	if len(store.Allow) == 0 {
 		b.WriteString("  # allow: [restart, upgrade, patch, reboot]\n")
 	} else {
-		fmt.Fprintf(&b, "  allow: [%s]    # of restart, upgrade, patch, reboot\n", quote(store.Allow...))
+		fmt.Fprintf(&b, "  allow: [%s]    # of restart, upgrade, upgrade_series, patch, reboot\n", quote(store.Allow...))
 	}
 	const action = "  replace: {restart: restart-datastore}\nactions:\n  restart-datastore:\n    effect: restart\n"
 	switch {
