@@ -46,7 +46,7 @@ var findings = map[record.FindingCode]finding{
 	record.FindingClock: {record.SeverityWarning, "clocks differ, which shifts schedules, and at five minutes makes new certificates invalid", "",
 		"Run NTP on each machine; timedatectl shows whether it works."},
 	record.FindingEtcdUnreachable: {record.SeverityError, "a member of etcd does not serve", "%d members of etcd do not serve",
-		"Start it, or correct etcd.endpoints. No replicore process leads without a majority of the members."},
+		"Start it, or correct etcd.endpoints; its log says why it does not start. No replicore process leads without a majority of the members."},
 	record.FindingEtcdAlarm: {record.SeverityError, "etcd has an alarm, and refuses writes", "",
 		"For NOSPACE, run etcdctl compact, etcdctl defrag --cluster and etcdctl alarm disarm. For CORRUPT, replace the member."},
 	record.FindingEtcdSize: {record.SeverityWarning, "etcd is close to its quota, at which it refuses writes", "",

@@ -23,7 +23,8 @@ The command checks the machine, MongoDB and the other machines before it writes.
 to replicore.yaml, and keeps each file that it replaces as NAME.old-N.
 
 If an earlier file had a wrong list of hosts, and this machine's etcd has never had a majority, the command starts etcd anew.
-It keeps etcd's former data as member.old-N.`,
+So does --rebuild, unless etcd has a majority. Both keep etcd's former data as member.old-N. A member of etcd that has lost its
+data starts again only with --replace or --rebuild.`,
 		Example: "  replicore apply machines.yaml",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			login, err := newLogin(user, cmd.OutOrStdout())
@@ -41,6 +42,8 @@ It keeps etcd's former data as member.old-N.`,
 		}}
 	cmd.Flags().StringVar(&a.Host, "host", "", "the `name` of this machine in the file (default: the one with an address of this machine)")
 	cmd.Flags().BoolVar(&a.Replace, "replace", false, "take the place of a machine that is lost, and remove its member from etcd")
+	cmd.Flags().BoolVar(&a.Rebuild, "rebuild", false, "build a new etcd, because its data is lost for good on two machines; give it on all three")
+	cmd.MarkFlagsMutuallyExclusive("replace", "rebuild")
 	cmd.Flags().StringVar(&dir, "dir", "", "keep all files in this `directory`, and do not use systemd services")
 	cmd.Flags().StringVar(&user, "user", "", "the `name` of the administrator to log in (default: yours)")
 	return cmd

@@ -23,6 +23,7 @@ type Application struct {
 	File    string
 	Host    string // empty for the host that has an address of this machine
 	Replace bool   // allows the removal of a lost member from etcd
+	Rebuild bool   // allows a new etcd, if the former one has no majority
 	Place   setup.Place
 	Out     io.Writer
 	// LogIn gives replictl a login.
@@ -76,8 +77,11 @@ func (a *Application) read(ctx context.Context) (err error) {
 		return err
 	}
 	a.service = a.Place.HasUnit(ctx)
-	a.member, err = newMember(a.machines, a.Host, ofEtcd, a.Place)
-	return err
+	if a.member, err = newMember(a.machines, a.Host, ofEtcd, a.Place); err != nil {
+		return err
+	}
+	a.member.replace, a.member.rebuild = a.Replace, a.Rebuild
+	return nil
 }
 
 // ownHost returns the host that this machine is. Behind NAT, only the user can tell.
@@ -189,15 +193,14 @@ func (a *Application) checkControlPlane(ctx context.Context) error {
 	case m.StoreID != "" && term.Installation != m.StoreID:
 		return fmt.Errorf("%s does not hold the store of this control plane\n  To grow, prepare the file with an unused --store-database", a.storeName())
 	}
-	// etcd is asked second: if the store has had a leader by now, etcd has had a majority. If it has none now, a new machine can only help to rebuild it.
-	a.member.neverLed = a.uncopied || term.Term == 0
-	if err := a.member.plan(ctx, a.Replace); err != nil {
-		return err
+	if !a.uncopied { // etcd is asked second: if the store has had a leader by now, etcd has had a majority
+		a.member.term = term.Term
 	}
-	if a.before == nil && term.Term > 0 && !a.member.formed && (m.StoreID == "" || !anyListens(ctx, m.others(a.Host), m.EtcdPort)) {
-		return fmt.Errorf("%s has had a leader, but etcd does not answer on the other machines\n"+
-			"  Check that they run, and that this machine reaches their port %d. For a new control plane, prepare the file with an unused --store-database",
-			a.storeName(), m.EtcdPort)
+	if a.Rebuild { // the new etcd has to be bound to the store
+		m.StoreID = cmp.Or(m.StoreID, term.Installation)
+	}
+	if err := a.member.plan(ctx); err != nil {
+		return err
 	}
 	return a.checkGrowing(ctx)
 }

@@ -4,10 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -19,7 +17,6 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
-	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/ca"
 )
 
@@ -44,10 +41,14 @@ type member struct {
 	pair      file // a new key and certificate
 	tls       *tls.Config
 
-	neverLed bool // the store in MongoDB has had no leader
-	formed   bool // etcd answers
-	stale    bool // the data belongs to a mistaken list of hosts, and has to be set aside
-	change   change
+	replace bool // the user allows the removal of a lost member
+	rebuild bool // the user asks for a new cluster, if etcd has no majority
+	// term is the store's last term, or 0 if the store in MongoDB has had no leader. It cannot change while etcd has no majority, so
+	// it gives all machines the same identity for a rebuilt cluster.
+	term   int64
+	formed bool // etcd answers
+	stale  bool // the data belongs to a mistaken list of hosts or to a former cluster, and has to be set aside
+	change change
 }
 
 func newMember(m *machines, host string, authority *ca.Authority, place setup.Place) (*member, error) {
@@ -88,7 +89,7 @@ func RenewEtcd(place setup.Place, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if ca.Pin(authority.Root()) != own.Token {
+	if ca.Pin(authority.Root()) != own.pin() {
 		return fmt.Errorf("%s is not the authority that etcd trusts\n  Copy that directory from one of the other machines", filepath.Join(place.Config, etcdAuthorityDir))
 	}
 	pair, err := issueMember(authority, own.Name, place)
@@ -102,8 +103,15 @@ func RenewEtcd(place setup.Place, out io.Writer) error {
 type memberKeys struct {
 	Name    string `yaml:"name"` // its host
 	PeerURL string `yaml:"initial-advertise-peer-urls"`
-	Token   string `yaml:"initial-cluster-token"` // the pin of its root certificate
+	Token   string `yaml:"initial-cluster-token"` // the pin of its root certificate, and a suffix if the cluster is rebuilt
 	Peers   string `yaml:"initial-cluster"`       // the members at its first start
+}
+
+const rebuiltAfter = "+rebuilt-after-term-"
+
+func (k memberKeys) pin() string {
+	pin, _, _ := strings.Cut(k.Token, rebuiltAfter)
+	return pin
 }
 
 func readMemberKeys(place setup.Place) (keys memberKeys, err error) {
@@ -123,45 +131,14 @@ func (m *member) keys() memberKeys {
 	for _, host := range slices.Sorted(slices.Values(m.machines.Hosts)) {
 		peers = append(peers, host+"="+urlOf(host, m.machines.peerPort()))
 	}
-	return memberKeys{m.host, urlOf(m.host, m.machines.peerPort()), ca.Pin(m.authority.Root()), strings.Join(peers, ",")}
+	token := ca.Pin(m.authority.Root())
+	if m.rebuild { // etcd derives the IDs of the cluster and of its first members from the token
+		token += fmt.Sprint(rebuiltAfter, m.term)
+	}
+	return memberKeys{m.host, urlOf(m.host, m.machines.peerPort()), token, strings.Join(peers, ",")}
 }
 
 func (m *member) path(name string) string { return filepath.Join(m.place.Config, name) }
-
-func (m *member) dataDir() string {
-	if m.place.Data == m.place.Config {
-		return filepath.Join(m.place.Data, "etcd-data")
-	}
-	return m.place.Data + "-etcd" // the unit's StateDirectory
-}
-
-func (m *member) hasData() bool {
-	return !m.stale && setup.Exists(filepath.Join(m.dataDir(), "member", "wal"))
-}
-
-// beganWithOtherHosts reports whether the member has data from a first start with other hosts than the file names.
-func (m *member) beganWithOtherHosts() bool {
-	found, err := readMemberKeys(m.place)
-	return err == nil && m.hasData() && found.Peers != m.keys().Peers
-}
-
-// setDataAside renames stale data, so that the member starts anew. etcd must not run.
-func (m *member) setDataAside(ctx context.Context, out io.Writer) error {
-	if !m.stale {
-		return nil
-	}
-	data := filepath.Join(m.dataDir(), "member")
-	if anyListens(ctx, []string{m.host}, m.machines.peerPort()) {
-		return errors.New("etcd runs with an earlier list of hosts\n  Stop it on this machine, and repeat this command")
-	}
-	old := backupName(data)
-	if err := os.Rename(data, old); err != nil {
-		return err
-	}
-	m.stale = false
-	fmt.Fprintf(out, "etcd starts anew, because the hosts have changed; its former data is in %s\n", old)
-	return atomicfile.SyncDirectory(m.dataDir()) // a new etcd.yaml must not meet the old data
-}
 
 var oldEtcd = regexp.MustCompile(`etcd Version: (2|3\.[0-3])\.`)
 
@@ -179,23 +156,33 @@ func (m *member) checkMachine(ctx context.Context) error {
 		return nil
 	}
 	found, _ := readMemberKeys(m.place)
-	if own := m.keys(); found.Name != own.Name || found.PeerURL != own.PeerURL || found.Token != own.Token {
+	if own := m.keys(); found.Name != own.Name || found.PeerURL != own.PeerURL || found.pin() != own.pin() {
 		return fmt.Errorf("this machine has an etcd with another authority, host or port than the file names\n"+
 			"  Use the file that has set it up. If you no longer need that etcd, stop it, and move %s and %s away", m.path(memberConfig), m.dataDir())
 	}
 	return nil
 }
 
-// files returns the files that the member lacks. A member with data keeps its etcd.yaml, because the data says who the others are.
-func (m *member) files() (files []file, err error) {
-	if !setup.Exists(m.path(memberConfig)) {
-		files, err = issuingFiles(m.authority, m.path(etcdAuthorityDir), 0o600)
-		files = append(files, file{path: m.path(memberRoots), content: ca.EncodeCertificates(m.authority.Root()), mode: 0o644}, m.pair)
+// writeFiles writes the files that the member lacks. A member with data keeps its etcd.yaml, because the data says who the others are.
+func (m *member) writeFiles(out io.Writer) error {
+	if m.hasData() {
+		return nil
 	}
-	if !m.hasData() {
-		files = append(files, file{m.path(memberConfig), m.configuration(), 0o640, "the configuration of etcd"})
+	configuration := file{m.path(memberConfig), m.configuration(), 0o640, "the configuration of etcd"}
+	if setup.Exists(configuration.path) { // the permit must never meet the former identity
+		if err := write(out, configuration); err != nil {
+			return err
+		}
+		return m.permitFirstStart()
 	}
-	return files, err
+	files, err := issuingFiles(m.authority, m.path(etcdAuthorityDir), 0o600)
+	if err != nil {
+		return err
+	}
+	if err := m.permitFirstStart(); err != nil { // it comes first, or a repeat after a crash would think that the member has run
+		return err
+	}
+	return write(out, append(files, file{path: m.path(memberRoots), content: ca.EncodeCertificates(m.authority.Root()), mode: 0o644}, m.pair, configuration)...)
 }
 
 func (m *member) configuration() []byte {

@@ -15,6 +15,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
@@ -104,26 +105,26 @@ func (m *member) list(ctx context.Context, hosts ...string) (members []listed, e
 }
 
 // plan asks the other members how this one can take part. It changes nothing.
-func (m *member) plan(ctx context.Context, replace bool) error {
+func (m *member) plan(ctx context.Context) error {
 	members, err := m.list(ctx, m.machines.others(m.host)...)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
 	m.formed = err == nil
-	if m.beganWithOtherHosts() {
+	if m.rebuild || m.beganWithOtherHosts() {
 		if err := m.judgeData(ctx, members); err != nil {
 			return err
 		}
 	}
-	if !m.formed && replace {
-		return fmt.Errorf("etcd has no majority on the other machines: %w\n  Both have to run while you replace the third", err)
-	}
 	if !m.formed {
-		return ctx.Err()
+		return m.checkWithoutMajority(err)
 	}
 	m.change, err = m.changeFor(members)
 	if err != nil || m.change.remove == nil {
 		return err
 	}
 	lost, _ := splitURL(m.change.remove.peerURL)
-	if !replace {
+	if !m.replace {
 		return fmt.Errorf("etcd already has three members, and this machine does not have the data of %s\n"+
 			"  If that machine or its data is lost for good, repeat this command with --replace", lost)
 	}
@@ -139,28 +140,68 @@ func (m *member) plan(ctx context.Context, replace bool) error {
 	return nil
 }
 
+// checkWithoutMajority refuses to start an empty member of a cluster that has run, unless it gets a new identity. With any one of the
+// others, it would form a majority that lacks the latest writes.
+func (m *member) checkWithoutMajority(why error) error {
+	const ways = "\n  If both other machines can come back, wait until they run, and repeat this command with --replace.\n" +
+		"  If etcd's data is lost for good on two machines, build a new etcd: apply the file with --rebuild on all three. The store keeps everything"
+	switch {
+	case m.rebuild:
+		return nil
+	case m.lostData():
+		return fmt.Errorf("this machine's member of etcd has run, but its data in %s is gone, and the other machines have no majority: %w"+ways, m.dataDir(), why)
+	case m.replace:
+		return fmt.Errorf("etcd has no majority on the other machines: %w"+ways, why)
+	case !m.hasData() && m.term > 0:
+		return fmt.Errorf("the store has had a leader, but etcd has no majority on the other machines: %w"+ways+
+			".\n  For a new control plane, prepare the file with an unused --store-database", why)
+	}
+	return nil
+}
+
 func (m *member) changeFor(members []listed) (change, error) {
 	return changeFor(members, urlsOf(m.machines.Hosts, m.machines.peerPort()), m.keys().PeerURL, m.hasData())
 }
 
 // judgeData decides about data from a first start with other hosts. If the member has never worked, those hosts were a mistake, and
-// the data is stale. Otherwise a machine has been replaced since, or the file is wrong. The members are those that the other machines list.
+// the data is stale. Otherwise a machine has been replaced since, or the file is wrong. The data from before a rebuild is stale too.
+// The members are those that the other machines list.
 func (m *member) judgeData(ctx context.Context, members []listed) error {
 	if m.formed {
-		m.stale = slices.ContainsFunc(members, func(l listed) bool { return l.peerURL == m.keys().PeerURL && !l.started() })
+		m.stale = m.hasData() && slices.ContainsFunc(members, func(l listed) bool { return l.peerURL == m.keys().PeerURL && !l.started() })
 		return nil
 	}
-	if known := m.remembered(ctx); slices.ContainsFunc(known, listed.started) {
+	if m.rebuild {
+		found, _ := readMemberKeys(m.place) // a new machine has none
+		m.stale = found != m.keys() && setup.Exists(m.path(memberConfig))
+		return nil
+	}
+	if known := m.remembered(ctx, m.host); slices.ContainsFunc(known, listed.started) {
 		_, err := m.changeFor(known)
 		return err
 	}
-	m.stale = m.neverLed
+	m.stale = m.term == 0
 	return nil
 }
 
-// remembered returns the members in this member's own data, or nil if it does not run. Only the port for peers answers without a majority.
-func (m *member) remembered(ctx context.Context) (members []listed) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.keys().PeerURL+"/members", nil)
+// othersRun reports whether another member runs with which this one can form a majority. In a rebuild, a member of the former cluster
+// may still run. Unlike a new one without a majority, it remembers members that have started.
+func (m *member) othersRun(ctx context.Context) bool {
+	return slices.ContainsFunc(m.machines.others(m.host), func(host string) bool {
+		if !anyListens(ctx, []string{host}, m.machines.peerPort()) {
+			return false
+		}
+		if !m.rebuild || !slices.ContainsFunc(m.remembered(ctx, host), listed.started) {
+			return true
+		}
+		_, err := m.list(ctx, host) // the two may have formed the new majority just now
+		return err == nil
+	})
+}
+
+// remembered returns the members in the data of a host's member, or nil if it does not run. Only the port for peers answers without a majority.
+func (m *member) remembered(ctx context.Context, host string) (members []listed) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, urlOf(host, m.machines.peerPort())+"/members", nil)
 	if err != nil {
 		return nil
 	}
@@ -186,12 +227,12 @@ func (m *member) remembered(ctx context.Context) (members []listed) {
 }
 
 // join carries out the planned change. After a call whose result is unknown, it asks etcd again what is left to do.
-func (m *member) join(ctx context.Context, out io.Writer, replace bool) error {
+func (m *member) join(ctx context.Context, out io.Writer) error {
 	if !m.change.add {
 		return nil
 	}
 	return await(ctx, func() error {
-		if err := m.plan(ctx, replace); err != nil || !m.change.add {
+		if err := m.plan(ctx); err != nil || !m.change.add {
 			return err
 		}
 		if !m.formed {

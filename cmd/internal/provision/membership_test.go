@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
@@ -23,13 +25,16 @@ type site struct {
 	port int
 
 	a, b, c, mistaken string // the hosts
+
+	term    int64 // of the store
+	rebuild bool
 }
 
 func newSite(t *testing.T) *site {
 	port, err := freeport.Reserve()
 	must(t, err)
 	network := fmt.Sprintf("127.%d.%d.", port/256, port%256) // no other test has these addresses, so the next port is free too
-	return &site{t, t.TempDir(), port, network + "1", network + "2", network + "3", network + "4"}
+	return &site{T: t, dir: t.TempDir(), port: port, a: network + "1", b: network + "2", c: network + "3", mistaken: network + "4"}
 }
 
 // apply does etcd's part of replicore apply, with a file that names the hosts a and b, and a third one.
@@ -38,11 +43,11 @@ func (s *site) apply(host, third string, replace bool) (*member, error) {
 	p.Hosts, p.EtcdPort = []string{s.a, s.b, third}, s.port
 	must(s, p.Run(s.Context()))
 	home := filepath.Join(s.dir, host)
-	a := &Application{File: filepath.Join(s.dir, machinesName), Host: host, Replace: replace, Out: io.Discard,
+	a := &Application{File: filepath.Join(s.dir, machinesName), Host: host, Replace: replace, Rebuild: s.rebuild, Out: io.Discard,
 		Place: setup.Place{Program: "replicore", Config: home, Data: home}}
 	must(s, a.read(s.Context()))
-	a.member.neverLed = true
-	if err := a.member.plan(s.Context(), replace); err != nil {
+	a.member.term = s.term
+	if err := a.member.plan(s.Context()); err != nil {
 		return a.member, err
 	}
 	return a.member, a.startEtcd(s.Context())
@@ -92,7 +97,7 @@ func TestAMemberWithAWrongListOfHostsJoinsTheOtherTwo(t *testing.T) {
 	squatter, err := net.Listen("tcp", address(s.a, m.machines.peerPort())) // like the member, if the user has not stopped it
 	must(t, err)
 	_, err = s.apply(s.a, s.c, false)
-	wantError(t, err, "etcd runs with an earlier list of hosts")
+	wantError(t, err, "etcd has to start anew, but it still runs")
 	s.wantSetAside(m, false)
 	must(t, squatter.Close())
 
@@ -123,4 +128,48 @@ func TestAWrongHostIsReplacedOnceTheOtherTwoWork(t *testing.T) {
 	_, err := s.apply(s.a, s.c, false)
 	must(t, err)
 	s.wantSetAside(m, false)
+}
+
+func TestAnEmptyMemberNeverTakesItsFormerIdentity(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	first, stopFirst := s.start(s.a, s.c, false)
+	_, err := s.apply(s.b, s.c, false) // a repeat before the first start is harmless
+	must(t, err)
+	second, stopSecond := s.start(s.b, s.c, false)
+	s.awaitMajority(first, s.a, s.b)
+	before, err := first.list(t.Context(), s.a)
+	must(t, err)
+	stopSecond()
+	stopFirst()
+
+	must(t, os.RemoveAll(second.dataDir()))
+	for _, replace := range []bool{false, true} {
+		_, err = s.apply(s.b, s.c, replace)
+		wantError(t, err, "has run, but its data")
+		wantError(t, err, "--replace.\n  If etcd's data is lost for good on two machines, build a new etcd: apply the file with --rebuild")
+	}
+	s.term = 3
+	_, err = s.apply(s.c, s.c, false) // like a machine that has lost its whole disk
+	wantError(t, err, "the store has had a leader")
+
+	s.rebuild = true
+	s.start(s.a, s.c, false)
+	s.start(s.b, s.c, false)
+	s.awaitMajority(first, s.a, s.b)
+	s.wantSetAside(first, true)
+	s.term++
+	s.start(s.c, s.c, false)
+	s.awaitMajority(first, s.c)
+	_, err = s.apply(s.a, s.c, false) // a working etcd is never rebuilt
+	must(t, err)
+	after, err := first.list(t.Context(), s.a)
+	must(t, err)
+	if slices.ContainsFunc(after, func(l listed) bool { return slices.ContainsFunc(before, func(o listed) bool { return o.id == l.id }) }) {
+		t.Errorf("want new identities; got %v after %v", after, before)
+	}
+	if setup.Exists(first.permit()) || setup.Exists(first.data()+".old-2") {
+		t.Error("want the data kept, and the permit withdrawn")
+	}
+	must(t, RenewEtcd(first.place, io.Discard))
 }

@@ -1,6 +1,7 @@
 package provision
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,20 +47,16 @@ func (a *Application) startEtcd(ctx context.Context) error {
 	if err := m.setDataAside(ctx, a.Out); err != nil {
 		return err
 	}
-	if err := m.join(ctx, a.Out, a.Replace); err != nil {
+	if err := m.join(ctx, a.Out); err != nil {
 		return err
 	}
-	files, err := m.files()
-	if err != nil {
-		return err
-	}
-	if err := write(a.Out, files...); err != nil || !a.service {
+	if err := cmp.Or(m.writeFiles(a.Out), m.withdrawPermit()); err != nil || !a.service {
 		return err
 	}
 	if err := setup.Enable(ctx, etcdUnit, "start"); err != nil {
 		return err
 	}
-	m.formed = m.formed || anyListens(ctx, a.machines.others(a.Host), a.machines.peerPort())
+	m.formed = m.formed || m.othersRun(ctx)
 	if m.formed {
 		fmt.Fprintln(a.Out, "waiting up to a minute for etcd to work with the other machines")
 	}
@@ -75,10 +72,10 @@ func (a *Application) startEtcd(ctx context.Context) error {
 			"  Otherwise check that the machines reach each other on the ports %d and %d, and see journalctl -u %s. Then repeat this command", err, a.machines.EtcdPort, a.machines.peerPort(), etcdUnit)
 	}
 	fmt.Fprintf(a.Out, "service %s runs, and starts at boot\n", etcdUnit)
-	return nil
+	return m.withdrawPermit()
 }
 
-// bindEtcd lets a new etcd elect leaders for a store that has had some: after growing, or after the loss of all its members.
+// bindEtcd lets a new etcd elect leaders for a store that has had some: after growing, or after a rebuild.
 func (a *Application) bindEtcd(ctx context.Context) error {
 	if a.machines.StoreID == "" || !a.member.formed {
 		return nil
@@ -118,6 +115,8 @@ func (a *Application) startReplicore(ctx context.Context) (err error) {
 	case a.uncopied:
 		fmt.Fprintf(a.Out, "The service replicore keeps restarting until the store has been copied. Apply the file on %s last.\n"+
 			"To use replictl on this machine, run replicore init after the copy.\n", a.machines.GrowsFrom)
+	case a.Rebuild && !a.member.formed:
+		fmt.Fprintf(a.Out, "The new etcd has no majority yet. Apply the file with --rebuild on %s too.\n", strings.Join(a.machines.others(a.Host), " and "))
 	case !a.service:
 	case !a.member.formed:
 		fmt.Fprintf(a.Out, "The control plane waits for a second machine. None answers on port %d yet: apply the file on %s.\n",

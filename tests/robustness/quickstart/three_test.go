@@ -56,15 +56,20 @@ func TestThePageInstallsThreeMachinesRenewsEtcdAndReplacesAMachine(t *testing.T)
 
 	// A machine replaces itself. The majority then depends on both new members.
 	const wipe = "systemctl stop replicore-etcd && rm -r /var/lib/replicante-etcd && replicore prepare --from /etc/replicante/replicore.yaml --out ."
-	c.run(2, wipe+" && replicore apply machines.yaml --replace")
+	c.run(2, wipe+"; systemctl start replicore-etcd || true")
+	c.await(2, "journalctl -u replicore-etcd | grep 'has run, but its data' && ! test -e /var/lib/replicante-etcd/member")
+	c.await(1, "replictl doctor >doctor; cat doctor; grep -A1 etcd_unreachable doctor | grep fresh-2 && ! grep store_ doctor")
+	c.run(2, "replicore apply machines.yaml --replace")
 	c.powerOff(1)
 	c.await(4, "replictl freeze create two -c orders --for 1h --reason test")
 
 	// Two machines are lost.
 	c.run(4, "apt-get purge -y replicante-core && apt-get install -y replicante-core")
-	c.run(2, wipe+" && replicore apply machines.yaml")
+	c.run(2, "replicore prepare --from /etc/replicante/replicore.yaml --out .")
 	c.copy(2, "machines.yaml", 4)
-	c.run(4, "replicore apply machines.yaml")
+	c.refuses(4, "replicore apply machines.yaml", "with --rebuild")
+	c.run(2, "replicore apply machines.yaml --rebuild")
+	c.run(4, "replicore apply machines.yaml --rebuild")
 	c.await(4, "replictl freeze create three -c orders --for 1h --reason test && replictl freeze get one")
 }
 
