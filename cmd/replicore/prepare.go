@@ -21,7 +21,14 @@ import (
 func prepareCommand() *cobra.Command {
 	var p provision.Preparation
 	var passwordFile string
-	cmd := &cobra.Command{Use: "prepare --host A,B,C --store-url URL", Short: "Prepare a control plane on three machines", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "prepare --host A,B,C --store-url URL", Short: "Prepare a control plane on three machines",
+		Args: func(cmd *cobra.Command, args []string) error {
+			err := cobra.NoArgs(cmd, args)
+			if err != nil && cmd.Flags().Changed("host") {
+				return fmt.Errorf("%w\n  Write the hosts without spaces, as in --host core-1,core-2,core-3", err)
+			}
+			return err
+		},
 		Long: `Write machines.yaml, from which replicore apply sets up each of three machines with replicore and etcd. The file has the
 settings and secrets that the machines share, but no root key. You need a MongoDB replica set.
 

@@ -387,6 +387,7 @@ func TestTextsShowNoCredentials(t *testing.T) {
 	for _, url := range []string{
 		"mongodb://me:hunter2@a:1,b:2/?replicaSet=rs0",
 		"mongodb://me:hunter2/@a/",
+		"mongodb:/me:hunter2 x@a/", "mongodb//me:hunter2@a/", "mongodb:me:hunter2@a/", "me:hunter2@a/",
 		"mongodb://a/?tlsCertificateKeyFilePassword=hunter2&x=y",
 		"mongodb://a/?authMechanismProperties=AWS_SESSION_TOKEN:hunter2",
 	} {

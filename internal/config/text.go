@@ -8,14 +8,16 @@ import (
 )
 
 var (
-	userInURL   = regexp.MustCompile(`(://).*@`)
-	cutURL      = regexp.MustCompile(`(://)[^"]*…`) // a truncated URL, which may have been cut off before its @
+	userInURL   = regexp.MustCompile(`(://?).*@`)
+	userAlone   = regexp.MustCompile(`(^|[\s"])[^\s":]+:[^\s"/][^\s"]*@`) // a URL whose scheme is missing or mistyped
+	cutURL      = regexp.MustCompile(`(://)[^"]*…`)                       // a truncated URL, which may have been cut off before its @
 	secretInURL = regexp.MustCompile(`(?i)([?&](?:[^=&]*password|authMechanismProperties)=)[^&#]*`)
 )
 
 // hideSecrets replaces credentials in a URL, or in a message that quotes one.
 func hideSecrets(text string) string {
 	text = userInURL.ReplaceAllString(text, "${1}***@")
+	text = userAlone.ReplaceAllString(text, "${1}***@")
 	text = cutURL.ReplaceAllString(text, "${1}***…")
 	return secretInURL.ReplaceAllString(text, "${1}***")
 }

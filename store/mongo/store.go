@@ -107,6 +107,9 @@ func Open(config Config) (*Store, error) {
 		ApplyURI(config.URL).SetAppName("replicore").SetRegistry(registry).SetBSONOptions(bsonOptions).
 		SetRetryWrites(true).SetRetryReads(true).SetMonitor(config.monitor).
 		SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(majority)
+	for i, host := range opts.Hosts {
+		opts.Hosts[i] = hostAddress(host)
+	}
 	opts = failpoint.Wrap(failpoint.StoreOptions, opts)
 	if config.TLS != nil {
 		dialWithTLS(opts, config.TLS)

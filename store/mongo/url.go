@@ -3,6 +3,7 @@ package mongo
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"strings"
 )
@@ -41,4 +42,13 @@ func checkURL(text string) error {
 		}
 	}
 	return nil
+}
+
+// hostAddress returns a host of a URL as an address to dial. The driver would keep a space after a comma as part of the name.
+func hostAddress(host string) string {
+	host = strings.TrimSpace(host)
+	if _, _, err := net.SplitHostPort(host); err == nil || strings.HasSuffix(host, ".sock") {
+		return host
+	}
+	return net.JoinHostPort(strings.Trim(host, "[]"), "27017")
 }

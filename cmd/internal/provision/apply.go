@@ -73,7 +73,7 @@ func (a *Application) read(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: etcd_authority: %w", a.File, err)
 	}
-	if a.Host, err = ownHost(ctx, a.machines.Hosts, strings.ToLower(a.Host)); err != nil {
+	if a.Host, err = ownHost(ctx, a.machines.Hosts, plainHost(a.Host)); err != nil {
 		return err
 	}
 	a.service = a.Place.HasUnit(ctx)

@@ -62,6 +62,25 @@ func readMachines(path string) (*machines, error) {
 	return &m, nil
 }
 
+// plainHost drops what does not change which machine a host names: capitals, a final dot and brackets.
+func plainHost(host string) string {
+	if inner := strings.Trim(host, "[]"); net.ParseIP(inner) != nil {
+		host = inner
+	}
+	return strings.ToLower(strings.TrimSuffix(host, "."))
+}
+
+// sameHost compares two hosts without asking DNS. An address has several spellings.
+func sameHost(a, b string) bool {
+	ip := func(host string) net.IP {
+		if host == "localhost" {
+			return net.IPv4(127, 0, 0, 1)
+		}
+		return net.ParseIP(host)
+	}
+	return a == b || ip(a) != nil && ip(a).Equal(ip(b))
+}
+
 func (m *machines) check() error {
 	if len(m.Hosts) != 3 {
 		return fmt.Errorf("--host must name three machines, not %d\n  Write for example --host core-1.example,core-2.example,core-3.example", len(m.Hosts))
@@ -70,8 +89,8 @@ func (m *machines) check() error {
 		switch {
 		case !setup.ValidHost(host):
 			return fmt.Errorf("--host %q is not valid\n  Give a name or an address, without https:// and port", host)
-		case slices.Contains(m.Hosts[:i], host):
-			return fmt.Errorf("--host names %s twice", host)
+		case slices.ContainsFunc(m.Hosts[:i], func(earlier string) bool { return sameHost(earlier, host) }):
+			return fmt.Errorf("--host names the machine %s twice", host)
 		case config.Loopback(address(host, m.Port)) != config.Loopback(address(m.Hosts[0], m.Port)):
 			return fmt.Errorf("--host: %s and %s cannot reach each other, because one is a loopback address", m.Hosts[0], host)
 		}

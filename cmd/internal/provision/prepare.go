@@ -52,7 +52,9 @@ func (p *Preparation) Run(ctx context.Context) error {
 	m := &p.machines
 	*m = machines{Port: p.Port, EtcdPort: p.EtcdPort, Settings: newSettings, Files: map[string]string{}, Format: machinesFormat}
 	for _, host := range p.Hosts {
-		m.Hosts = append(m.Hosts, strings.ToLower(strings.TrimSpace(host)))
+		for _, one := range strings.Fields(host) {
+			m.Hosts = append(m.Hosts, plainHost(one))
+		}
 	}
 	if p.From != "" {
 		if err := p.readExisting(ctx); err != nil {
@@ -217,6 +219,8 @@ func (p *Preparation) setStore(s *settings) error {
 		return nil
 	case !strings.HasPrefix(p.Store.URL, "mongodb"):
 		return errors.New("--store-url must name a MongoDB replica set\n  Write for example 'mongodb://replicante@mongo-1,mongo-2,mongo-3/?replicaSet=rs0&tls=true'")
+	case strings.HasPrefix(p.Store.URL, "mongodb://") && !strings.Contains(strings.ToLower(p.Store.URL), "replicaset="):
+		return errors.New("--store-url lacks the name of the replica set\n  List all its members, and add for example /?replicaSet=rs0")
 	case p.Store.UsesTLS() && p.Store.TLS.CAFile == "":
 		return errors.New("--store-tls-ca-file is missing\n  Name the file with the root that has signed MongoDB's certificates, such as /etc/ssl/certs/ca-certificates.crt")
 	}

@@ -67,6 +67,9 @@ func TestARefusedPreparationWritesNothing(t *testing.T) {
 	for want, spoil := range map[string]func(p *Preparation){
 		"three machines":      func(p *Preparation) { p.Hosts = p.Hosts[:2] },
 		"twice":               func(p *Preparation) { p.Hosts[1] = p.Hosts[0] },
+		"fd00:0::1 twice":     func(p *Preparation) { p.Hosts = []string{"[fd00::1]", "fd00:0::1 fd00::3", ""} },
+		"a.example twice":     func(p *Preparation) { p.Hosts = []string{"a.example", "A.example.", "c.example"} },
+		"name of the replica": func(p *Preparation) { p.Store.URL = "mongodb://127.0.0.1:1/" },
 		"without https://":    func(p *Preparation) { p.Hosts[1] = "core:16016" },
 		"loopback":            func(p *Preparation) { p.Hosts[1] = "core.example" },
 		"different ports":     func(p *Preparation) { p.EtcdPort = DefaultPort - 1 },
