@@ -199,10 +199,8 @@ func (a *Application) checkControlPlane(ctx context.Context) error {
 	if a.Rebuild { // the new etcd has to be bound to the store
 		m.StoreID = cmp.Or(m.StoreID, term.Installation)
 	}
-	if err := a.member.plan(ctx); err != nil {
-		return err
-	}
-	return a.checkGrowing(ctx)
+	ofMember := a.member.plan(ctx)
+	return cmp.Or(a.checkGrowing(ctx), ofMember) // a rebuild cannot help a machine that has yet to grow
 }
 
 func (a *Application) storeName() string {
