@@ -96,6 +96,7 @@ other_instance_refused=yes
 other_node_refused=yes
 nothing_to_upgrade=DONE starts=0
 phase_respected=DONE yes starts=0
+other_series_left=DONE starts=0
 series_refused=FAILED yes
 hold_respected=FAILED yes
 removal_refused=FAILED yes

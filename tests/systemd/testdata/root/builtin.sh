@@ -133,7 +133,8 @@ for name in redis-server redis-tools; do again $name "$now" "$next" 'Phased-Upda
 echo "phase_respected=$(refused 'is a phased update' upgrade) starts=$(starts "$before")"
 withdraw "$next"
 redis_again "$now" 9.9.10
-echo "series_refused=$(refused 'release series' upgrade)"
+echo "other_series_left=$(outcome upgrade) starts=$(starts "$before")"
+echo "series_refused=$(refused 'release series' upgrade -p version=9.9.10)"
 withdraw 9.9.10
 redis_again "$now" "$next" 'Conflicts: held'
 apt-mark hold redis-tools >/dev/null

@@ -201,7 +201,7 @@ wait_for all_healthy
 
 sed -i 's/allow: \[restart\]/allow: [restart, upgrade]\n  packages: [postgresql-15]/' /etc/replicante/repliagent.yaml /etc/replicante/standby.yaml
 systemctl restart repliagent standby-agent
-plan_warns() { replictl plan "$1" | tr -s ' \n' ' ' | grep -q 'scripts of package postgresql-15 restart the server themselves'; }
+plan_warns() { replictl plan "$1" --override shared_machine | tr -s ' \n' ' ' | grep -q 'scripts of package postgresql-15 restart the server themselves'; }
 wait_for plan_warns builtin.upgrade
 echo "scripts_named: upgrade=$(plan_warns builtin.upgrade && echo yes) restart=$(plan_warns builtin.restart && echo yes)"
 wait_for all_healthy
