@@ -20,7 +20,8 @@ container() {
   printf '[Service]\nExecStart=sh -c "exec docker-proxy %s 3>/dev/null"\n[Install]\nWantedBy=multi-user.target\n' \
     "-proto tcp -host-ip 127.0.0.1 -host-port 700$2 -container-ip 172.17.$2.2 -container-port 6379" >"/etc/systemd/system/$3.service"
   systemctl enable -q --now "$3"
-  systemd-run -q --unit "$1" -p "PartOf=$3.service" -p "NetworkNamespacePath=/run/netns/$1" "${@:4}"
+  # Like a real runtime, the proxy's unit has not stopped until its container has.
+  systemd-run -q --unit "$1" -p "PartOf=$3.service" -p "After=$3.service" -p "NetworkNamespacePath=/run/netns/$1" "${@:4}"
 }
 container unrelated 0 other-proxy systemd-socket-activate -l 6379 true
 container cache 1 runtime chroot /srv/image redis-server --protected-mode no --logfile /log
