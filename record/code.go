@@ -351,7 +351,7 @@ const (
 	CodeNoSwitchover = "no_switchover"
 	// A node cannot take the requested [step to another release series](../tasks/upgrade-series.md#what-refuses-the-upgrade). No run was
 	// created. This refusal cannot be overridden. Data: node, why (the reason), others (a sample of other affected nodes), count (the
-	// number of affected nodes).
+	// number of affected nodes), cluster (in a campaign).
 	CodeNoUpgrade = "no_upgrade"
 	// The document or run needs a feature that some replicore processes or agents lack. The message says which of them to upgrade.
 	// Data: run, playbook, revision, replicas, feature and unknown (if agents lack the feature).

@@ -17,7 +17,7 @@ import (
 )
 
 // A member that starts empty under an identity that has run has forgotten its votes and writes. So its etcd.yaml counts as the record
-// that it has run, unless the data directory has a permit for the first start. Whatever takes the data takes that permit too. The unit
+// that it has run, unless the data directory has a permit for the first start. Whatever takes that directory takes the permit too. The unit
 // replicore-etcd.service applies the same rule.
 
 func (m *member) dataDir() string {
