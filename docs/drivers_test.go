@@ -20,7 +20,7 @@ var (
 func datastorePage(name string) string { return "datastores/" + name + ".md" }
 
 func TestThePagesOfDatastoresOpenAlike(t *testing.T) {
-	opening := []string{"Rights", "The agent's file", "What happens to the primary", "Usual commands"}
+	opening := []string{"Privileges", "The agent's file", "What happens to the primary", "Usual commands"}
 	const last = "What the driver detects"
 	for _, name := range slices.Concat(driverPages, readingPages) {
 		page := datastorePage(name)
@@ -82,7 +82,7 @@ func TestThePagesOfDriversShowTheRightsThatTheDriversPrint(t *testing.T) {
 		page := datastorePage(name)
 		driver, rights := printedRights(t, page)
 		printed[driver] = append(printed[driver], commandsOf(rights)...)
-		granting, _, _ := strings.Cut(section(t, page, "## Rights"), "\n### ")
+		granting, _, _ := strings.Cut(section(t, page, "## Privileges"), "\n### ")
 		for _, command := range commandsOf(fencedText(granting)) {
 			shown[driver] = append(shown[driver], command)
 			if !slices.Contains(commandsOf(rights), command) {

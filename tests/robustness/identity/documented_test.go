@@ -70,7 +70,7 @@ func TestOneControlMachineGrowsToThreeReplicasAndNoNodeJoinsAgain(t *testing.T) 
 	section := func(title string) int {
 		return slices.IndexFunc(available, func(step walkthrough.Step) bool { return strings.HasSuffix(step.Section, title) })
 	}
-	start := section("Start the replicas")
+	start := section("Start replicore")
 	s.follow(slices.Concat(grow[:2], available[1:start], grow[2:3], available[start:section("Log in")], grow[3:])...)
 	s.shell("core-1", "replictl node list -c orders | grep -w HEALTHY")
 	for command, want := range map[string]string{"freeze list": "peak-sales", "node get db-1 -c orders": "new-disk", "audit": "invit"} {
