@@ -243,7 +243,7 @@ func (r *accessRoutes) renew(ctx context.Context, in *renewInput) (*oneOutput[is
 	if _, err := parseRequest(in.Body.Request); err != nil {
 		return nil, err
 	}
-	certificate, err := authority.Renew(present[0], present[1:], in.Body.Request, time.Now())
+	certificate, err := authority.Renew(present, in.Body.Request, time.Now())
 	if err != nil {
 		return nil, problem.BadValue(err.Error())
 	}

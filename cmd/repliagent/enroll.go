@@ -120,7 +120,7 @@ func clientOfReplicas(urls []string, tls *transport.Credentials, log hclog.Logge
 // renewal returns a renewer that requests the agent's new certificates from the replicas.
 func renewal(c config.Agent, own *transport.Credentials, log hclog.Logger) *ca.Renewal {
 	return &ca.Renewal{CertificateFile: c.TLS.CertFile, KeyFile: c.TLS.KeyFile, Log: log,
-		Issue: func(ctx context.Context, _ *x509.Certificate, request []byte) ([]byte, error) {
+		Issue: func(ctx context.Context, _ []*x509.Certificate, request []byte) ([]byte, error) {
 			// Create a new client each time, because a client keeps the certificate that it was created with.
 			replicas, err := clientOfReplicas(knownReplicas(c), own, log)
 			if err != nil {

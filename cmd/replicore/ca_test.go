@@ -1,12 +1,17 @@
 package main
 
 import (
+	"crypto/tls"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
+	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
@@ -50,5 +55,37 @@ func TestTheAuthoritysFilesAreThoseThatReplicasAndAgentsNeed(t *testing.T) {
 	}
 	if printed, err, _ := run(t, "ca", "show", "--dir", authority, filepath.Join(out, "core-1.crt")); err != nil || !strings.Contains(printed, "spiffe://orders/controller/core-1") {
 		t.Errorf("want the name of core-1; got %q, %v", printed, err)
+	}
+}
+
+func TestAReplicaRenewsItsOwnCertificateAfterANewIssuingKey(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	dir := t.TempDir()
+	t.Setenv("RCTL_CONFIG", filepath.Join(t.TempDir(), "config.yaml"))
+	_, err, _ := run(t, "init", "--dir", dir, "--host", "127.0.0.1")
+	must(err)
+	core, err := config.LoadCore(filepath.Join(dir, "replicore.yaml"), nil)
+	must(err)
+	authority := filepath.Dir(core.CA.CertFile)
+	old, err := ca.LoadIssuing(authority)
+	must(err)
+	expired, key, err := old.IssuePair(ca.Subject{Path: "/controller/core"}, time.Minute, time.Now().Add(-2*time.Minute))
+	must(err)
+	must(ca.SavePair(core.TLS.CertFile, expired, core.TLS.KeyFile, key))
+	_, err, _ = run(t, "ca", "init", "--new-issuing-key", "--dir", authority)
+	must(err)
+
+	replica.RenewExpired(t.Context(), core, hclog.New(&hclog.LoggerOptions{Output: t.Output()}))
+	renewed, err := tls.LoadX509KeyPair(core.TLS.CertFile, core.TLS.KeyFile)
+	must(err)
+	issuing, err := ca.LoadIssuing(authority)
+	must(err)
+	if err := renewed.Leaf.CheckSignatureFrom(issuing.Certificate()); err != nil || renewed.Leaf.NotAfter.Before(time.Now()) {
+		t.Errorf("want a valid certificate from the new issuing key; got one until %s: %v", renewed.Leaf.NotAfter, err)
 	}
 }

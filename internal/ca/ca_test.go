@@ -113,11 +113,11 @@ func TestACertificateIsRenewedForItsSubjectAtTwoThirdsOfItsLife(t *testing.T) {
 		var away atomic.Bool
 		away.Store(true)
 		renewal := ca.Renewal{CertificateFile: certificate, KeyFile: key, Log: hclog.NewNullLogger(),
-			Issue: func(_ context.Context, present *x509.Certificate, request []byte) ([]byte, error) {
+			Issue: func(_ context.Context, present []*x509.Certificate, request []byte) ([]byte, error) {
 				if away.Load() {
 					return nil, errors.New("nobody answers")
 				}
-				return issuing.Renew(present, []*x509.Certificate{old.Certificate()}, request, time.Now())
+				return issuing.Renew(present, request, time.Now())
 			}}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
@@ -157,11 +157,11 @@ func TestOnlyCertificatesOfTheAuthorityAreRenewed(t *testing.T) {
 		t.Fatal(err)
 	}
 	certificate, _ := issue(t, theirs, ca.Subject{Path: "/controller/core-1"})
-	if _, err := ours.Renew(read(t, certificate), []*x509.Certificate{theirs.Certificate()}, request, time.Now()); err == nil {
+	if _, err := ours.Renew([]*x509.Certificate{read(t, certificate), theirs.Certificate()}, request, time.Now()); err == nil {
 		t.Error("a certificate of another authority was renewed")
 	}
 	certificate, _ = issue(t, ours, ca.Subject{Path: "/controller/core-1"})
-	if _, err := ours.Renew(read(t, certificate), nil, request, time.Now().Add(ca.Life+time.Hour)); err == nil {
+	if _, err := ours.Renew([]*x509.Certificate{read(t, certificate)}, request, time.Now().Add(ca.Life+time.Hour)); err == nil {
 		t.Error("an expired certificate was renewed")
 	}
 }
@@ -204,7 +204,7 @@ func TestARenewalDoesNotMakeTheCertificateOfAReplacedMachineNew(t *testing.T) {
 	} {
 		file, _ := issue(t, issuing, ca.Subject{Path: "/node/orders/db-1", Enrolled: test.enrolled})
 		first := read(t, file)
-		text, err := issuing.Renew(first, nil, otherKey, replaced.Add(time.Hour))
+		text, err := issuing.Renew([]*x509.Certificate{first}, otherKey, replaced.Add(time.Hour))
 		if err != nil {
 			t.Fatal(err)
 		}

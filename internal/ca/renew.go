@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,8 +24,8 @@ const (
 // so a crash never leaves a mismatched pair.
 type Renewal struct {
 	CertificateFile, KeyFile string
-	// Issue obtains a replacement for the current certificate. It takes a request as DER, and returns the new chain as PEM.
-	Issue func(ctx context.Context, present *x509.Certificate, request []byte) ([]byte, error)
+	// Issue obtains a replacement for the current chain. It takes a request as DER, and returns the new chain as PEM.
+	Issue func(ctx context.Context, present []*x509.Certificate, request []byte) ([]byte, error)
 	Log   hclog.Logger
 }
 
@@ -74,7 +75,7 @@ func (r *Renewal) renewIfDue(ctx context.Context, now time.Time) (next time.Dura
 	if err != nil {
 		return retryInterval, err
 	}
-	issued, err := r.Issue(ctx, present[0], request)
+	issued, err := r.Issue(ctx, present, request)
 	if err != nil {
 		return retryInterval, err
 	}
@@ -97,28 +98,28 @@ func due(c *x509.Certificate) time.Time {
 	return c.NotBefore.Add(c.NotAfter.Sub(c.NotBefore) / 3 * 2)
 }
 
-// Renew issues a new certificate with the subject of the current certificate. The current certificate must chain to this authority's root,
+// Renew issues a new certificate with the subject of the first certificate in present. That chain must lead to this authority's root,
 // possibly through an earlier issuing key.
-func (a *Authority) Renew(present *x509.Certificate, above []*x509.Certificate, request []byte, now time.Time) ([]byte, error) {
-	return a.renew(present, above, request, now, now)
+func (a *Authority) Renew(present []*x509.Certificate, request []byte, now time.Time) ([]byte, error) {
+	return a.renew(present, request, now, now)
 }
 
 // RenewOwn renews a certificate even if it has expired. It is only for callers that hold the authority's key themselves.
-func (a *Authority) RenewOwn(present *x509.Certificate, request []byte, now time.Time) ([]byte, error) {
+func (a *Authority) RenewOwn(present []*x509.Certificate, request []byte, now time.Time) ([]byte, error) {
 	validAt := now
-	if now.After(present.NotAfter) {
-		validAt = present.NotAfter
+	if end := present[0].NotAfter; now.After(end) {
+		validAt = end
 	}
-	return a.renew(present, nil, request, validAt, now)
+	return a.renew(present, request, validAt, now)
 }
 
-func (a *Authority) renew(present *x509.Certificate, above []*x509.Certificate, request []byte, validAt, now time.Time) ([]byte, error) {
+func (a *Authority) renew(present []*x509.Certificate, request []byte, validAt, now time.Time) ([]byte, error) {
 	roots, between := x509.NewCertPool(), x509.NewCertPool()
 	roots.AddCert(a.Root())
-	for _, c := range append(above, a.chain...) {
+	for _, c := range slices.Concat(present[1:], a.chain) {
 		between.AddCert(c)
 	}
-	if _, err := present.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: validAt,
+	if _, err := present[0].Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: validAt,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err != nil {
 		return nil, fmt.Errorf("the current certificate was not issued by this authority: %w", err)
 	}
@@ -126,7 +127,7 @@ func (a *Authority) renew(present *x509.Certificate, above []*x509.Certificate, 
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate request: %w", err)
 	}
-	return a.Issue(parsed, subjectOf(present), Life, now)
+	return a.Issue(parsed, subjectOf(present[0]), Life, now)
 }
 
 // subjectOf returns the identity in a certificate.

@@ -101,7 +101,7 @@ func renewal(c config.Core, log hclog.Logger) *ca.Renewal {
 		return nil
 	}
 	return &ca.Renewal{CertificateFile: c.TLS.CertFile, KeyFile: c.TLS.KeyFile, Log: log,
-		Issue: func(_ context.Context, present *x509.Certificate, request []byte) ([]byte, error) {
+		Issue: func(_ context.Context, present []*x509.Certificate, request []byte) ([]byte, error) {
 			own, err := load()
 			if err != nil {
 				return nil, err
