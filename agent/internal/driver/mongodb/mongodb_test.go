@@ -285,6 +285,9 @@ func TestNoSecondaryReplicatesFromAMemberThatIsAboutToStop(t *testing.T) {
 		return false
 	})
 	d := l.open(stopping)
+	lift := l.refuse(follower, "replSetSyncFrom", 0)
+	l.Must(d.Prepare(t.Context(), statustest.Notes{})) // a refusal costs a second of writes, and must not prevent the restart
+	lift()
 	wait.Until(t, "the follower uses the primary", func() bool { // on a busy machine, the driver may give up first
 		l.Must(d.Prepare(t.Context(), statustest.Notes{}))
 		return source() == l.address(primary)
