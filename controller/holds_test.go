@@ -21,12 +21,12 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller/notify"
+	"github.com/replicante-io/playbooks/internal/builtin"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/membership"
-	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/wait"
-	"github.com/replicante-io/playbooks/text"
 )
 
 const restarts = `  defaults: 2

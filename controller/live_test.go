@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/replicante-io/playbooks/api/live"
+	"github.com/replicante-io/playbooks/internal/api/live"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -24,7 +24,7 @@ func pages(t *testing.T) []string { return matching(t, "*.md", "*/*.md") }
 
 // files returns the paths of all Markdown files to check, including the READMEs outside the manual.
 func files(t *testing.T) []string {
-	return append(pages(t), matching(t, "../*.md", "../examples/*/README.md", "../agent/README.md", "../controller/README.md", "../tests/README.md", "../tests/robustness/README.md")...)
+	return append(pages(t), matching(t, "../*.md", "../examples/*/README.md", "../internal/agent/README.md", "../controller/README.md", "../tests/README.md", "../tests/robustness/README.md")...)
 }
 
 func matching(t *testing.T, patterns ...string) []string {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/tests/generated"
 )
@@ -58,7 +58,7 @@ func TestGeneratedReasonsOfDrivers(t *testing.T) {
 	for _, name := range []string{"redis", "postgresql", "patroni", "mongodb", "etcd", "mysql", "kafka", "opensearch"} {
 		var source strings.Builder
 		for _, folder := range append(shared[name], name) {
-			for _, file := range matching(t, "../agent/internal/driver/"+folder+"/*.go") {
+			for _, file := range matching(t, "../internal/agent/driver/"+folder+"/*.go") {
 				if !strings.HasSuffix(file, "_test.go") {
 					source.WriteString(read(t, file))
 				}

@@ -35,7 +35,7 @@ func TestTheDocumentOfProbesNamesEveryStatus(t *testing.T) {
 // TestEveryCodeOfAnAnswerIsDescribed checks the error codes that appear in the source without a documented constant.
 func TestEveryCodeOfAnAnswerIsDescribed(t *testing.T) {
 	used := constants("../agent/wire/wire.go", "Code")(t)
-	for _, pattern := range []string{"../api/*.go", "../api/internal/*/*.go", "../internal/transport/*.go"} {
+	for _, pattern := range []string{"../internal/api/*.go", "../internal/api/*/*.go", "../internal/transport/*.go"} {
 		inspect(t, pattern, func(n ast.Node) {
 			if call, ok := n.(*ast.CallExpr); ok && slices.Contains([]string{"problem.New", "New"}, types.ExprString(call.Fun)) && len(call.Args) > 1 {
 				used = append(used, literals(call.Args[1])...)
@@ -49,7 +49,7 @@ func TestEveryCodeOfAnAnswerIsDescribed(t *testing.T) {
 	described := codes(t)
 	for _, code := range used {
 		if !slices.ContainsFunc(described, func(c constant) bool { return c.value == code }) {
-			t.Errorf("the code %s has no constant with a comment in api/internal/problem/codes.go or record/code.go", code)
+			t.Errorf("the code %s has no constant with a comment in internal/api/problem/codes.go or record/code.go", code)
 		}
 	}
 }

@@ -71,9 +71,9 @@ func TestGeneratedTableOfWhatWorksWhere(t *testing.T) {
 }
 
 func TestEachDriverAndDatastoreHasARowInWhatWorksWhere(t *testing.T) {
-	kinds := regexp.MustCompile(`(?m)^\t(\w+)\.Kind,$`).FindAllStringSubmatch(read(t, "../agent/datastore/drivers.go"), -1)
+	kinds := regexp.MustCompile(`(?m)^\t(\w+)\.Kind,$`).FindAllStringSubmatch(read(t, "../internal/agent/datastore/drivers.go"), -1)
 	if len(kinds) == 0 {
-		t.Fatal("want the list of drivers in agent/datastore/drivers.go")
+		t.Fatal("want the list of drivers in internal/agent/datastore/drivers.go")
 	}
 	for _, kind := range kinds {
 		if !slices.ContainsFunc(topologies, func(row topology) bool { return row.driver == kind[1] }) {
@@ -98,7 +98,7 @@ func sourceOfDriver(t *testing.T, name string) driverSource {
 	}
 	var source strings.Builder
 	for _, folder := range folders {
-		for _, file := range matching(t, filepath.Join("../agent/internal/driver", folder, "*.go")) {
+		for _, file := range matching(t, filepath.Join("../internal/agent/driver", folder, "*.go")) {
 			if !strings.HasSuffix(file, "_test.go") {
 				source.WriteString(read(t, file))
 			}

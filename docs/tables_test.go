@@ -87,7 +87,7 @@ func TestGeneratedReasonKeys(t *testing.T) {
 
 // codes are all codes that users see.
 func codes(t *testing.T) []constant {
-	return slices.Concat(declared(t, "../record/code*.go", "C"), declared(t, "../api/internal/problem/codes.go", "Code"),
+	return slices.Concat(declared(t, "../record/code*.go", "C"), declared(t, "../internal/api/problem/codes.go", "Code"),
 		declared(t, "../record/schedule.go", "CodeSchedule"), declared(t, "../internal/yamltree/*.go", "Code"),
 		declared(t, "../internal/expr/*.go", "Code"), declared(t, "../playbook/*.go", "code"))
 }

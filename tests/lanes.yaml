@@ -32,7 +32,7 @@
       cores: 2
       env: {RAPID_CHECKS: "50", GOGC: "400"}
       flags: [-short, -p=6, -parallel=6]
-      tests: [agent, api, controller, controller/policy, "..."] # the slow packages start first
+      tests: [internal/agent, internal/api, controller, controller/policy, "..."] # the slow packages start first
 
 - lane: ci
   limit: 19m
@@ -67,12 +67,12 @@
         - cmd/repliagent
         - cmd/replicore
         - cmd/replictl
-        - agent/datastore
-        - agent/health
-        - agent/internal/driver/...
+        - internal/agent/datastore
+        - internal/agent/health
+        - internal/agent/driver/...
         - controller/notify
         - docs
-        - agent/tunnel
+        - internal/agent/tunnel
         - store/sqlite
         - internal/etcd/embedded
         - tests/...
@@ -83,7 +83,7 @@
       needs: [programs]
       tags: [integration]
       flags: [-parallel=8]
-      tests: [agent/internal/driver/redis]
+      tests: [internal/agent/driver/redis]
 
     - part: store-mongo
       budget: 3m
@@ -110,9 +110,9 @@
       env: {RAPID_CHECKS: "50", GOGC: "400"}
       flags: [-short, -p=3, -parallel=4]
       repeats:
-        - agent
-        - agent/internal/journal
-        - agent/internal/mask
+        - internal/agent
+        - internal/agent/journal
+        - internal/agent/mask
         - controller/controller_test.go
         - controller/interruption_test.go
         - controller/shared_runs_test.go
@@ -124,9 +124,9 @@
   limit: 138m # of the 150 minutes of make verify; the two lanes above need about 12 with a warm build cache
   parts:
     # Clusters of JVMs. With this share, no two of these parts run at once; their servers would starve and hold elections.
-    - {part: kafka, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [agent/internal/driver/kafka]}
-    - {part: opensearch, budget: 12m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [agent/internal/driver/opensearch]}
-    - {part: readings, budget: 8m, cores: 1.2, needs: [programs], tags: [outside], tests: [agent/health]} # Cassandra, RabbitMQ, ZooKeeper
+    - {part: kafka, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/kafka]}
+    - {part: opensearch, budget: 12m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/opensearch]}
+    - {part: readings, budget: 8m, cores: 1.2, needs: [programs], tags: [outside], tests: [internal/agent/health]} # Cassandra, RabbitMQ, ZooKeeper
 
     - {part: demo, budget: 1m, cores: 0.8, run: make demo}
     - {part: lab-files, budget: 3m, cores: 0.8, run: make lab-files}
@@ -174,7 +174,7 @@
       flags: [-p=1]
       tests: [tests/clients, controller, controller/notify, cmd/internal/replica, cmd/repliagent, internal/etcd/embedded]
 
-    - {part: bench-tests, budget: 2m, cores: 0.8, needs: [programs], tags: [none, integration], tests: [cmd/replibench, api TestFiveThousandClustersAreListedAndSelected]}
+    - {part: bench-tests, budget: 2m, cores: 0.8, needs: [programs], tags: [none, integration], tests: [cmd/replibench, internal/api TestFiveThousandClustersAreListedAndSelected]}
     - {part: bench, budget: 1m, cores: 0.8, run: make bench NODES=1000}
 
     - part: race-rest
@@ -208,28 +208,28 @@
         - cmd/internal/replica
         - cmd/internal/node
         - cmd/replictl
-        - agent/datastore
-        - agent/health
-        - agent/tunnel
-        - agent/internal/driver
-        - api
+        - internal/agent/datastore
+        - internal/agent/health
+        - internal/agent/tunnel
+        - internal/agent/driver
+        - internal/api
         - api/client
-        - api/live
-        - api/internal/auth
-        - api/internal/limit
-        - api/internal/stream
+        - internal/api/live
+        - internal/api/auth
+        - internal/api/limit
+        - internal/api/stream
         - controller/internal/history
         - internal/etcd
         - store/sqlite
 
     # A driver's part starts more clusters while the processors have time to spare. One of the parts with 0.4 always fits beside two
     # parts with 0.8, and so uses the time in which they wait.
-    - {part: redis, budget: 26m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [agent/internal/driver/redis]}
-    - {part: patroni, budget: 22m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/patroni]}
-    - {part: mysql, budget: 15m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/mysql]}
-    - {part: mongodb, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [agent/internal/driver/mongodb]}
-    - {part: postgresql, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [agent/internal/driver/postgresql]}
-    - {part: etcd, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [agent/internal/driver/etcd]}
+    - {part: redis, budget: 26m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [internal/agent/driver/redis]}
+    - {part: patroni, budget: 22m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/patroni]}
+    - {part: mysql, budget: 15m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/mysql]}
+    - {part: mongodb, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [internal/agent/driver/mongodb]}
+    - {part: postgresql, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [internal/agent/driver/postgresql]}
+    - {part: etcd, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/etcd]}
 
     # Without -short, the engine's property tests try five times as many histories.
     - {part: long, budget: 20m, cores: 0, env: {GOGC: "400"}, tests: *long, repeats: [controller/policy]}
@@ -246,8 +246,8 @@
       tags: [outside]
       env: &matrix {MATRIX: full}
       flags: [-parallel=6]
-      tests: [agent/internal/driver/redis TestTheNewestRedisIsRestartedWithoutALoss]
-      repeats: [agent/internal/driver/redis TestValkeyIsRestartedWithoutALoss, agent/internal/driver/redis/drift_outside_test.go]
+      tests: [internal/agent/driver/redis TestTheNewestRedisIsRestartedWithoutALoss]
+      repeats: [internal/agent/driver/redis TestValkeyIsRestartedWithoutALoss, internal/agent/driver/redis/drift_outside_test.go]
 
     - part: versions-postgresql
       budget: 30m
@@ -255,8 +255,8 @@
       tags: [outside]
       env: *matrix
       flags: [-parallel=8]
-      tests: [agent/internal/driver/postgresql TestTheNewestPostgreSQLIsRestartedWithoutALoss]
-      repeats: [agent/internal/driver/postgresql]
+      tests: [internal/agent/driver/postgresql TestTheNewestPostgreSQLIsRestartedWithoutALoss]
+      repeats: [internal/agent/driver/postgresql]
 
     - part: versions-mysql
       budget: 60m
@@ -264,7 +264,7 @@
       tags: [outside]
       env: *matrix
       flags: [-parallel=6]
-      repeats: [agent/internal/driver/mysql]
+      repeats: [internal/agent/driver/mysql]
 
     - {part: series, budget: 20m, cores: 2, needs: [programs], tags: [outside], tests: [tests/robustness/series]}
 
@@ -276,18 +276,18 @@
       env: *matrix
       flags: [-p=1, -parallel=4]
       tests:
-        - agent/internal/driver/etcd/record_test.go
-        - agent/internal/driver/kafka/record_test.go
-        - agent/internal/driver/mongodb/record_test.go
-        - agent/internal/driver/mysql/record_test.go
-        - agent/internal/driver/patroni/record_test.go
-        - agent/internal/driver/postgresql/record_test.go
-        - agent/internal/driver/redis/record_test.go
+        - internal/agent/driver/etcd/record_test.go
+        - internal/agent/driver/kafka/record_test.go
+        - internal/agent/driver/mongodb/record_test.go
+        - internal/agent/driver/mysql/record_test.go
+        - internal/agent/driver/patroni/record_test.go
+        - internal/agent/driver/postgresql/record_test.go
+        - internal/agent/driver/redis/record_test.go
 
-    - {part: versions-patroni, budget: 40m, cores: 2, tags: [outside], env: *matrix, flags: [-parallel=6], repeats: [agent/internal/driver/patroni]}
-    - {part: versions-etcd, budget: 30m, cores: 2, tags: [outside], env: *matrix, flags: [-parallel=6], repeats: [agent/internal/driver/etcd, examples/etcd]}
-    - {part: versions-kafka, budget: 30m, cores: 2, tags: [outside], env: *matrix, repeats: [agent/internal/driver/kafka/kafka_test.go]}
-    - {part: versions-opensearch, budget: 60m, cores: 2, tags: [outside], env: *matrix, repeats: [agent/internal/driver/opensearch]}
+    - {part: versions-patroni, budget: 40m, cores: 2, tags: [outside], env: *matrix, flags: [-parallel=6], repeats: [internal/agent/driver/patroni]}
+    - {part: versions-etcd, budget: 30m, cores: 2, tags: [outside], env: *matrix, flags: [-parallel=6], repeats: [internal/agent/driver/etcd, examples/etcd]}
+    - {part: versions-kafka, budget: 30m, cores: 2, tags: [outside], env: *matrix, repeats: [internal/agent/driver/kafka/kafka_test.go]}
+    - {part: versions-opensearch, budget: 60m, cores: 2, tags: [outside], env: *matrix, repeats: [internal/agent/driver/opensearch]}
     - {part: versions-probes, budget: 10m, cores: 2, tags: [outside], env: *matrix, repeats: [docs]}
     - {part: versions-examples, budget: 30m, cores: 2, run: "tools/other-versions redis-server={6.2,8.8} postgresql={13,18}"}
     - {part: versions-mongodb-5.0, budget: 40m, cores: 2, env: *matrix, run: tools/other-versions mongodb=5.0}
@@ -324,7 +324,7 @@
       cores: 1000 # alone on any machine
       tags: [soak]
       flags: [-p=1]
-      tests: [cmd/replibench, agent/internal/driver/redis]
+      tests: [cmd/replibench, internal/agent/driver/redis]
 
     - part: figures-drivers
       budget: 2h
@@ -332,7 +332,7 @@
       tags: [outside]
       env: *matrix
       flags: [-p=1, -parallel=1, -run=IsRestartedWithoutALoss|BehindPgBouncer]
-      repeats: [agent/internal/driver/..., tests/systemd]
+      repeats: [internal/agent/driver/..., tests/systemd]
 
 # These tests write files of the repository, and check nothing that other tests do not.
 - lane: generators

@@ -1,4 +1,4 @@
-// Bundles src into dist. dist is committed, so building the Go programs needs no npm.
+// Bundles src into internal/web/dist. That folder is committed, so building the Go programs needs no npm.
 // With --test, the script bundles the tests instead.
 import {build} from 'esbuild'
 import {copyFile, mkdir, readdir, readFile, writeFile} from 'node:fs/promises'
@@ -9,7 +9,7 @@ if (process.argv.includes('--test')) {
   const tests = (await readdir('src', {recursive: true})).filter((name) => name.endsWith('.test.ts')).map((name) => 'src/' + name)
   await build({...options, entryPoints: tests, outdir: '.cache/test', outExtension: {'.js': '.mjs'}, platform: 'node'})
 } else {
-  const dist = process.env.WEB_DIST ?? 'dist'
+  const dist = process.env.WEB_DIST ?? '../internal/web/dist'
   await mkdir(dist, {recursive: true})
   const minified = {...options, outdir: dist, minify: true, legalComments: 'none', metafile: true, preserveSymlinks: true} // licenses() needs paths in node_modules, even if that is a link
   const results = await Promise.all([

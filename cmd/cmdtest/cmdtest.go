@@ -3,9 +3,9 @@
 package cmdtest
 
 import (
-	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/cmd/internal/bench"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
+	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 )
 
 // These types appear in the signatures of the functions below.

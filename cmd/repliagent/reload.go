@@ -8,10 +8,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/datastore"
-	"github.com/replicante-io/playbooks/agent/health"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
+	"github.com/replicante-io/playbooks/internal/agent"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent/health"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 

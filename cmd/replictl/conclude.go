@@ -14,7 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
-	"github.com/replicante-io/playbooks/text"
+	"github.com/replicante-io/playbooks/internal/text"
 )
 
 // flagWords replaces the names of API fields in a message with the names of flags and arguments.

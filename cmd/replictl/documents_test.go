@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
-	"github.com/replicante-io/playbooks/text"
 )
 
 const documents = apitest.Playbook + `---

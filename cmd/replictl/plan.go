@@ -17,9 +17,9 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func (t *tool) plan() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/calendar"
-	"github.com/replicante-io/playbooks/text"
+	"github.com/replicante-io/playbooks/internal/text"
 )
 
 // The causes of a collision.

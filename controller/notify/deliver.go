@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // maxEvents limits how many events are read at a time, because a single event can list a thousand nodes.

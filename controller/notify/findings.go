@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // FindingHook describes a hook that has asked for findings.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/notify"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func badStartIn(cluster string) text.FindingNews {

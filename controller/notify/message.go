@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // message builds the request for an event in the hook's format. server is the base URL for links to the web page.

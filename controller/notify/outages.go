@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // OutageHooks returns the hooks that get the events of a cluster's outages. With record.AllClusters, it returns those of any cluster.

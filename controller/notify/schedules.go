@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // againAfter is the minimum interval between notifications if a schedule keeps starting no run for the same reason. Without this

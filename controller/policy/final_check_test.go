@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // builtinWorld runs a renamed copy of a built-in playbook on three nodes whose agents have a driver. node-1 is the primary.
@@ -31,7 +31,7 @@ func copyOf(t tb, name string, params ...string) *builtinWorld {
 
 // copyOn is copyOf for any number of nodes and any params.
 func copyOn(t tb, nodes int, name string, params record.Document) *builtinWorld {
-	file, err := os.ReadFile("../../playbook/builtin/2/" + name + ".yaml")
+	file, err := os.ReadFile("../../internal/builtin/2/" + name + ".yaml")
 	if err != nil {
 		t.Fatalf("%v", err)
 	}

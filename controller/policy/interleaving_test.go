@@ -324,7 +324,7 @@ func TestMemberOfACancelledBatchIsNotSaidToHaveWaitedForItsTurn(t *testing.T) {
 	w.apply(command(record.VerbCancel))
 	w.ended(record.RunCancelled)
 	n := w.nodes["node-1"]
-	// text/error.go: "the run was cancelled before its turn came"
+	// internal/text/error.go: "the run was cancelled before its turn came"
 	if cause := n.Stages[0].Cause; len(n.Actions) > 0 && cause != nil && cause.Code == record.CauseRunCancelled {
 		t.Errorf("node-1 passed all steps of its batch; its entry is %s because of %s", n.Stages[0].State, cause.Code)
 	}

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/command"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func TestARunOffersTheCommandsThatItTakes(t *testing.T) {

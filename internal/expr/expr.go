@@ -5,7 +5,7 @@
 // limits on time and memory: see bounds.go. An expression that depends on an absent fact is neither true nor false: see ErrAbsent.
 //
 // Package playbook re-exports some of these types as aliases, so their exported methods are public API. Helpers that only the parser needs
-// are therefore functions, not methods. The tests are in agent/health and in playbook, because they embed expressions in documents.
+// are therefore functions, not methods. The tests are in internal/agent/health and in playbook, because they embed expressions in documents.
 package expr
 
 import (

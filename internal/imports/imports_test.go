@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,69 +19,69 @@ const module = "github.com/replicante-io/playbooks/"
 const ctl = "cmd/replictl/internal/"
 
 // drivers is the folder that contains the datastore drivers.
-const drivers = "agent/internal/driver/"
+const drivers = "internal/agent/driver/"
 
 // allowed lists the packages of this module that each package may import. An unlisted package uses the entry of its nearest listed
 // parent.
 var allowed = map[string][]string{
 	strings.TrimSuffix(module, "/"): {}, // the embedded documents
 	"playbook":                      {"internal/calendar", "internal/keys", "internal/spelling", "internal/yamltree", "internal/expr", "record"},
-	"playbook/builtin":              {"playbook", "record"},
+	"internal/builtin":              {"playbook", "record"},
 	"internal/expr":                 {"internal/spelling", "internal/yamltree", "record"},
 	"record":                        {},
 	"access":                        {"record"},
-	"text":                          {"internal/condition", "internal/command", "internal/verdict", "playbook", "record"},
+	"internal/text":                 {"internal/condition", "internal/command", "internal/verdict", "playbook", "record"},
 	"election":                      {"internal/etcd", "internal/failpoint", "internal/transport"},
 	"membership":                    {"internal/etcd", "internal/jsonkeys", "record"},
 	"store":                         {"internal/retry", "record"},
 	"store/mongo":                   {"internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"internal/atomicfile", "record", "store"},
-	"agent":                         {"agent/internal/reason", "agent/internal/journal", "agent/internal/machine", "agent/internal/mask", "agent/internal/output", "agent/internal/process", "agent/wire", "internal/atomicfile", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
-	"agent/datastore":               {"internal/release", "agent/internal/needs", "agent", "agent/internal/reason", "agent/internal/installer", "agent/internal/installer/*", drivers + "*", "agent/internal/driver", "agent/internal/logcause", "agent/internal/machine", "agent/internal/units", "agent/internal/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
-	"agent/health":                  {"agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record"},
-	"agent/internal/installer/apt":  {"agent/internal/reason", "agent/internal/installer", "agent/internal/machine"},
-	"agent/internal/installer/dnf":  {"internal/release", "agent/internal/reason", "agent/internal/installer", "agent/internal/machine"},
-	"agent/internal/installer":      {"internal/release", "agent/internal/reason", "agent/internal/machine", "agent/internal/units", "internal/retry", "record"},
-	"agent/internal/driver":         {"internal/release", "agent/internal/needs", "agent/internal/machine", "agent", "agent/internal/reason", "agent/internal/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
-	drivers + "etcd":                {"agent/internal/needs", drivers + "flatyaml", "agent", "agent/internal/reason", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/failpoint", "record"},
-	drivers + "kafka":               {"internal/release", "agent/internal/needs", "agent", "agent/internal/reason", "agent/internal/driver", "agent/internal/machine", "agent/wire", "record"},
-	drivers + "mysql":               {"internal/release", "agent/internal/needs", "agent", "agent/internal/reason", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/retry", "record"},
-	drivers + "opensearch":          {"internal/release", "agent/internal/needs", drivers + "flatyaml", "agent", "agent/internal/reason", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/duration", "internal/failpoint", "record"},
-	drivers + "patroni":             {"agent/internal/needs", drivers + "flatyaml", "agent", "agent/internal/reason", "agent/internal/driver", drivers + "pg", "agent/internal/machine", "agent/wire", "internal/config", "internal/failpoint", "record"},
-	drivers + "pg":                  {"internal/release", "agent/internal/needs", "agent", "agent/internal/reason", "agent/internal/driver", "agent/internal/machine", "agent/wire", "internal/retry", "record"},
-	drivers + "postgresql":          {"agent/internal/needs", "agent", "agent/internal/reason", "agent/internal/driver", drivers + "pg", "agent/internal/machine", "agent/wire", "record"},
-	drivers + "recorded":            {"agent", "agent/internal/reason", "agent/internal/driver", "agent/wire", "record"},
-	drivers + "redis":               {"internal/release", "agent/internal/needs", "agent", "agent/internal/reason", "agent/internal/driver", drivers + "redis/conf", "agent/internal/machine", "agent/wire", "internal/atomicfile", "internal/failpoint", "record"},
-	drivers + "redis/conf":          {"agent/internal/machine"},
-	drivers + "statustest":          {"agent/internal/driver", "agent/wire", "tests/wait"},
+	"internal/agent":                {"internal/agent/reason", "internal/agent/journal", "internal/agent/machine", "internal/agent/mask", "internal/agent/output", "internal/agent/process", "agent/wire", "internal/atomicfile", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record"},
+	"internal/agent/datastore":      {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/installer", "internal/agent/installer/*", drivers + "*", "internal/agent/driver", "internal/agent/logcause", "internal/agent/machine", "internal/agent/units", "internal/agent/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record"},
+	"internal/agent/health":         {"internal/agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record"},
+	"internal/agent/installer/apt":  {"internal/agent/reason", "internal/agent/installer", "internal/agent/machine"},
+	"internal/agent/installer/dnf":  {"internal/release", "internal/agent/reason", "internal/agent/installer", "internal/agent/machine"},
+	"internal/agent/installer":      {"internal/release", "internal/agent/reason", "internal/agent/machine", "internal/agent/units", "internal/retry", "record"},
+	"internal/agent/driver":         {"internal/release", "internal/agent/needs", "internal/agent/machine", "internal/agent", "internal/agent/reason", "internal/agent/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
+	drivers + "etcd":                {"internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/failpoint", "record"},
+	drivers + "kafka":               {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "record"},
+	drivers + "mysql":               {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/retry", "record"},
+	drivers + "opensearch":          {"internal/release", "internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/duration", "internal/failpoint", "record"},
+	drivers + "patroni":             {"internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "pg", "internal/agent/machine", "agent/wire", "internal/config", "internal/failpoint", "record"},
+	drivers + "pg":                  {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/retry", "record"},
+	drivers + "postgresql":          {"internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "pg", "internal/agent/machine", "agent/wire", "record"},
+	drivers + "recorded":            {"internal/agent", "internal/agent/reason", "internal/agent/driver", "agent/wire", "record"},
+	drivers + "redis":               {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "redis/conf", "internal/agent/machine", "agent/wire", "internal/atomicfile", "internal/failpoint", "record"},
+	drivers + "redis/conf":          {"internal/agent/machine"},
+	drivers + "statustest":          {"internal/agent/driver", "agent/wire", "tests/wait"},
 	drivers + "flatyaml":            {},
-	drivers + "mongodb":             {"internal/release", "agent", "agent/internal/reason", "agent/internal/driver", "agent/internal/needs", drivers + "flatyaml", "agent/wire", "internal/failpoint", "internal/retry", "record"},
-	"agent/internal/needs":          {"agent/internal/machine", "agent/internal/units"},
-	"agent/internal/reason":         {"record"},
-	"agent/internal/journal":        {"agent/internal/process", "agent/wire", "internal/failpoint"},
-	"agent/internal/mask":           {"agent/wire"},
-	"agent/internal/output":         {"agent/internal/mask", "agent/wire", "internal/jsonkeys", "internal/retry"},
-	"agent/internal/process":        {"agent/internal/machine", "internal/retry"},
-	"agent/internal/logcause":       {},
-	"agent/internal/machine":        {"record"},
-	"agent/internal/units":          {"internal/retry"},
-	"agent/internal/watched":        {"agent/internal/machine", "internal/atomicfile"},
+	drivers + "mongodb":             {"internal/release", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/needs", drivers + "flatyaml", "agent/wire", "internal/failpoint", "internal/retry", "record"},
+	"internal/agent/needs":          {"internal/agent/machine", "internal/agent/units"},
+	"internal/agent/reason":         {"record"},
+	"internal/agent/journal":        {"internal/agent/process", "agent/wire", "internal/failpoint"},
+	"internal/agent/mask":           {"agent/wire"},
+	"internal/agent/output":         {"internal/agent/mask", "agent/wire", "internal/jsonkeys", "internal/retry"},
+	"internal/agent/process":        {"internal/agent/machine", "internal/retry"},
+	"internal/agent/logcause":       {},
+	"internal/agent/machine":        {"record"},
+	"internal/agent/units":          {"internal/retry"},
+	"internal/agent/watched":        {"internal/agent/machine", "internal/atomicfile"},
 	"agent/wire":                    {},
 	"agent/client":                  {"agent/wire", "internal/failpoint", "internal/jsonkeys", "internal/transport", "record"},
 	"controller/reservation":        {"record"},
 	"controller/policy/ledger":      {"playbook", "record"},
 	"controller/policy/choose":      {"internal/release", "internal/outage", "controller/policy/ledger", "controller/reservation", "internal/calendar", "playbook", "record"},
 	"controller/preview":            {"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/reservation", "internal/calendar", "playbook", "record"},
-	"controller/agenda":             {"controller/campaign", "controller/policy/choose", "internal/calendar", "playbook", "record", "text"},
+	"controller/agenda":             {"controller/campaign", "controller/policy/choose", "internal/calendar", "playbook", "record", "internal/text"},
 	"controller/campaign":           {"internal/command", "controller/policy", "controller/policy/choose", "controller/policy/ledger", "playbook", "record"},
 	"controller/policy":             {"internal/outage", "internal/command", "controller/policy/choose", "controller/policy/ledger", "controller/reservation", "playbook", "record"},
 	"controller/run":                {"internal/outage", "internal/condition", "agent/wire", "controller/campaign", "controller/policy", "controller/policy/choose", "controller/cluster", "internal/failpoint", "internal/jsonkeys", "internal/retry", "playbook", "record", "store"},
-	"controller/notify":             {"internal/retry", "internal/transport", "internal/yamltree", "record", "store", "text"},
+	"controller/notify":             {"internal/retry", "internal/transport", "internal/yamltree", "record", "store", "internal/text"},
 	"controller/cluster":            {"internal/outage", "agent/wire", "controller/reservation", "internal/retry", "membership", "record", "store"},
 
 	"controller":                        {"agent/wire", "controller/cluster", "controller/internal/*", "controller/notify", "controller/policy", "controller/run", "membership", "record", "store"},
 	"controller/internal/children":      {"access", "controller/campaign", "controller/internal/runners", "controller/internal/start", "controller/policy", "controller/run", "record", "store"},
-	"controller/internal/announce":      {"controller/notify", "internal/condition", "record", "text"},
+	"controller/internal/announce":      {"controller/notify", "internal/condition", "record", "internal/text"},
 	"controller/internal/keeper":        {"controller/cluster", "controller/internal/announce", "controller/internal/history", "controller/notify", "internal/condition", "internal/outage", "internal/retry", "record", "store"},
 	"controller/internal/exec":          {"agent/wire", "controller/internal/start", "record", "store"},
 	"controller/internal/holds":         {"controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/internal/start", "controller/policy", "controller/policy/choose", "internal/retry", "playbook", "record", "store"},
@@ -92,17 +94,17 @@ var allowed = map[string][]string{
 	"controller/internal/scheduler":     {"controller/cluster", "controller/internal/start", "controller/notify", "internal/calendar", "internal/retry", "playbook", "record", "store"},
 	"controller/internal/start":         {"internal/release", "agent/wire", "controller/internal/restartimpact", "controller/campaign", "controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/policy", "controller/policy/choose", "controller/run", "internal/cmdline", "internal/command", "internal/spelling", "internal/version", "playbook", "record", "store"},
 
-	"api":                   {"access", "agent/wire", "api/internal/auth", "api/internal/checkup", "api/internal/jsonbody", "api/internal/limit", "api/internal/problem", "api/internal/recap", "api/internal/stream", "api/internal/upload", "api/internal/view", "api/live", "election", "internal/ca", "internal/calendar", "internal/command", "internal/duration", "internal/failpoint", "internal/manual", "internal/openid", "internal/schema", "internal/transport", "membership", "controller/agenda", "playbook", "playbook/builtin", "record", "store", "text", "web"},
-	"api/internal/auth":     {"access", "api/internal/problem", "internal/ca", "internal/openid", "internal/transport", "record", "store"},
-	"api/internal/checkup":  {"internal/condition", "internal/release", "api/internal/auth", "api/internal/view", "internal/transport", "playbook", "record", "store", "text"},
-	"api/internal/jsonbody": {"api/internal/problem", "internal/jsonkeys", "record", "text"},
-	"api/internal/limit":    {},
-	"api/internal/problem":  {"internal/transport", "record", "store", "text"},
-	"api/internal/recap":    {"api/internal/auth", "api/internal/limit", "record", "store", "text"},
-	"api/internal/stream":   {"access", "agent/wire", "api/internal/auth", "api/internal/limit", "api/internal/problem", "api/internal/view", "api/live", "election", "internal/retry", "playbook", "record", "store", "text"},
-	"api/internal/upload":   {"access", "api/internal/auth", "api/internal/limit", "api/internal/problem", "api/internal/view", "controller/agenda", "internal/spelling", "playbook", "record", "store", "text"},
-	"api/internal/view":     {"internal/release", "text", "internal/outage", "internal/condition", "election", "access", "api/internal/auth", "api/internal/limit", "api/internal/problem", "controller/agenda", "controller/policy/choose", "playbook", "record", "store"},
-	"api/live":              {"record", "store"},
+	"internal/api":          {"access", "agent/wire", "internal/api/auth", "internal/api/checkup", "internal/api/jsonbody", "internal/api/limit", "internal/api/problem", "internal/api/recap", "internal/api/stream", "internal/api/upload", "internal/api/view", "internal/api/live", "election", "internal/ca", "internal/calendar", "internal/command", "internal/duration", "internal/failpoint", "internal/manual", "internal/openid", "internal/schema", "internal/transport", "membership", "controller/agenda", "playbook", "internal/builtin", "record", "store", "internal/text", "internal/web"},
+	"internal/api/auth":     {"access", "internal/api/problem", "internal/ca", "internal/openid", "internal/transport", "record", "store"},
+	"internal/api/checkup":  {"internal/condition", "internal/release", "internal/api/auth", "internal/api/view", "internal/transport", "playbook", "record", "store", "internal/text"},
+	"internal/api/jsonbody": {"internal/api/problem", "internal/jsonkeys", "record", "internal/text"},
+	"internal/api/limit":    {},
+	"internal/api/problem":  {"internal/transport", "record", "store", "internal/text"},
+	"internal/api/recap":    {"internal/api/auth", "internal/api/limit", "record", "store", "internal/text"},
+	"internal/api/stream":   {"access", "agent/wire", "internal/api/auth", "internal/api/limit", "internal/api/problem", "internal/api/view", "internal/api/live", "election", "internal/retry", "playbook", "record", "store", "internal/text"},
+	"internal/api/upload":   {"access", "internal/api/auth", "internal/api/limit", "internal/api/problem", "internal/api/view", "controller/agenda", "internal/spelling", "playbook", "record", "store", "internal/text"},
+	"internal/api/view":     {"internal/release", "internal/text", "internal/outage", "internal/condition", "election", "access", "internal/api/auth", "internal/api/limit", "internal/api/problem", "controller/agenda", "controller/policy/choose", "playbook", "record", "store"},
+	"internal/api/live":     {"record", "store"},
 	"api/client":            {"access", "internal/retry", "internal/transport", "record"},
 	"internal/outage":       {"record"},
 	"internal/condition":    {"internal/release", "internal/outage", "record"},
@@ -138,8 +140,8 @@ var allowed = map[string][]string{
 	"internal/manual":       {},
 	"internal/transport":    {"internal/ca", "internal/failpoint"},
 	"internal/version":      {},
-	"cmd/internal/node":     {"agent", "agent/client", "agent/wire", "internal/failpoint", "internal/retry", "internal/transport", "agent/tunnel", "membership", "record"},
-	"agent/tunnel":          {"agent/wire", "election", "internal/atomicfile", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
+	"cmd/internal/node":     {"internal/agent", "agent/client", "agent/wire", "internal/failpoint", "internal/retry", "internal/transport", "internal/agent/tunnel", "membership", "record"},
+	"internal/agent/tunnel": {"agent/wire", "election", "internal/atomicfile", "internal/failpoint", "internal/retry", "internal/transport", "membership"},
 	"cmd":                   everything,
 	"examples":              everything,
 	"docs":                  everything,
@@ -148,23 +150,23 @@ var allowed = map[string][]string{
 	ctl + "connection": {"api/client", ctl + "console", ctl + "exit", ctl + "settings", "internal/transport", "internal/version"},
 	ctl + "console":    {ctl + "exit", ctl + "layout", ctl + "render", "internal/escape", "record"},
 	ctl + "exit":       {ctl + "render", "record"},
-	ctl + "files":      {"api/client", ctl + "console", ctl + "exit", ctl + "layout", ctl + "usage", "internal/escape", "internal/spelling", "internal/yamltree", "playbook", "record", "text"},
+	ctl + "files":      {"api/client", ctl + "console", ctl + "exit", ctl + "layout", ctl + "usage", "internal/escape", "internal/spelling", "internal/yamltree", "playbook", "record", "internal/text"},
 	ctl + "inventory":  {"record"},
 	ctl + "layout":     {"internal/escape", "internal/yamltree"},
-	ctl + "lookup":     {"api/client", ctl + "connection", ctl + "exit", ctl + "layout", ctl + "render", ctl + "usage", "internal/escape", "record", "text"},
-	ctl + "render":     {ctl + "layout", "internal/command", "internal/yamltree", "record", "text"},
+	ctl + "lookup":     {"api/client", ctl + "connection", ctl + "exit", ctl + "layout", ctl + "render", ctl + "usage", "internal/escape", "record", "internal/text"},
+	ctl + "render":     {ctl + "layout", "internal/command", "internal/yamltree", "record", "internal/text"},
 	ctl + "settings":   {"cmd/internal/contexts", ctl + "usage"},
 	ctl + "usage":      {ctl + "exit", ctl + "layout", ctl + "render", "internal/calendar", "internal/duration", "internal/schema", "internal/spelling", "internal/yamltree", "record"},
-	ctl + "watch":      {"api/client", ctl + "connection", ctl + "console", ctl + "exit", ctl + "layout", ctl + "render", "internal/escape", "record", "text"},
+	ctl + "watch":      {"api/client", ctl + "connection", ctl + "console", ctl + "exit", ctl + "layout", ctl + "render", "internal/escape", "record", "internal/text"},
 
-	"web": {},
+	"internal/web": {},
 
 	"tests/storetest":           {"record", "store", "tests/wait"},
-	"tests/apitest":             {"api", "election", "internal/transport", "playbook", "record", "store", "tests/porttest", "tests/storetest"}, // used by the tests of API clients
-	"tests/openapi":             {"api", "tests/apitest"},
+	"tests/apitest":             {"internal/api", "election", "internal/transport", "playbook", "record", "store", "tests/porttest", "tests/storetest"}, // used by the tests of API clients
+	"tests/openapi":             {"internal/api", "tests/apitest"},
 	"tests/testenv":             {"api/client", "internal/transport", "record", "tests/robustness/cluster", "tests/wait"},
 	"tests/example":             {"api/client", "record", "tests/testenv", "tests/wait"},
-	"tests/drivertest":          {"internal/failpoint", "internal/transport", "playbook/builtin", "record", "tests/figures", "tests/robustness/cluster", "tests/testenv", "tests/transporttest", "tests/wait"},
+	"tests/drivertest":          {"internal/failpoint", "internal/transport", "internal/builtin", "record", "tests/figures", "tests/robustness/cluster", "tests/testenv", "tests/transporttest", "tests/wait"},
 	"tests/wait":                {},
 	"tests/porttest":            {"internal/freeport"},
 	"tests/programs":            {"tests/robustness/cluster"},
@@ -200,10 +202,10 @@ var only = map[string][]string{
 	"github.com/coreos/go-oidc":             {"internal/openid"},
 	"github.com/santhosh-tekuri/jsonschema": {"internal/schema"},
 	"github.com/spf13/viper":                {"internal/config", ctl + "settings"},
-	"go.etcd.io/bbolt":                      {"agent/internal/journal"},
-	"github.com/danielgtaylor/huma":         {"api"},
-	"github.com/klauspost/compress":         {"api"},
-	"github.com/coreos/go-systemd/":         {"internal/systemd", "agent/internal/units"},
+	"go.etcd.io/bbolt":                      {"internal/agent/journal"},
+	"github.com/danielgtaylor/huma":         {"internal/api"},
+	"github.com/klauspost/compress":         {"internal/api"},
+	"github.com/coreos/go-systemd/":         {"internal/systemd", "internal/agent/units"},
 	"github.com/redis/go-redis":             {drivers + "redis"},
 	"github.com/jackc/pgx":                  {drivers + "pg"},
 	"github.com/go-sql-driver/mysql":        {drivers + "mysql"},
@@ -317,7 +319,7 @@ func sameRule(a, b string) bool {
 
 // TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd keeps libraries small, and most tests fast to build.
 func TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd(t *testing.T) {
-	may := []string{"election", "membership", "internal", "cmd", "tests/etcdtest", "tests/robustness"}
+	may := []string{"election", "membership", "internal/etcd", "cmd", "tests/etcdtest", "tests/robustness"}
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
@@ -328,13 +330,14 @@ func TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd(t *testing.T) {
 	}
 }
 
-// floors lists the top-level folders as layers, highest first. ARCHITECTURE.md has the diagram.
-var floors = []string{"cmd", "api", "web", "controller", "text", "playbook", "store", "agent", "election", "membership", "access", "internal", "record"}
+// floors lists the layers and their folders, highest first. A package belongs to the first layer that has one of its parent folders.
+// ARCHITECTURE.md has the diagram.
+var floors = [][]string{{"cmd"}, {"internal/api", "api"}, {"internal/web"}, {"controller"}, {"internal/text"}, {"playbook", "internal/builtin"}, {"store"},
+	{"internal/agent", "agent"}, {"election"}, {"membership"}, {"access"}, {"internal"}, {"record"}}
 
 func TestNoImportRunsUpward(t *testing.T) {
 	floor := func(path string) int {
-		folder, _, _ := strings.Cut(strings.TrimPrefix(path, module), "/")
-		return slices.Index(floors, folder)
+		return slices.IndexFunc(floors, func(folders []string) bool { return under(strings.TrimPrefix(path, module), folders) })
 	}
 	for _, p := range list(t, "./...") {
 		for _, imported := range p.Imports {
@@ -345,8 +348,25 @@ func TestNoImportRunsUpward(t *testing.T) {
 	}
 }
 
+func TestOnlyThePackagesOfTheManualArePublic(t *testing.T) {
+	manual, err := os.ReadFile("../../docs/reference/go.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range list(t, "./...") {
+		path := strings.TrimPrefix(p.ImportPath, module)
+		switch {
+		case len(p.GoFiles) == 0, slices.Contains(strings.Split(path, "/"), "internal"):
+		case under(path, []string{"cmd", "controller", "store", "tests"}): // the layout fixes these folders
+		case p.ImportPath+"/" == module: // only a package at the top can embed the documents
+		case !regexp.MustCompile("(?m)^\\|[^|]*`" + path + "`").Match(manual):
+			t.Errorf("other programs can import %s: move it under an internal folder, or list it in docs/reference/go.md", path)
+		}
+	}
+}
+
 func TestWhatOnlyTestsUseStandsUnderTests(t *testing.T) {
-	const statustest, recorded = drivers + "statustest", drivers + "recorded" // Go does not let a package under tests/ import a driver, which is internal
+	const statustest, recorded = drivers + "statustest", drivers + "recorded" // they stand beside the drivers, which nothing under tests/ may import
 	for _, p := range list(t, "./...") {
 		path := strings.TrimPrefix(p.ImportPath, module)
 		for _, imported := range p.Imports {
@@ -377,7 +397,7 @@ func TestReplictlLinksNoPartOfAServer(t *testing.T) {
 
 func TestWhatRendersForATerminalKnowsNeitherFlagsNorAClient(t *testing.T) {
 	for _, p := range list(t, "-deps", "./"+ctl+"render") {
-		if under(p.ImportPath, []string{"github.com/spf13", module + "api"}) {
+		if under(p.ImportPath, []string{"github.com/spf13", module + "api", module + "internal/api"}) {
 			t.Errorf("%srender links %s", ctl, p.ImportPath)
 		}
 	}

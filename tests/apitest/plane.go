@@ -15,8 +15,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/api"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/api"
+	"github.com/replicante-io/playbooks/internal/api"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/tests/apitest"
 	"github.com/replicante-io/playbooks/tests/testenv"

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/playbook/builtin"
+	"github.com/replicante-io/playbooks/internal/builtin"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/cluster"
 	"github.com/replicante-io/playbooks/tests/testenv"

@@ -137,7 +137,7 @@ func raceFlags() []string {
 	const own = "github.com/replicante-io/playbooks/"
 	compile("-d=checkptr=1", own+"...")
 	// Inlining takes almost a third of the time to compile these packages.
-	compile("-d=checkptr=1 -l", own+"api", own+"cmd/...", own+"agent/...")
+	compile("-d=checkptr=1 -l", own+"internal/api", own+"cmd/...", own+"agent/...", own+"internal/agent/...")
 	compile(library+" -l", "go.etcd.io/etcd/...", "google.golang.org/...", "github.com/google/cel-go/...")
 	// Instrumentation makes these packages slow. SQLite's engine keeps its data outside Go's heap, where the detector
 	// sees nothing. The other packages do the arithmetic of TLS handshakes.

@@ -94,7 +94,7 @@ func (l *large) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if !isAsset {
 			name = "." // index.html
 		}
-		http.ServeFile(w, r, filepath.Join("../../web/dist", name))
+		http.ServeFile(w, r, filepath.Join("../../internal/web/dist", name))
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/api/client"
-	"github.com/replicante-io/playbooks/playbook/builtin"
+	"github.com/replicante-io/playbooks/internal/api"
+	"github.com/replicante-io/playbooks/internal/builtin"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/apitest"
 	"github.com/replicante-io/playbooks/tests/robustness/traffic"

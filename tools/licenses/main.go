@@ -98,8 +98,8 @@ func componentsOf(program string) (map[string]*component, error) {
 		if p.Standard {
 			continue
 		}
-		if p.ImportPath == project+"/web" {
-			components["web/dist/app.js"] = &component{root: filepath.Join(p.Dir, "dist")}
+		if p.ImportPath == project+"/internal/web" {
+			components["internal/web/dist/app.js"] = &component{root: filepath.Join(p.Dir, "dist")}
 		}
 		name := "*"
 		if !p.Module.Main {

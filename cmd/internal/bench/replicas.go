@@ -13,9 +13,9 @@ import (
 	"github.com/google/uuid"
 
 	agentclient "github.com/replicante-io/playbooks/agent/client"
-	"github.com/replicante-io/playbooks/agent/tunnel"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
 	"github.com/replicante-io/playbooks/internal/installation"

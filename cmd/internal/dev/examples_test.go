@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/dev"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/record"
 )
 

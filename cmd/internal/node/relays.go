@@ -5,7 +5,7 @@ import (
 	"io"
 	"math/rand/v2"
 
-	"github.com/replicante-io/playbooks/agent/tunnel"
+	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 

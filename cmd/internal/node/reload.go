@@ -3,7 +3,7 @@ package node
 import (
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent"
+	"github.com/replicante-io/playbooks/internal/agent"
 )
 
 // maxKindBytes limits the size of the list of action kinds in a node's key, in bytes. A larger list is omitted, and the leader

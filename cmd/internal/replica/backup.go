@@ -16,11 +16,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
 	"github.com/replicante-io/playbooks/store/sqlite"
-	"github.com/replicante-io/playbooks/text"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )

@@ -3,7 +3,7 @@ package replica
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/replicante-io/playbooks/agent/tunnel"
+	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 )
 
 // hubCollector exports metrics about agent connections. Its hub() function returns nil until the replica has started.

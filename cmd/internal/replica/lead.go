@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/controller"
 	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/api"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 )

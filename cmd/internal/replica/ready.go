@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/api"
+	"github.com/replicante-io/playbooks/internal/api"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/store"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // answerTimeout is how long the store, etcd or another replica may take to answer before it counts as unavailable.

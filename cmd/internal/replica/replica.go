@@ -19,10 +19,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	agentclient "github.com/replicante-io/playbooks/agent/client"
-	"github.com/replicante-io/playbooks/agent/tunnel"
-	"github.com/replicante-io/playbooks/api"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/agent/tunnel"
+	"github.com/replicante-io/playbooks/internal/api"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"

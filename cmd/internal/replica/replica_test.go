@@ -22,12 +22,12 @@ import (
 	"go.etcd.io/etcd/tests/v3/framework/integration"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/replicante-io/playbooks/agent"
 	agentclient "github.com/replicante-io/playbooks/agent/client"
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 	"github.com/replicante-io/playbooks/cmd/internal/replica"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"

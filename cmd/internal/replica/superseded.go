@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/api"
+	"github.com/replicante-io/playbooks/internal/api"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/store"
 )

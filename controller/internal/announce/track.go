@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/condition"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/internal/condition"
 	"github.com/replicante-io/playbooks/internal/outage"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 type tb interface {

@@ -18,11 +18,11 @@ import (
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/internal/outage"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/storetest"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // world has a store, the keys of a cluster's nodes, and at most one leader.

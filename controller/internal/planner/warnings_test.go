@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/replicante-io/playbooks/internal/builtin"
 	"github.com/replicante-io/playbooks/playbook"
-	"github.com/replicante-io/playbooks/playbook/builtin"
 	"github.com/replicante-io/playbooks/record"
 )
 

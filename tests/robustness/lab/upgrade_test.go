@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/api"
+	"github.com/replicante-io/playbooks/internal/api"
 )
 
 // replaceReplicas installs another version on each control machine, and restarts its replica. As the manual says, it takes one

@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/replicante-io/playbooks/agent"
 	"github.com/replicante-io/playbooks/cmd/cmdtest"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/wait"

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 

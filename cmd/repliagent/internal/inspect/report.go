@@ -11,11 +11,11 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/condition"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // State is the overall result, in the terms of the monitoring plugins.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -11,8 +11,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent"
-	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 )
 
 // askWhatIsAllowed determines the allowed built-in actions, the restart command, and whether a primary may stop in place.

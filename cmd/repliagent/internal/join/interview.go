@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 )
 
 const none = "none"

@@ -18,11 +18,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/retry"

@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/record"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 

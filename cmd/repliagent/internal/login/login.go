@@ -15,8 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/replicante-io/playbooks/agent/datastore"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 

@@ -20,10 +20,10 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/spelling"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // These limits stop the search with an error if the user names the wrong folder, such as /.

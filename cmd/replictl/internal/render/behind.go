@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // Behind lists nodes that need an upgrade, a restart, a reboot or system updates, or that have replication lag.

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // Checkup shows the verdict, the findings, and what was checked. Errors of the control plane come before the clusters, because the

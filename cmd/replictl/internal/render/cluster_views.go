@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // HistoryLines lists what still lasts, and then the rest. It gives the ID of each run that may need attention.

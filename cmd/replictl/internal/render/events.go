@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // EventPrinter prints events, one per line, with the cause and the advice of an error or a wait indented below.

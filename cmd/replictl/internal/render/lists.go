@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // Runs lists runs. For search results, it always shows BY and REASON, because the search may have matched those columns.

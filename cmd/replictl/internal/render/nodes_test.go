@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 func TestANodeShowsWhatHoldsRunsBack(t *testing.T) {

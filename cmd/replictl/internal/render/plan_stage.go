@@ -10,8 +10,8 @@ import (
 	"github.com/mattn/go-runewidth"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // planStageLines shows the batches of a stage. The steps of a built-in playbook count as mechanism, because the user has not written them.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // Start is a run request that the user is asked to confirm.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // maxOutages is the maximum number of shards without writes that an overview explains.

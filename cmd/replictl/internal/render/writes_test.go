@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/golden"
-	"github.com/replicante-io/playbooks/text"
 )
 
 // runWith returns a run as the API sends it. Call it in a synctest bubble, because the texts depend on the time.

@@ -1,0 +1,96 @@
+package datastore
+
+import (
+	"context"
+	"crypto/tls"
+	"maps"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/config"
+)
+
+// Borrowed is a login that needs no flag, because it comes from the server itself. See driver.Borrowed.
+type Borrowed struct {
+	// TLS is true if the server speaks TLS. Its certificate is not verified, because the process at the address is known.
+	TLS bool
+
+	server Found
+	as     machine.View // who connects to the socket
+}
+
+// Borrow returns the logins to try at a server, the likelier first: as the server's own user at its socket, as the current user there,
+// and at its port.
+func (f Found) Borrow() (logins []*Borrowed) {
+	if view, err := machine.ViewOf(f.SocketPID); err == nil && f.Socket != "" {
+		if os.Geteuid() == 0 && view.User.UID != 0 {
+			logins = append(logins, &Borrowed{server: f, as: view})
+		}
+		logins = append(logins, &Borrowed{server: f, as: view.As(machine.User{UID: os.Geteuid()})})
+	}
+	view, err := machine.ViewOf(f.PID)
+	f.Socket = ""
+	if err == nil && (len(logins) == 0 || f.Ports != nil) {
+		logins = append(logins, &Borrowed{server: f, as: view})
+	}
+	return logins
+}
+
+// AdmitsSystemUsers reports whether a driver's servers may let a system user log in at their Unix socket.
+func AdmitsSystemUsers(name string) bool {
+	kind, _ := kindNamed(name) // an unknown driver admits nobody
+	return kind.AdmitsSystemUsers
+}
+
+// Apply gives a block the address and the user of the login.
+func (b *Borrowed) Apply(block *config.Datastore) {
+	user := machine.UserName(b.as.User.UID)
+	if _, port, _ := net.SplitHostPort(block.Address); strings.HasSuffix(b.server.Address, ":"+port) { // a name could resolve to another machine
+		block.Address = b.server.Address
+	}
+	switch kind, _ := kindNamed(b.server.Driver); {
+	case b.server.Socket != "" && kind.Manager:
+		block.SQL, block.Options = &config.SQL{User: user}, maps.Clone(block.Options)
+		block.Options["postgresql"] = b.server.Socket
+	case b.server.Socket != "":
+		block.Address, block.User = b.server.Socket, user
+	case AdmitsSystemUsers(b.server.Driver):
+		block.User = user
+	}
+}
+
+// fill adds the secrets in the files of the server and of its Sentinel, unless another process could receive them. The receiver may be nil.
+func (b *Borrowed) fill(c *driver.Config, kind driver.Kind, systemd *units.Manager) {
+	if b == nil {
+		return
+	}
+	c.Borrowed = &driver.Borrowed{As: b.as}
+	ownLogin := func(pid int, address string) (login driver.OwnLogin, view machine.View) {
+		process, err := needs.Find(context.Background(), systemd, "", pid)
+		if err != nil || kind.OwnLogin == nil || !machine.AloneAt(pid, address) {
+			return login, view
+		}
+		return kind.OwnLogin(process), process.View
+	}
+	login, view := ownLogin(b.server.PID, c.Address)
+	c.Password = login.Password
+	maps.Copy(c.Keys, login.Keys)
+	if sentinel := c.Keys["sentinel.address"]; sentinel != "" && c.Keys["sentinel.password"] == "" {
+		pid, _ := machine.SocketHolder(sentinel) // after an error the PID is 0, which is no process
+		theirs, _ := ownLogin(pid, sentinel)
+		c.Keys["sentinel.password"] = theirs.Password
+	}
+	if b.TLS {
+		c.TLS = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}
+		certificate, _, _ := view.ReadFile(login.Certificate)
+		key, _, _ := view.ReadFile(login.Key)
+		if pair, err := tls.X509KeyPair(certificate, key); err == nil {
+			c.TLS.Certificates = []tls.Certificate{pair}
+		}
+	}
+}

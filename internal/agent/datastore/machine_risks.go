@@ -1,0 +1,98 @@
+package datastore
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/installer/apt"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// risks returns the problems on the machine that only cause a warning. Their texts contain no PIDs or measurements, so that a run can
+// merge the warnings of its nodes.
+func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
+	var unit units.Unit
+	if s.file.Unit != "" && len(s.file.Allow) > 0 {
+		unit, _ = s.systemd.Unit(ctx, s.file.Unit) // wrongUnit reports the error
+	}
+	// MariaDB asks systemd for more time when it needs more.
+	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))
+	}
+	if s.file.Accepts(config.AcceptManualStart) {
+		why := reason.New(record.ReasonUnit, "its server is started by hand, so after the reboot the run waits until somebody has started it")
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(config.AcceptManualStart), record.ActionReboot))
+	}
+	if own := s.file.Replace; own.Restart != "" && own.Upgrade == "" && s.file.Upgrades() && machine.Service(status.PID) != "" {
+		if name := apt.RestartingPackage(s.file.Packages); name != "" {
+			why := reason.New(record.ReasonUnit, "the scripts of package %s restart the server themselves, without the action %s in replace.restart", name, own.Restart).
+				Advise("to prevent that, let /usr/sbin/policy-rc.d exit with 101 during the upgrade")
+			caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("scripts"), record.ActionUpgrade, record.ActionUpgradeSeries))
+		}
+	}
+	if s.file.Upgrades() && sharesProgramWithControlPlane(status.PID) {
+		name := machine.Name(status.PID)
+		why := reason.New(record.ReasonSharedMachine, "the upgrade also replaces the %s of the control plane, which runs the new version from its next start", name).
+			Advise("afterwards, restart that service on one control machine after the other, and run replictl doctor")
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("control plane"), record.ActionUpgrade, record.ActionUpgradeSeries))
+	}
+	if !s.file.Allows("patch", "reboot") {
+		return caveats
+	}
+	var services []string
+	for pid, name := range machine.QuorumMembers() {
+		if pid != status.PID && (name != s.file.Driver || machine.OfControlPlane(pid)) && !machine.InGroup(pid, unit.Group) {
+			services = append(services, name)
+		}
+	}
+	slices.Sort(services)
+	if len(services) > 0 {
+		names := strings.Join(slices.Compact(services), " and ")
+		why := reason.New(record.ReasonSharedMachine, "the machine also runs %s, whose quorum the run does not check; "+
+			"a reboot or a package update stops that member, so make sure that all other members are healthy", names)
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(names), record.ActionPatch, record.ActionReboot))
+	}
+	return caveats
+}
+
+func sharesProgramWithControlPlane(server int) bool {
+	own, _ := machine.Program(server)
+	return slices.ContainsFunc(machine.Instances(server), func(pid int) bool {
+		theirs, _ := machine.Program(pid)
+		return theirs == own && machine.OfControlPlane(pid)
+	})
+}
+
+// bytesPerSecond is a cautious guess of how fast a server loads or saves its data.
+const bytesPerSecond = 50 << 20
+
+// timeoutRisk says why systemd may kill the server during its next stop or start, or returns an empty reason.
+func timeoutRisk(name string, unit units.Unit, f *driver.Facts) *reason.Reason {
+	why := reason.Text("")
+	exceeds := func(bytes int64, timeout time.Duration) bool {
+		return float64(bytes)/bytesPerSecond > timeout.Seconds()
+	}
+	if unit.StopTimeout > 0 && exceeds(f.SaveBytes, unit.StopTimeout) {
+		why = reason.New(record.ReasonUnit, "systemd kills %s if its stop takes %s, and saving its data may take longer", name, unit.StopTimeout).Advise("raise TimeoutStopSec")
+	}
+	var cause string
+	switch {
+	case unit.StartTimeout == 0 || !strings.HasPrefix(unit.Type, "notify"): // systemd does not wait until the server is ready
+		return why
+	case unit.LastStart > unit.StartTimeout/2:
+		cause = "its last start took more than half of that time"
+	case exceeds(f.LoadBytes, unit.StartTimeout):
+		cause = "loading its data may take longer"
+	default:
+		return why
+	}
+	atStart := reason.New(record.ReasonUnit, "systemd kills %s if its start takes %s, and %s", name, unit.StartTimeout, cause).Advise("raise TimeoutStartSec")
+	return reason.Join([]error{why, atStart}, "; ")
+}

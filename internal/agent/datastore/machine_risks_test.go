@@ -1,0 +1,70 @@
+package datastore
+
+import (
+	"errors"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+func TestAUnitsTimeoutIsARiskOnlyIfTheServerMayExceedIt(t *testing.T) {
+	const limit = 90 * time.Second
+	for _, c := range []struct {
+		unit  units.Unit
+		bytes int64
+		want  string
+	}{
+		{units.Unit{Type: "notify", StartTimeout: limit, StopTimeout: limit, LastStart: 10 * time.Second}, 1 << 30, ""},
+		{units.Unit{Type: "notify", StartTimeout: limit, LastStart: time.Minute}, 0, "its last start"},
+		{units.Unit{Type: "notify", StartTimeout: limit}, 5 << 30, "loading its data"},
+		{units.Unit{Type: "notify", LastStart: time.Hour}, 1 << 40, ""},
+		{units.Unit{Type: "simple", StartTimeout: limit}, 1 << 40, ""},
+		{units.Unit{Type: "simple", StopTimeout: limit}, 5 << 30, "raise TimeoutStopSec"},
+	} {
+		got := timeoutRisk("db", c.unit, &driver.Facts{LoadBytes: c.bytes, SaveBytes: c.bytes}).Error()
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("want %+v; got %q", c, got)
+		}
+	}
+}
+
+func TestTheMongodOfTheControlPlaneIsNoOtherInstanceButSharesItsProgram(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "mongod-of-a-test")
+	if printed, err := exec.Command("cp", "/bin/cat", program).CombinedOutput(); err != nil {
+		t.Fatal(err, string(printed))
+	}
+	start := func(args ...string) int {
+		cmd := exec.CommandContext(t.Context(), program, append([]string{"-"}, args...)...)
+		input, _ := cmd.StdinPipe()
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _, _ = input.Close(), cmd.Wait() })
+		wait.For(t, "the command line", func() error {
+			if args, _ := machine.CommandLine(cmd.Process.Pid); len(args) < 2 {
+				return errors.New("it is empty")
+			}
+			return nil
+		})
+		return cmd.Process.Pid
+	}
+	var status serverStatus
+	status.PID = start()
+	if sharesProgramWithControlPlane(status.PID) {
+		t.Error("want no warning without a control plane")
+	}
+	start("/etc/replicante/mongodb/replicore-mongod.conf")
+	if others := otherInstances(&status); others != "" || !sharesProgramWithControlPlane(status.PID) {
+		t.Errorf("want only a warning; got %q", others)
+	}
+	if start(); otherInstances(&status) == "" {
+		t.Error("want another server of the user named")
+	}
+}

@@ -1,0 +1,117 @@
+package datastore
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// machineAnswer says whether the machine has what the next start needs, in the terms of package record.
+type machineAnswer struct {
+	needs.Result
+	harms   []record.Harm
+	caveats []record.NodeReason
+}
+
+// maxNeedCaveats leaves room for the node's other caveats.
+const maxNeedCaveats = 8
+
+// checkNeeds asks the machine for the needs of a prediction, and adds the answer.
+func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *prediction) {
+	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
+	defer cancel()
+	d.machineCheck.expire() // a change of the unit may be the reason for this check
+	lists := p.Needs
+	if len(lists) == 0 && status.PID != 0 {
+		if process, err := needs.Find(ctx, d.systemd, d.file.Unit, status.PID); err == nil {
+			lists = []needs.List{{Process: process}}
+		}
+	}
+	for i := range lists {
+		lists[i].OtherJar = p.Program != nil && p.Program.Changed
+	}
+	a := machineAnswer{Result: *needs.Check(ctx, needs.Options{Systemd: d.systemd, OwnRestart: d.file.Replace.Restart != "",
+		ManualStart: d.file.Accepts(config.AcceptManualStart), VolatileData: d.file.Accepts(config.AcceptVolatileData)}, lists...)}
+	if p.Details == nil {
+		p.Details = map[string]string{}
+	}
+	for _, f := range a.Findings {
+		sameSetting := func(h record.Harm) bool { return h.Setting == f.Setting && f.Setting != "" && !f.OfCompanion }
+		switch why := reasonOf(f); {
+		case f.Verdict == needs.LosesData: // it replaces the driver's error about the same setting, because it also refuses a hold
+			p.Harms = slices.DeleteFunc(p.Harms, sameSetting)
+			a.harms = append(a.harms, harmOf(record.HarmLosesData, f, p.Details))
+		case slices.ContainsFunc(p.Harms, sameSetting):
+			p.Details[p.Harms[slices.IndexFunc(p.Harms, sameSetting)].CauseID()] = f.Detail
+		case f.Verdict == needs.Refuses:
+			a.harms = append(a.harms, harmOf(record.HarmUnmetNeed, f, p.Details))
+		case len(a.caveats) < maxNeedCaveats || f.Verdict == needs.StaysDown || f.Verdict == needs.LosesAtBoot:
+			a.caveats, p.Details[why.Value().CauseID()] = append(a.caveats, d.caveatOf(f.Verdict, why)), f.Detail
+		}
+	}
+	d.checkNextVersion(ctx, status, p, lists, &a)
+	for _, caveat := range a.caveats {
+		p.Caveats = append(p.Caveats, caveat.Caveat())
+	}
+	p.AddNotChecked(strings.Join(a.NotChecked, "; "))
+	p.Harms, p.machine = append(p.Harms, a.harms...), a
+}
+
+func asSentence(clause string) string { return strings.ToUpper(clause[:1]) + clause[1:] + "." }
+
+func harmOf(kind record.HarmKind, f needs.Finding, details map[string]string) record.Harm {
+	h := record.Harm{Kind: kind, Setting: f.Setting, Cause: asSentence(f.Cause), Advice: asSentence(f.Advice)}
+	details[h.CauseID()] = strings.TrimSpace(details[h.CauseID()] + " " + f.Detail)
+	return h
+}
+
+func reasonOf(f needs.Finding) *reason.Reason {
+	key, subject := record.ReasonUnmetNeed, f.Cause
+	switch f.Verdict {
+	case needs.StaysDown, needs.MayFailAtBoot:
+		key = record.ReasonNoStartAtBoot
+	case needs.LosesAtBoot, needs.DataGoneAtBoot:
+		key = record.ReasonDataGoneAtBoot
+	}
+	if f.Verdict == needs.StaysDown {
+		subject = f.Setting
+	}
+	return reason.New(key, "%s", f.Cause).Advise("%s", f.Advice).On(subject)
+}
+
+// caveatOf says what an unmet need that is no harm means for a run.
+func (d *Datastore) caveatOf(verdict needs.Verdict, why *reason.Reason) record.NodeReason {
+	switch {
+	case verdict == needs.Warns:
+		return driver.Obstacle(record.ObstacleRisk, why, record.StopActions...)
+	case verdict == needs.LosesAtBoot:
+		return driver.Obstacle(record.ObstacleDataLoss, why, record.ActionReboot)
+	case verdict == needs.StaysDown && d.machineCheck.rebootsByUnit():
+		return driver.Obstacle(record.ObstacleUnsupported, why, record.ActionReboot)
+	}
+	return driver.Obstacle(record.ObstacleBadBoot, why, record.ActionReboot)
+}
+
+// after returns what is known after this answer. If the answer is incomplete, the earlier findings that it lacks remain.
+func (a machineAnswer) after(earlier machineAnswer, incomplete bool) machineAnswer {
+	if !incomplete {
+		return a
+	}
+	for _, h := range earlier.harms {
+		if !slices.Contains(a.harms, h) {
+			a.harms = append(slices.Clip(a.harms), h)
+		}
+	}
+	for _, caveat := range earlier.caveats {
+		if !slices.ContainsFunc(a.caveats, func(c record.NodeReason) bool { return c.CauseID() == caveat.CauseID() }) {
+			a.caveats = append(slices.Clip(a.caveats), caveat)
+		}
+	}
+	return a
+}

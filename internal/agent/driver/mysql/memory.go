@@ -1,0 +1,52 @@
+package mysql
+
+import (
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+)
+
+// memory is what the driver passes on to the next agent.
+type memory struct {
+	relatives
+	Replicas driver.LastSeen `json:"replicas,omitzero"`
+	Primary  string          `json:"primary,omitempty"` // see writesHistory
+	Follows  driver.Source   `json:"follows,omitzero"`
+	// Siblings are the other replicas of the server whose ID is Source.
+	Source   string                 `json:"source,omitempty"`
+	Siblings map[string]pastSibling `json:"siblings,omitempty"`
+	// OwnEntry and Peers are those of the type component. Without them, a node that copies its data would count as down.
+	OwnEntry string   `json:"own_entry,omitempty"`
+	Peers    []string `json:"peers,omitempty"`
+	// Dump is the connection that was last seen dumping, on the process with StartID.
+	StartID string `json:"start_id,omitempty"`
+	Dump    int64  `json:"dump,omitempty"`
+}
+
+type pastSibling struct {
+	Member                 member
+	Received, Acknowledged driver.LastSeen
+}
+
+// memory returns the memory after a status check that began at the given time.
+func (m *mysql) memory(checked time.Time) memory {
+	h := &m.history
+	next := memory{relatives: *m.relatives.Load(), Replicas: driver.SeenAt(h.hadReplicas, checked), Primary: h.writes.primary, Follows: h.source,
+		Source: h.siblings.source, Siblings: map[string]pastSibling{}, OwnEntry: m.component.own, Peers: m.component.peers,
+		StartID: m.activity.startID, Dump: m.activity.lastDump}
+	for id, s := range h.siblings.byID {
+		next.Siblings[id] = pastSibling{s.member, driver.SeenAt(s.received, checked), driver.SeenAt(s.acknowledged, checked)}
+	}
+	return next
+}
+
+// recall takes over the memory of the previous agent.
+func (m *mysql) recall(earlier memory) {
+	m.relatives.Store(&earlier.relatives)
+	m.component = component{earlier.OwnEntry, earlier.Peers}
+	m.activity = activityReader{startID: earlier.StartID, refused: map[string]time.Time{}, lastDump: earlier.Dump, dumpSeen: time.Now()}
+	m.history = history{earlier.Replicas.Time(), earlier.Follows, siblings{earlier.Source, map[string]sibling{}}, writesHistory{primary: earlier.Primary}}
+	for id, s := range earlier.Siblings {
+		m.history.siblings.byID[id] = sibling{s.Member, s.Received.Time(), s.Acknowledged.Time()}
+	}
+}

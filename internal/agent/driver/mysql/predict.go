@@ -1,0 +1,241 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	gomysql "github.com/go-sql-driver/mysql"
+
+	"github.com/replicante-io/playbooks/internal/agent"
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/record"
+)
+
+// nextStart holds what the driver knows about a server's next start.
+type nextStart struct {
+	own       *server
+	variables variables
+	persisted map[string]string
+	galera    galeraOptions // empty unless the server is a Galera node
+	galeraErr error         // why the Galera options are unknown
+	readOnly  readOnlyOptions
+	options   *startOptions
+	handsOver bool
+}
+
+// Predict implements driver.Predictor.
+func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none driver.Prediction, err error) {
+	var next nextStart
+	if next.own, err = m.read(ctx, m.config.Address); err != nil {
+		return none, err
+	}
+	if next.variables, err = next.own.readVariables(ctx); errors.As(err, new(*gomysql.MySQLError)) {
+		return m.predictNeeds(ctx, &next, restart.Facts.PID)
+	} else if err != nil {
+		return none, err
+	}
+	if next.variables["persisted_globals_load"].value == "ON" {
+		if next.persisted, err = next.own.readPersisted(ctx); err != nil {
+			return none, err
+		}
+	}
+	next.handsOver = restart.HandsOver
+	var files []string
+	if dir := next.variables["datadir"].value; dir != "" && !next.own.isMaria() {
+		files = append(files, filepath.Join(dir, "mysqld-auto.cnf"))
+	}
+	plugins, err := next.own.readPlugins(ctx)
+	if err != nil {
+		return none, err
+	}
+	found, p, err := m.findProcess(ctx, restart.Facts.PID)
+	next.options = (&startOptions{err: err})
+	if err == nil {
+		visiting := p
+		visiting.visit = func(pattern string) { files = append(files, pattern) }
+		next.options = readAllOptions(visiting, next.own, next.variables, plugins)
+		next.options.anyEdited = slices.ContainsFunc(files, func(pattern string) bool {
+			return !found.View.Missing(strings.TrimSuffix(pattern, "*.cnf")) && found.Edited(pattern)
+		})
+	}
+	switch {
+	case err != nil && next.own.isGalera():
+		next.galeraErr = err
+	case err != nil:
+		next.readOnly.unknown = err
+	case next.own.isGalera():
+		next.galera, next.galeraErr = readGaleraOptions(p, driver.Release(next.own.version()))
+	default:
+		next.readOnly = readReadOnlyOptions(p, next.own)
+	}
+	predicted := driver.Prediction{StartReport: next.judge(), Compared: next.options.err == nil, Covered: next.covered(), Files: files}
+	if found != nil {
+		l := next.listNeeds(found, files)
+		var doubt string
+		l.Faults, doubt = next.options.faults(next.variables, plugins)
+		predicted.Needs = []needs.List{l}
+		predicted.AddNotChecked(doubt)
+	}
+	return predicted, nil
+}
+
+// predictNeeds lists only the needs of a server that does not tell where its values come from. That query needs a temporary table, so it
+// fails if tmpdir is gone.
+func (m *mysql) predictNeeds(ctx context.Context, next *nextStart, pid int) (p driver.Prediction, _ error) {
+	rows, err := next.own.query(ctx, "SHOW GLOBAL VARIABLES")
+	found, options, unread := m.findProcess(ctx, pid)
+	if err != nil || unread != nil {
+		return p, errors.New("the server does not list its variables")
+	}
+	next.variables = variables{}
+	for _, row := range rows {
+		next.variables[strings.ToLower(row["variable_name"])] = variable{value: row["value"]}
+	}
+	options.visit = func(pattern string) { p.Files = append(p.Files, pattern) }
+	next.options = readAllOptions(options, next.own, next.variables, nil)
+	p.NotChecked, p.Undecided = "the server does not tell where its values come from", []record.HarmKind{record.HarmOwnCluster, record.HarmWritableReplica}
+	p.Needs = []needs.List{next.listNeeds(found, p.Files)}
+	return p, nil
+}
+
+// findProcess returns the first result even if the driver cannot read the process's options.
+func (m *mysql) findProcess(ctx context.Context, pid int) (*needs.Process, process, error) {
+	found, err := m.config.Process(ctx, pid)
+	if err != nil {
+		return nil, process{}, err
+	}
+	p, err := describeProcess(found)
+	return found, p, err
+}
+
+// covered returns the persisted variables that are in effect already. The server may round or respell any other value.
+func (n *nextStart) covered() driver.Settings {
+	covered := n.variables.settings()
+	maps.DeleteFunc(covered, func(name string, now driver.Value) bool {
+		next, known := n.valueOf(name)
+		return !known || !next.Equal(now) || slices.Contains(protectiveSettings, newWords.Replace(name))
+	})
+	return covered
+}
+
+func (n *nextStart) judge() record.StartReport {
+	report := record.StartReport{Harms: n.galeraHarms()}
+	if n.options.err != nil {
+		report.NotChecked = "edits of option files show only after the restart, because " + n.options.err.Error()
+	}
+	n.judgeReadOnly(&report)
+	now := n.variables.settings()
+	var unclear, respelled []string
+	for _, name := range slices.Sorted(maps.Keys(now)) {
+		after, known := n.valueOf(name)
+		byOption, spelled := n.compareOption(name)
+		switch source := n.variables[name].origin; {
+		case n.restores(name):
+		case known:
+			report.Changes = append(report.Changes, driver.Diff(now, driver.Settings{name: after})...)
+		case byOption == matches:
+		case byOption == differs:
+			o := n.options.values[name]
+			report.Changes = append(report.Changes, driver.Diff(now, driver.Settings{name: n.variables.export(name, spelled).At(o.file, o.line)})...)
+		case byOption == inDoubt && source == fromStart:
+			respelled = append(respelled, name)
+		case source == fromUnknown:
+			report.NotChecked = agent.JoinReasons(report.NotChecked, "the restart drops the filter "+name+" unless an option file sets it")
+		case source == fromAnyScope:
+			unclear = append(unclear, name)
+		default: // a value from SET GLOBAL, or one that an edit or RESET PERSIST has removed
+			report.Changes = append(report.Changes, record.SettingChange{Name: name, Before: now[name].Text, Hidden: now[name].Hash != "", AfterUnknown: true})
+		}
+	}
+	if len(respelled) > 0 {
+		report.NotChecked = agent.JoinReasons(report.NotChecked, "the server adjusts "+machine.Some(respelled)+", so the agent cannot tell whether an edit has changed that")
+	}
+	report.NotChecked = agent.JoinReasons(report.NotChecked, n.notChecked(unclear))
+	return report
+}
+
+// compareOption says what the option files do to a variable. A value from the server's start matches as long as its file is unchanged.
+func (n *nextStart) compareOption(name string) (_ match, spelled string) {
+	v := n.variables[name]
+	o, set := n.options.values[name]
+	switch {
+	case n.options.err != nil && v.origin != fromStart:
+		return unset, ""
+	case n.options.err != nil, v.origin == fromStart && (!n.options.anyEdited && !n.options.process.edited(o) || !set && !v.fromFile):
+		return matches, ""
+	case set:
+		result, spelled := v.compare(name, o)
+		if result == inDoubt && v.origin == fromStart && !n.options.process.edited(o) {
+			return matches, ""
+		}
+		return result, spelled
+	case v.initial != nil && spelling(*v.initial) == spelling(v.value):
+		return matches, ""
+	}
+	return unset, ""
+}
+
+// valueOf returns the value with which a variable will start, if that value is known.
+func (n *nextStart) valueOf(name string) (value driver.Value, known bool) {
+	if address := n.galera.address; name == clusterAddress && address != nil {
+		return n.variables.export(name, address.value).At(address.file, address.line), true
+	}
+	text, known := n.persisted[name]
+	if now := n.variables[name].value; enumerations.MatchString(name) && strings.EqualFold(text, now) {
+		text = now
+	}
+	return n.variables.export(name, text), known
+}
+
+// restores reports whether Finish gives a variable its current value again.
+func (n *nextStart) restores(name string) bool {
+	guard := newWords.Replace(name)
+	if n.own.isGalera() || !slices.Contains(protectiveSettings, guard) {
+		return false
+	}
+	writablePrimary := n.own.link() == nil && !n.own.isReadOnly()
+	return n.own.isProtectionOn(guard) || writablePrimary && strings.HasSuffix(guard, "read_only")
+}
+
+// notChecked says what else is not checked, or returns "". The argument lists the variables whose origin is unclear.
+func (n *nextStart) notChecked(unclear []string) string {
+	const maxNames = 8
+	if len(unclear) > maxNames {
+		unclear = append(unclear[:maxNames:maxNames], fmt.Sprintf("%d more", len(unclear)-maxNames))
+	}
+	switch {
+	case n.galeraErr != nil:
+		return "check " + clusterAddress + " yourself, because " + n.galeraErr.Error()
+	case n.galera.bootstrappedByHand:
+		return "make sure that the next start does not repeat --wsrep-new-cluster"
+	case len(unclear) > 0:
+		return "MySQL does not say whether SET GLOBAL or SET SESSION has changed " + strings.Join(unclear, ", ")
+	}
+	return ""
+}
+
+// galeraHarms returns the options that make the node bootstrap a new cluster. They are harmless on the only member of a cluster.
+func (n *nextStart) galeraHarms() (harms []record.Harm) {
+	if n.own.number("wsrep_cluster_size") <= 1 && (n.own.inPrimaryComponent() || n.own.listedNodes() == 0) {
+		return nil
+	}
+	const result = " The node would found a new cluster, or refuse to start."
+	if o := n.galera.address; o != nil && strings.HasPrefix(o.value, "gcomm://") && countNodes(o.value) == 0 {
+		harms = append(harms, record.Harm{Kind: record.HarmOwnCluster, Setting: clusterAddress,
+			Cause:  "Its " + clusterAddress + " is an empty gcomm:// in " + o.place() + "." + result,
+			Advice: "List all nodes in " + clusterAddress + " in " + o.place() + "." + o.afterEdit()})
+	}
+	if o := n.galera.newCluster; o != nil {
+		harms = append(harms, record.Harm{Kind: record.HarmOwnCluster, Setting: newCluster,
+			Cause:  "The option " + newCluster + " is set in " + o.place() + "." + result,
+			Advice: "Remove " + newCluster + " from " + o.place() + "."})
+	}
+	return harms
+}

@@ -1,0 +1,37 @@
+package opensearch
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/driver/recorded"
+	"github.com/replicante-io/playbooks/internal/release"
+)
+
+func TestAnIndexOfTwoSeriesAgoKeepsTheNextSeriesFromStarting(t *testing.T) {
+	const elasticsearch7, opensearch1, opensearch2 = "7100299", "135248027", "136407927"
+	for _, c := range []struct {
+		runs, next, created string
+		status              int
+		want                string
+	}{
+		{"2.19.1", "3.5.0", opensearch2, http.StatusOK, ""},
+		{"2.19.1", "3.5.0", opensearch1, http.StatusOK, "created before OpenSearch 2: logs"},
+		{"2.19.1", "3.5.0", elasticsearch7, http.StatusOK, "created before OpenSearch 2: logs"},
+		{"2.19.1", "3.5.0", opensearch2, http.StatusForbidden, "_cluster/state/metadata"},
+		{"2.18.0", "2.19.1", opensearch1, http.StatusOK, ""},
+		{"2.19.1", "2.18.0", opensearch2, http.StatusOK, "does not open the data of a later version"},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			fmt.Fprintf(w, `{"metadata": {"indices": {"logs": {"settings": {"index": {"version": {"created": %q}}}}}}}`, c.created)
+		}))
+		o, f := &opensearch{config: driver.Config{Login: driver.Login{Address: server.Listener.Addr().String()}}}, driver.Facts{}
+		f.StoreVersion = c.runs
+		recorded.Error(t, o.StartsAs(t.Context(), f, release.Release{Product: release.OpenSearch, Version: c.next}), c.want)
+		server.Close()
+	}
+}

@@ -1,0 +1,197 @@
+package pg
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+)
+
+// FileGrants returns the statements that let the driver's user see the server's files.
+func FileGrants(c driver.Config) string {
+	return "GRANT SELECT ON pg_file_settings, pg_hba_file_rules TO " + QuotedUser(c) + ";\n" +
+		"GRANT EXECUTE ON FUNCTION pg_show_all_file_settings(), pg_hba_file_rules() TO " + QuotedUser(c) + ";"
+}
+
+// The session of these queries keeps the server's search_path, because that setting is compared too. So they qualify every name,
+// and use no operators. The call of pg_backend_pid() keeps a query out of parallel workers, which have their own pending_restart.
+const (
+	accessQuery = `SELECT pg_catalog.to_json(a) FROM (SELECT pg_catalog.pg_has_role('pg_read_all_settings', 'usage') AS settings,
+ pg_catalog.has_table_privilege('pg_catalog.pg_file_settings', 'select')
+  AND pg_catalog.has_function_privilege('pg_catalog.pg_show_all_file_settings()', 'execute') AS lines,
+ pg_catalog.has_table_privilege('pg_catalog.pg_hba_file_rules', 'select')
+  AND pg_catalog.has_function_privilege('pg_catalog.pg_hba_file_rules()', 'execute') AS rules) a`
+	settingsQuery = `SELECT pg_catalog.json_agg(s), pg_catalog.pg_backend_pid()
+ FROM (SELECT name, unit, context, source, vartype, reset_val, boot_val, min_val, max_val, enumvals,
+ pending_restart, sourcefile, sourceline FROM pg_catalog.pg_settings) s`
+	linesQuery = `SELECT pg_catalog.json_agg(f ORDER BY seqno), pg_catalog.pg_backend_pid()
+ FROM (SELECT *, pg_catalog.current_setting(name, true) AS running FROM pg_catalog.pg_file_settings) f`
+	rulesQuery = `SELECT pg_catalog.json_agg(r) FROM pg_catalog.pg_hba_file_rules r`
+	slotsQuery = `SELECT pg_catalog.json_agg(s ORDER BY name) FROM (SELECT slot_name AS name, datoid IS NOT NULL AS logical
+ FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s`
+	startQuery = `SELECT pg_catalog.to_json(pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()))`
+)
+
+// line is a row of pg_file_settings. Error can quote the file, and so can the Name of an unknown setting.
+type line struct {
+	Name, Error, Running string
+	Value                string `json:"setting"`
+	Applied              bool
+	File                 string `json:"sourcefile"`
+	Number               int    `json:"sourceline"`
+}
+
+// rule is a row of pg_hba_file_rules. Type is empty if the line is faulty. The column "error" proves nothing, because it also has
+// mere warnings.
+type rule struct {
+	Type     string
+	Database []string
+	File     string `json:"file_name"` // from PostgreSQL 16
+	Number   int    `json:"line_number"`
+}
+
+// Server holds a server's answers about its settings and its files.
+type Server struct {
+	settings map[string]*setting // by lower-case name
+	lines    []line
+	rules    []rule
+	slots    []SavedSlot
+	started  time.Time
+	edited   map[string]time.Time // when each file was last written, if that was after the server's start
+	oldLines map[string]bool      // see FirstLines
+	paths    []string             // see files()
+	view     *machine.View        // of the server's process; nil if the agent does not see that
+	failed   bool                 // true if the query of a view has failed
+	// noLines and noRules say why a view was not read.
+	noLines, noRules string
+	rulesUnreadable  bool // true if the server itself cannot open pg_hba.conf
+}
+
+// Running returns the value that a setting has now. The value may be secret.
+func (s *Server) Running(name string) string {
+	if known := s.settings[name]; known != nil {
+		return known.Running
+	}
+	return ""
+}
+
+// Inspect reads the server's settings, and its files as far as the user may. The PID of its postmaster may be 0.
+func (c *Client) Inspect(ctx context.Context, postmaster int) (*Server, error) {
+	s, err := c.inspect(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	if view, err := machine.ViewOf(postmaster); err == nil {
+		s.view, s.edited = &view, editedSince(view, s.lines, s.started)
+	}
+	s.paths = s.files()
+	return s, nil
+}
+
+// inspect uses a session of its own, because reading pg_file_settings sets pending_restart in the reading session.
+func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
+	conn, err := c.connect(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close(ctx)
+	read := func(query string, into any) error {
+		answer, err := firstValue(ctx, conn, query)
+		if err != nil || answer == nil {
+			return err
+		}
+		return json.Unmarshal(answer, into)
+	}
+	var may struct{ Settings, Lines, Rules bool }
+	if err := read(accessQuery, &may); err != nil {
+		return nil, errors.New(whyUnread("the user's rights", err))
+	}
+	if !may.Settings {
+		return nil, driver.UnableError("the user needs the role pg_read_all_settings")
+	}
+	const ungranted = "the driver's user may not read the server's files; add the optional grants that repliagent check prints"
+	s := &Server{settings: map[string]*setting{}, noLines: ungranted, noRules: ungranted}
+	if files && may.Lines {
+		s.noLines = whyUnread("pg_file_settings", read(linesQuery, &s.lines))
+		s.failed = s.noLines != ""
+	}
+	if files && may.Rules {
+		err := read(rulesQuery, &s.rules)
+		if WithCode(err, noSuchFile) != nil || WithCode(err, NotAllowed) != nil {
+			s.rulesUnreadable, err = true, nil
+		}
+		s.noRules = whyUnread("pg_hba_file_rules", err)
+		s.failed = s.failed || err != nil
+	}
+	if files {
+		var started float64
+		if err := cmp.Or(read(slotsQuery, &s.slots), read(startQuery, &started)); err != nil {
+			return nil, errors.New(whyUnread("pg_replication_slots", err))
+		}
+		s.started = time.UnixMicro(int64(started * 1e6))
+	}
+	var all []setting // read last, so that pending_restart covers the files as they are now
+	if err := read(settingsQuery, &all); err != nil {
+		return nil, errors.New(whyUnread("pg_settings", err))
+	}
+	for i := range all {
+		s.settings[strings.ToLower(all[i].Name)] = &all[i]
+	}
+	return s, nil
+}
+
+// editedSince returns the files of the lines that were written after a time. It omits a file that the agent cannot see.
+func editedSince(view machine.View, lines []line, since time.Time) map[string]time.Time {
+	edited, seen := map[string]time.Time{}, map[string]bool{}
+	for _, l := range lines {
+		if seen[l.File] {
+			continue
+		}
+		seen[l.File] = true
+		if info, err := view.Stat(l.File); err == nil && info.ModTime().After(since) {
+			edited[l.File] = info.ModTime()
+		}
+	}
+	return edited
+}
+
+// whyUnread describes a failed query without the server's message, which could quote a file. It returns "" if err is nil.
+func whyUnread(what string, err error) string {
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return what + " cannot be read (SQLSTATE " + refused.Code + "); see the server's log"
+	} else if err != nil {
+		return "the server did not answer a query of " + what
+	}
+	return ""
+}
+
+// Peer describes a running server, as far as the restart of another server depends on it.
+type Peer struct {
+	Name            string // its address, or its name in Patroni
+	System, Started string
+	Standby         bool
+	Limits          map[string]int64 // lacks the values that are unknown
+	Slots           []string
+}
+
+var peerQuery = `SELECT json_build_object('System', (SELECT system_identifier::text FROM pg_control_system()),
+ 'Started', extract(epoch FROM pg_postmaster_start_time())::text, 'Standby', pg_is_in_recovery(),
+ 'Slots', (SELECT json_agg(slot_name) FROM pg_replication_slots WHERE slot_type = 'physical'),
+ 'Limits', (SELECT json_object_agg(name, current_setting(name)::int) FROM unnest('{` + strings.Join(LimitNames, ",") + `}'::text[]) name))`
+
+// Peer describes the client's server.
+func (c *Client) Peer(ctx context.Context) (Peer, error) {
+	p := Peer{Name: c.Address}
+	answer, err := c.Run(ctx, peerQuery)
+	if err == nil {
+		err = json.Unmarshal(answer, &p)
+	}
+	return p, err
+}

@@ -1,0 +1,15 @@
+package pg
+
+import (
+	"regexp"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/release"
+)
+
+var versionText = regexp.MustCompile(`postgres \(PostgreSQL\) (\d+(?:\.\d+)*)`)
+
+// ReleaseIn implements driver.Kind.ReleaseIn.
+func ReleaseIn(texts []string) release.Release {
+	return release.Release{Product: release.PostgreSQL, Version: driver.NewestText(texts, versionText)}
+}

@@ -1,0 +1,66 @@
+package redis
+
+import (
+	"cmp"
+	"net/netip"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/needs"
+)
+
+// anyVersion reads the settings that all supported releases have, for a server that has not told its version.
+var anyVersion = conf.Version{Major: 7}
+
+// usualFiles are where packages and their users put the files of servers and Sentinels.
+var usualFiles = []string{"/etc/redis/*.conf", "/etc/valkey/*.conf", "/etc/redis*.conf", "/usr/local/etc/redis/*.conf", "/usr/local/etc/redis*.conf"}
+
+// findFiles reads the files of a process without asking it. A server overwrites its command line, so without a unit, the file is the
+// first of the usual ones that has the process's port. The result is empty if there is none.
+func findFiles(p *needs.Process) *conf.Files {
+	if args := p.Next.Args; len(args) > 0 && (p.FromUnit || strings.HasSuffix(args[0], ".conf")) {
+		start := conf.Start{Version: anyVersion, View: p.View, Dir: p.Next.Dir, Options: args}
+		if !strings.HasPrefix(args[0], "-") {
+			start.File, start.Options = args[0], args[1:]
+		}
+		return conf.Read(start)
+	}
+	own, _, _ := machine.Listeners(p.PID) // after an error, no file matches
+	for _, pattern := range append(usualFiles, filepath.Join(p.Now.Dir, "*.conf"), filepath.Join(p.Now.Dir, "../*.conf")) {
+		for _, path := range p.View.Glob(pattern) {
+			files := conf.Read(conf.Start{Version: anyVersion, View: p.View, File: path})
+			ports := []string{cmp.Or(files.FirstWord("port"), "6379"), files.FirstWord("tls-port")}
+			if len(files.Paths) > 0 && slices.ContainsFunc(own, func(at netip.AddrPort) bool { return slices.Contains(ports, strconv.Itoa(int(at.Port()))) }) {
+				return files
+			}
+		}
+	}
+	return &conf.Files{}
+}
+
+// ownLogin implements driver.Kind.OwnLogin.
+func ownLogin(p *needs.Process) driver.OwnLogin {
+	files := findFiles(p)
+	login := driver.OwnLogin{Keys: map[string]string{}}
+	login.Password, _ = files.Last("requirepass")
+	users, _ := files.Users()
+	for _, rule := range users["default"] { // these rules override requirepass
+		if password, plain := strings.CutPrefix(rule, ">"); plain {
+			login.Password = password
+		}
+	}
+	files.Each("rename-command", func(args []string, _ conf.Place) {
+		if len(args) == 2 && args[1] != "" {
+			login.Keys["renamed_commands."+strings.ToUpper(args[0])] = args[1]
+		}
+	})
+	if values := files.Settings(); values.UsesTLS() {
+		login.Certificate, login.Key = values.Path("tls-cert-file"), values.Path("tls-key-file")
+	}
+	return login
+}

@@ -1,0 +1,346 @@
+package needs
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/units"
+)
+
+// This file judges a reboot. For mounts, directories in memory and addresses, one rule serves: warn if it has appeared after the boot had
+// finished, and nothing on the disk declares it. That is silent about an initrd, LVM or cloud-init, without knowing them.
+
+func (c *checker) checkBoot() {
+	if c.container {
+		c.doubtAtBoot("a reboot, because the server runs in a container")
+		return
+	}
+	c.checkDataAtBoot()
+	if !HasSystemd() || c.options.Systemd == nil {
+		c.doubtAtBoot("the start at boot, because the machine has no systemd")
+		return
+	}
+	end, err := c.options.Systemd.BootEnd(c.ctx)
+	if err != nil {
+		c.doubtAtBoot("the start at boot, because systemd does not answer")
+		return
+	}
+	if machine.AnyRuns("pacemakerd") {
+		c.doubtAtBoot("the start at boot, because Pacemaker may be in charge of it")
+		return
+	}
+	c.checked("the start at boot")
+	b := &boot{checker: c, end: end, mounts: mounts()}
+	b.checkStart()
+	b.checkMounts()
+	if end > 0 {
+		b.checkTemporary()
+		b.checkAddresses()
+	}
+	if c.Memory.HugePages && !declared("vm.nr_hugepages", kernelSettings...) && !declared("hugepages", "/proc/cmdline") && !declared("nr_hugepages", scripts...) {
+		c.report(MayFailAtBoot, failure{Place: c.Memory.Place, cause: "it needs huge pages, and no file sets vm.nr_hugepages", advice: "add that setting to /etc/sysctl.d"})
+	}
+}
+
+func (c *checker) doubtAtBoot(what string) {
+	c.result.NotCheckedAtBoot = appendNew(c.result.NotCheckedAtBoot, what)
+}
+
+// checkDataAtBoot finds data that a reboot removes.
+func (c *checker) checkDataAtBoot() {
+	for _, d := range c.Data {
+		if c.options.VolatileData || !filepath.IsAbs(d.Dir) || within(d.Dir, c.blamed...) {
+			continue
+		}
+		f := failure{Place: d.Place, advice: "move the data to a disk", detail: "The path is " + d.Dir + "."}
+		verdict := DataGoneAtBoot
+		switch {
+		case c.inMemory(d.Dir):
+			f.cause = d.noun() + " is on a memory file system (tmpfs)"
+			if !d.CopiesBack && !d.Part && c.Companion == "" {
+				verdict = LosesAtBoot
+			}
+		case HasSystemd() && emptiedWithTmp(c.target(d.Dir), mounts()):
+			f.cause, f.advice = d.noun()+" is under /tmp, which the system empties", "move the data elsewhere"
+		default:
+			continue
+		}
+		c.blamed = append(c.blamed, d.Dir, c.target(d.Dir))
+		c.report(verdict, f)
+	}
+}
+
+// emptiedWithTmp reports whether a directory is part of /tmp. The cleaning of /tmp does not enter the volumes that are mounted under it.
+func emptiedWithTmp(dir string, mounts map[string]string) bool {
+	for ; dir != "/tmp"; dir = filepath.Dir(dir) {
+		if !within(dir, "/tmp") || mounts[dir] != "" {
+			return false
+		}
+	}
+	return true
+}
+
+// boot judges the parts of a reboot that need systemd.
+type boot struct {
+	*checker
+	end    time.Duration // when the boot had finished, on the monotonic clock; 0 if it has not
+	mounts map[string]string
+}
+
+// WhyStaysDown returns why a unit would not start at boot, and what to do about it. The cause is empty if the unit would start.
+func WhyStaysDown(ctx context.Context, systemd *units.Manager, name string) (cause, advice string, err error) {
+	starts, err := systemd.StartsAtBoot(ctx, name)
+	if err != nil || starts {
+		return "", "", err
+	}
+	if s, err := systemd.Service(ctx, name); err == nil && s.Masked {
+		return "unit " + name + " is masked, and would not start at boot", "run systemctl unmask " + name, nil
+	} else if err == nil && !s.Loaded {
+		return "unit " + name + " is gone or has an error, and would not start at boot", "see systemctl status " + name, nil
+	}
+	return "unit " + name + " would not start at boot", "run systemctl enable " + name, nil
+}
+
+func (b *boot) checkStart() {
+	if b.Managed {
+		return
+	}
+	at, before := Place{Setting: "unit"}, len(b.result.Findings)
+	switch unit := cmp.Or(b.Unit, b.named); {
+	case b.options.ManualStart:
+	case unit != nil:
+		if cause, advice, err := WhyStaysDown(b.ctx, b.options.Systemd, unit.Name); err != nil {
+			b.doubtAtBoot("the start at boot, because systemd does not answer")
+		} else if cause != "" {
+			b.report(StaysDown, failure{Place: Place{Setting: unit.Name}, cause: cause, advice: advice})
+		}
+	case machine.Service(b.PID) != "":
+		b.doubtAtBoot("whether " + machine.Service(b.PID) + " starts the server at boot")
+	case !b.hasIdleUnit():
+		b.report(MayFailAtBoot, failure{Place: at, cause: "it was started by hand, and no unit would start it at boot", advice: "give it a unit, and enable that"})
+	}
+	for _, f := range b.Faults {
+		if f.AtBoot && !b.options.ManualStart && len(b.result.Findings) == before {
+			b.report(MayFailAtBoot, failure{Place: f.Place, cause: f.Cause, advice: f.Advice, detail: f.Detail})
+		}
+	}
+	if file := b.unreadUnitFile(); file != "" {
+		b.report(MayFailAtBoot, failure{Place: Place{Setting: "unit files"}, advice: "check the change, and run systemctl daemon-reload",
+			cause: file + " has changed, and systemd reads that at the next boot"})
+	}
+}
+
+// harmlessLine matches the lines of a unit that cannot keep a server from starting.
+var harmlessLine = regexp.MustCompile(`^($|[;\[]|(Description|Documentation|After|Wants|Nice|OOMScoreAdjust|Restart|RestartSec|StartLimit\w+|Timeout\w*Sec) *=|` +
+	`(Limit(NOFILE|NPROC|MEMLOCK|CORE)|TasksMax) *= *(\d{4,}|infinity)$)`)
+
+// unreadUnitFile returns a file of the unit that systemd has not read since it was changed or removed, or "". Newer versions of systemd
+// ask for a reload of all units after a change of any.
+func (b *boot) unreadUnitFile() string {
+	booted := machine.StartedExactly(1)
+	if b.Unit == nil || !b.Unit.Stale || !b.Unit.Loaded || booted == nil {
+		return ""
+	}
+	for _, path := range slices.Concat(b.Unit.Files, b.dropIns()) {
+		matters := slices.ContainsFunc(linesOf(path), func(line string) bool { return !harmlessLine.MatchString(line) && !hasLine(b.Unit, line) })
+		if systemView().Missing(path) || matters && systemView().Changed(path).After(*booted) {
+			return path
+		}
+	}
+	return ""
+}
+
+// hasLine reports whether a unit, as systemd has read it, is known to have what a line of its files says.
+func hasLine(u *units.Service, line string) bool {
+	key, value, _ := strings.Cut(line, "=")
+	key, value = strings.TrimSpace(key), strings.TrimLeft(value, " -+!")
+	words := SplitWords(value)
+	lacks := func(list []string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(list, strings.TrimPrefix(word, "-")) })
+	}
+	switch key {
+	case "User":
+		return value == u.User
+	case "Environment":
+		return !lacks(u.Environment)
+	case "Group", "SupplementaryGroups":
+		return !lacks(u.Groups)
+	case "ReadWritePaths":
+		return !lacks(u.Sandbox.Writable)
+	case "EnvironmentFile":
+		return slices.ContainsFunc(u.EnvironmentFiles, func(p units.Path) bool { return p.Path == value })
+	}
+	return slices.ContainsFunc(slices.Concat(u.Before, u.Start, u.After), func(c units.Command) bool {
+		return c.Key == key && (value == "" || slices.Equal(c.Args, words))
+	})
+}
+
+// hasIdleUnit reports whether a unit that does not run now would start the same program at boot.
+func (b *boot) hasIdleUnit() bool {
+	names, err := b.options.Systemd.Idle(b.ctx)
+	return err != nil || slices.ContainsFunc(names, func(name string) bool {
+		s, err := b.options.Systemd.Service(b.ctx, name)
+		if err != nil || !slices.ContainsFunc(s.Start, func(c units.Command) bool { return b.isOwn(c) || len(b.wrappersOf(c)) > 0 }) {
+			return err != nil
+		}
+		starts, err := b.options.Systemd.StartsAtBoot(b.ctx, name)
+		return starts || err != nil
+	})
+}
+
+// usedPaths returns the paths that the start at boot needs. The data comes first.
+func (b *boot) usedPaths() (paths []Path) {
+	for _, d := range b.Data {
+		paths = append(paths, Path{Place: d.Place, Path: d.Dir, Access: Directory})
+	}
+	paths = append(paths, b.Paths...)
+	for _, file := range b.Files {
+		if !b.inside.Missing(file) {
+			paths = append(paths, Path{Place: Place{Setting: "files"}, Path: file, What: "its configuration file " + file})
+		}
+	}
+	paths = append(paths, Path{Place: Place{Setting: "program"}, Path: b.nextProgram(), What: "the server's program"})
+	if b.Unit != nil && !b.Managed {
+		for _, p := range slices.Concat(b.Unit.EnvironmentFiles, b.Unit.Paths) {
+			if !p.Optional && !p.Absent {
+				paths = append(paths, Path{Place: Place{Setting: p.Key}, Path: p.Path, What: fmt.Sprintf("the path in %s of unit %s", p.Key, b.Unit.Name)})
+			}
+		}
+	}
+	return slices.DeleteFunc(paths, func(p Path) bool { return !filepath.IsAbs(p.Path) || p.Access == Absent || p.Effect != "" })
+}
+
+// The files in which something can be declared for the next boot.
+var (
+	scripts        = []string{"/etc/rc.local", "/etc/rc.d/rc.local", "/etc/systemd/system/*.service", "/etc/crontab", "/etc/cron.d/*"}
+	tmpfiles       = []string{"/etc/tmpfiles.d/*.conf", "/usr/lib/tmpfiles.d/*.conf", "/usr/local/lib/tmpfiles.d/*.conf", "/lib/tmpfiles.d/*.conf"}
+	kernelSettings = []string{"/etc/sysctl.conf", "/etc/sysctl.d/*.conf", "/usr/lib/sysctl.d/*.conf", "/etc/tuned/*/tuned.conf"}
+	networks       = []string{"/etc/network/interfaces", "/etc/network/interfaces.d/*", "/etc/netplan/*", "/etc/systemd/network/*", "/etc/systemd/network/*.d/*",
+		"/etc/NetworkManager/system-connections/*", "/etc/sysconfig/network-scripts/*", "/etc/sysconfig/network/*", "/etc/wireguard/*.conf"}
+)
+
+// declared reports whether one of the system's files has a word outside a comment. A file that cannot be read may have it.
+func declared(word string, patterns ...string) bool {
+	return slices.ContainsFunc(linesOf(patterns...), func(line string) bool { return line == unreadable || hasWord(line, word) })
+}
+
+const unreadable = "\x00"
+
+// linesOf returns the lines of files without their comments. Only root can choose these files.
+func linesOf(patterns ...string) (lines []string) {
+	for _, pattern := range patterns {
+		for _, path := range systemView().Glob(pattern) {
+			text, _, err := systemView().ReadFile(path)
+			if info, _ := systemView().Stat(path); err != nil && info != nil && info.Mode().IsRegular() {
+				lines = append(lines, unreadable)
+			}
+			for line := range strings.Lines(string(text)) {
+				line, _, _ = strings.Cut(line, "#")
+				lines = append(lines, strings.TrimSpace(line))
+			}
+		}
+	}
+	return lines
+}
+
+// hasWord reports whether a line has a path, an address or a name that is not just the beginning of a longer one.
+func hasWord(line, word string) bool {
+	for _, rest, found := strings.Cut(line, word); found; _, rest, found = strings.Cut(rest, word) {
+		if rest == "" || strings.ContainsAny(rest[:1], " \t/\"',;=]") {
+			return true
+		}
+	}
+	return false
+}
+
+// checkTemporary finds a directory in memory or under /tmp that was made by hand.
+func (b *boot) checkTemporary() {
+	if slices.ContainsFunc(b.helpers, func(h units.Command) bool { return h.Key != "ExecStopPost" }) || b.Unit == nil && !b.Managed {
+		return // an unknown command may make it
+	}
+	ended := time.Now().Add(b.end - machine.Monotonic())
+	for _, p := range b.usedPaths() {
+		path := b.target(p.Path)
+		if p.Access == Write || p.Access == Create || p.Access == MakeDirectory {
+			path = filepath.Dir(path)
+		}
+		top := b.topOfTemporary(path)
+		if top == "" || within(path, b.blamed...) || b.isMade(&denial{top, fs.ErrNotExist}) {
+			continue
+		}
+		if made := cmp.Or(b.outside.Created(top), b.Started); made.Before(ended) || b.isDeclaredDirectory(top) {
+			continue
+		}
+		b.blamed = append(b.blamed, top)
+		b.report(MayFailAtBoot, failure{Place: p.Place, cause: "a reboot removes what it needs for " + p.noun() + ", and nothing makes that again",
+			advice: "declare the directory in /etc/tmpfiles.d or with RuntimeDirectory, or choose a path on a disk", detail: top + " was made after the boot."})
+	}
+}
+
+// topOfTemporary returns the first part of a path that a reboot removes, or "".
+func (b *boot) topOfTemporary(path string) (top string) {
+	for ; path != "/" && (within(filepath.Dir(path), "/tmp") || b.inMemory(filepath.Dir(path))) && !b.isMountPoint(path); path = filepath.Dir(path) {
+		top = path
+	}
+	return top
+}
+
+func (b *boot) isDeclaredDirectory(path string) bool {
+	name, underRun := strings.CutPrefix(path, "/run/")
+	return declared(path, slices.Concat(tmpfiles, scripts)...) || underRun && declared("RuntimeDirectory="+name, append(scripts, "/usr/lib/systemd/system/*.service", "/lib/systemd/system/*.service")...)
+}
+
+func (b *boot) checkAddresses() {
+	if machine.AnyRuns("keepalived", "vip-manager") {
+		return
+	}
+	judged := map[netip.Addr]bool{}
+	for _, a := range b.Addresses {
+		ips, _, _ := resolve(b.ctx, a.Host) // the check for a restart reports an error
+		for _, ip := range ips {
+			if !ip.IsLoopback() && !ip.IsUnspecified() && !judged[ip] {
+				judged[ip] = true
+				b.checkAddress(a, ip)
+			}
+		}
+	}
+}
+
+func (b *boot) checkAddress(a Address, ip netip.Addr) {
+	setting := nonlocalBind(ip)
+	if declared(ip.String(), networks...) || b.namedByScript(ip.String()) || bindsAnyAddress(ip) && declared(setting, slices.Concat(kernelSettings, scripts)...) {
+		return
+	}
+	switch static := machine.FindStaticAddress(ip); {
+	case static != nil && static.Age < machine.Monotonic()-b.end && !madeByDaemon(static.Interface):
+		b.report(MayFailAtBoot, failure{Place: a.Place, cause: fmt.Sprintf("the address %s in %s was added by hand, and a reboot removes it", ip, a),
+			advice: "add the address to the configuration of the network"})
+	case bindsAnyAddress(ip) && !machine.HasAddress(b.PID, ip):
+		b.report(MayFailAtBoot, failure{Place: a.Place, advice: "add that setting to /etc/sysctl.d",
+			cause: fmt.Sprintf("the machine lacks the address %s in %s, and no file sets %s", ip, a, setting)})
+	}
+}
+
+// namedByScript reports whether a command that runs at boot has a word. The server's own arguments do not count.
+func (b *boot) namedByScript(word string) bool {
+	return slices.ContainsFunc(b.helpers, func(h units.Command) bool { return h.Key != "ExecStart" && hasWord(strings.Join(h.Args, " "), word) }) ||
+		slices.ContainsFunc(linesOf(scripts...), func(line string) bool {
+			return hasWord(line, word) && (strings.Contains(line, "mount ") || strings.Contains(line, "ip a") || strings.Contains(line, "ifconfig "))
+		})
+}
+
+// madeByDaemon reports whether a VPN or a container engine makes an interface, which may be long after the boot.
+func madeByDaemon(link net.Interface) bool {
+	return link.Flags&net.FlagPointToPoint != 0 ||
+		slices.ContainsFunc([]string{"docker", "br-", "cni", "podman", "virbr", "zt"}, func(prefix string) bool { return strings.HasPrefix(link.Name, prefix) })
+}

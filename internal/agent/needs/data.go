@@ -1,0 +1,115 @@
+package needs
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+)
+
+func (d Data) noun() string {
+	if d.Linked {
+		return "the target of " + d.Setting
+	}
+	return "the directory in " + d.String()
+}
+
+func (c *checker) checkData() {
+	for _, d := range c.Data {
+		if !filepath.IsAbs(d.Dir) || c.result.Unfinished {
+			continue // the check of its path reports that
+		}
+		marker := filepath.Join(d.Dir, d.Marker)
+		c.result.Watch.addPath(c, marker, false)
+		_, err := c.inside.Stat(marker)
+		if c.hangs(d.Place, d.noun(), d.Dir, err) {
+			return
+		}
+		c.checked("the data directory")
+		switch moved := d.InUse != "" && !c.isSame(d.Dir, d.InUse); {
+		case machine.IsAbsent(err) && c.outside.Missing(marker):
+			c.missData(d, moved)
+		case moved && err == nil && d.Marker != "":
+			c.doubt("whether the data in the new " + d.String() + " is a current copy")
+		case err == nil:
+			c.checkVolume(d)
+		}
+	}
+}
+
+// standsApart reports whether a directory is a symbolic link, or is on another file system than its parent.
+func (c *checker) standsApart(dir string) bool {
+	own, err := c.inside.Lstat(dir)
+	parent, _ := c.inside.Stat(filepath.Dir(dir))
+	return err == nil && parent != nil && (own.Mode()&fs.ModeSymlink != 0 || own.Sys().(*syscall.Stat_t).Dev != parent.Sys().(*syscall.Stat_t).Dev || mounts()[c.target(dir)] != "")
+}
+
+func (c *checker) isSame(a, b string) bool {
+	first, _ := c.inside.Stat(a)
+	second, _ := c.inside.Stat(b)
+	return filepath.Clean(a) == filepath.Clean(b) || first != nil && second != nil && os.SameFile(first, second)
+}
+
+func (c *checker) missData(d Data, moved bool) {
+	marker := filepath.Join(d.Dir, d.Marker)
+	f := failure{Place: d.Place, path: d.Dir, detail: marker + " is missing."}
+	switch {
+	case moved:
+		f.cause, f.advice = "it would start with another "+d.String()+", where its data is not", "correct the setting, or move the data there while the server is stopped"
+		f.detail += " The server now uses " + d.InUse + "."
+		f.changed, f.movedData = true, !d.Part && !d.CopiesBack
+	default:
+		f.cause, f.advice = "its data is no longer in "+d.noun(), "save the data while the server still runs, and then restore the directory or replace the member"
+		f.changed, f.deletedData = changedSince(c.inside, marker, c.Started) || c.usesDetachedMount(), !d.Part
+		if c.usesDetachedMount() {
+			f.advice = "mount its volume again"
+		}
+	}
+	c.fail(f)
+}
+
+func (c *checker) usesDetachedMount() bool {
+	files, _ := machine.OpenFiles(c.PID, maxOpenFiles)
+	return machine.UsesDetachedMount(c.PID, files)
+}
+
+// checkVolume warns of a volume that is nearly full, and of a directory that systemd empties at each stop.
+func (c *checker) checkVolume(d Data) {
+	const (
+		enoughBytes  = 64 << 20
+		enoughInodes = 16
+	)
+	if c.Unit != nil && !c.options.VolatileData && within(d.Dir, c.Unit.Transient...) {
+		c.fail(failure{Place: d.Place, path: d.Dir, changed: true, cause: fmt.Sprintf("unit %s removes %s whenever it stops", c.Unit.Name, d.noun()),
+			advice: "move the data to a disk", detail: "The path is " + d.Dir + "."})
+	}
+	volume, err := c.inside.Volume(d.Dir)
+	free := volume.Bavail
+	if c.inside.User.UID == 0 {
+		free = volume.Bfree
+	}
+	bytes := free * uint64(cmp.Or(volume.Frsize, volume.Bsize))
+	if err == nil && (free < volume.Blocks/100 && bytes < enoughBytes || volume.Files > 0 && volume.Ffree < enoughInodes) {
+		c.fail(failure{Place: d.Place, changed: true, cause: "the volume with " + d.noun() + " is full, or nearly full", advice: "free some space on it",
+			detail: fmt.Sprintf("%s has room for %s and %d files.", d.Dir, size(int64(bytes)), volume.Ffree)})
+	}
+}
+
+// inMemory reports whether a path lies on a memory file system.
+func (c *checker) inMemory(path string) bool {
+	volume, _ := c.inside.Volume(path)
+	return uint32(volume.Type) == unix.TMPFS_MAGIC || uint32(volume.Type) == unix.RAMFS_MAGIC
+}
+
+func size(bytes int64) string {
+	if bytes >= 10<<30 {
+		return fmt.Sprintf("%d GiB", bytes>>30)
+	}
+	return fmt.Sprintf("%d MiB", bytes>>20)
+}

@@ -1,0 +1,110 @@
+package needs
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+)
+
+var unescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\134`, `\`).Replace
+
+// mounts returns the types of the machine's file systems by their mount points. An automounter counts in place of what it has mounted.
+func mounts() map[string]string {
+	listed, err := procfs.GetProcMounts(1)
+	if err != nil {
+		listed, _ = procfs.GetMounts()
+	}
+	types := map[string]string{}
+	for _, m := range listed {
+		if point := unescapeMount(m.MountPoint); types[point] != "autofs" {
+			types[point] = m.FSType
+		}
+	}
+	return types
+}
+
+func (b *boot) isMountPoint(path string) bool { return b.mounts[path] != "" }
+
+// checkMounts finds the mounts above the needed paths that the next boot would not make.
+func (b *boot) checkMounts() {
+	judged := map[string]bool{}
+	for i, p := range b.usedPaths() {
+		path := b.target(p.Path)
+		for point := path; point != "/" && !within(path, b.blamed...); point = filepath.Dir(point) {
+			if !b.isMountPoint(point) || judged[point] || b.mountsItself(point) {
+				continue
+			}
+			judged[point] = true
+			if why, advice := b.whyUnmounted(point); why != "" {
+				verdict := MayFailAtBoot
+				if i < len(b.Data) && b.Companion == "" {
+					verdict = DataGoneAtBoot
+				}
+				b.blamed = append(b.blamed, point)
+				b.report(verdict, failure{Place: p.Place, cause: "the volume with " + p.noun() + " " + why, advice: advice, detail: "It is mounted at " + point + "."})
+			}
+		}
+	}
+}
+
+// mountsItself reports whether ZFS or an automounter is in charge of a mount point.
+func (b *boot) mountsItself(point string) bool {
+	return b.mounts[point] == "zfs" || b.mounts[point] == "autofs" || b.mounts[filepath.Dir(point)] == "autofs"
+}
+
+// whyUnmounted continues the words "the volume". The result is empty if the next boot would mount the volume, as far as is known.
+func (b *boot) whyUnmounted(point string) (why, advice string) {
+	const table = "/etc/fstab"
+	unit, err := b.options.Systemd.Mount(b.ctx, point)
+	if err != nil {
+		b.doubtAtBoot("the mounts, because systemd does not answer")
+		return "", ""
+	}
+	pulledIn := func() bool {
+		starts, err := b.options.Systemd.StartsAtBoot(b.ctx, unit.Name)
+		return starts || err != nil
+	}
+	booted := machine.StartedExactly(1)
+	edited := booted != nil && systemView().Changed(table).After(*booted)
+	// systemd learns of a new line only at a daemon-reload, but the next boot reads it in any case.
+	for _, line := range slices.Backward(linesOf(table)) {
+		fields := append(strings.Fields(line), "", "", "", "")
+		if fields[1] == "" || b.target(filepath.Clean(unescapeMount(fields[1]))) != point {
+			continue
+		}
+		options := strings.Split(fields[3], ",")
+		switch {
+		case slices.Contains(options, "noauto") && !slices.Contains(options, "x-systemd.automount") && !pulledIn() && !b.namedByScript(point) &&
+			(edited || b.end > 0 && unit.Mounted > b.end):
+			return "has the option noauto in " + table, "remove that option"
+		case edited && sourceIsMissing(fields[0]):
+			return "has a line in " + table + " whose device does not exist", "correct that line"
+		}
+		return "", ""
+	}
+	ownUnit := unit.File != "" && unit.Source != table && !within(unit.File, "/run/systemd/transient")
+	switch {
+	case ownUnit && pulledIn(), b.namedByScript(point):
+		return "", ""
+	case ownUnit && (unit.BySystemd || b.end > 0 && unit.Mounted > b.end):
+		return "has a mount unit that would not start at boot", "enable that unit"
+	case edited && (unit.Source == table || unit.BySystemd && unit.File == ""):
+		return "is no longer in " + table, "add it again"
+	case b.end > 0 && unit.Mounted > b.end:
+		return "was mounted by hand", "add it to " + table
+	}
+	return "", ""
+}
+
+// sourceIsMissing reports whether the device or the directory in the first field of /etc/fstab certainly does not exist.
+func sourceIsMissing(source string) bool {
+	if tag, name, tagged := strings.Cut(source, "="); tagged {
+		dir := "/dev/disk/by-" + strings.ToLower(tag)
+		return !systemView().Missing(dir) && !strings.Contains(name, `\`) && systemView().Missing(filepath.Join(dir, strings.Trim(name, `"`)))
+	}
+	return filepath.IsAbs(source) && !strings.HasPrefix(source, "//") && systemView().Missing(unescapeMount(source))
+}

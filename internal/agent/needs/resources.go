@@ -1,0 +1,100 @@
+package needs
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"strconv"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+)
+
+// checkMemory compares the need with all memory of the machine. Free memory would mislead, because the server gives its own back first.
+func (c *checker) checkMemory() {
+	m := c.Memory
+	proc, err := procfs.NewDefaultFS()
+	if m.Bytes <= 0 || err != nil {
+		return
+	}
+	info, err := proc.Meminfo()
+	if err != nil {
+		return
+	}
+	c.checked("memory")
+	number := func(n *uint64) int64 {
+		if n == nil {
+			return 0
+		}
+		return int64(*n)
+	}
+	extraPages, _ := strconv.ParseInt(kernelSetting("vm.nr_overcommit_hugepages"), 10, 64)
+	pool := (number(info.HugePagesTotal) + extraPages) * number(info.HugepagesizeBytes)
+	f := failure{Place: m.Place, advice: "lower the setting"}
+	switch needs := fmt.Sprintf("it needs %s for %s, and ", size(m.Bytes), m); {
+	case m.HugePages && m.Bytes > pool:
+		f.cause, f.fatal, f.changed = needs+"the machine has too few huge pages", m.Fatal, true
+		f.advice, f.detail = "raise vm.nr_hugepages, or lower the setting", "The huge pages add up to "+size(pool)+"."
+	case m.Bytes > number(info.MemTotalBytes)+number(info.SwapTotalBytes):
+		f.cause, f.fatal = needs+"the machine has less memory and swap", m.Fatal && kernelSetting("vm.overcommit_memory") != "1"
+		f.detail = "The machine has " + size(number(info.MemTotalBytes)+number(info.SwapTotalBytes)) + "."
+	case c.Unit != nil && !m.HugePages && uint64(m.Bytes) > c.Unit.MaxMemory && number(info.SwapTotalBytes) == 0:
+		f.cause, f.advice = needs+"unit "+c.Unit.Name+" allows only "+size(int64(c.Unit.MaxMemory)), "raise MemoryMax, or lower the setting"
+		f.changed = changedSince(systemView(), "/etc/systemd/system.control", c.Started)
+	default:
+		return
+	}
+	c.fail(f)
+}
+
+// maxOpenFiles limits the open files that a check looks at.
+const maxOpenFiles = 500
+
+// checkOpenFiles only ever warns, because a process holds files that it will never need again.
+func (c *checker) checkOpenFiles() {
+	files, open := machine.OpenFiles(c.PID, maxOpenFiles)
+	if open == 0 {
+		return
+	}
+	c.checked("open files")
+	if limit := c.nextLimit(); limit < max(uint64(open), c.OpenFiles) {
+		c.fail(failure{Place: Place{Setting: "LimitNOFILE"}, changed: true, advice: "raise LimitNOFILE",
+			cause:  fmt.Sprintf("unit %s allows only %d open files, and the server needs more", c.Unit.Name, limit),
+			detail: fmt.Sprintf("It has %d open now.", open)})
+	}
+	if !c.inside.Exact || c.startsAsRoot() {
+		return
+	}
+	var dirs []string
+	for _, d := range c.Data {
+		dirs = append(dirs, d.Dir, c.target(d.Dir))
+	}
+	for _, file := range files {
+		ofData := within(file.Path, dirs...)
+		if file.Deleted || !file.Writes || !ofData && (file.Appends || len(c.Data) > 0) || within(file.Path, "/dev", "/proc", "/sys") || c.result.Unfinished {
+			continue // a rotated log may have any owner
+		}
+		p := Path{Place: Place{Setting: "open files"}, Path: file.Path, Access: Write, What: "a file that it has open for writing"}
+		err := c.inside.Access(file.Path, unix.W_OK)
+		if c.hangs(p.Place, p.What, filepath.Dir(p.Path), err) || !errors.Is(err, unix.EACCES) {
+			continue
+		}
+		if d := blame(c.inside, file.Path, err); !c.isMade(d) && !within(d.at, c.blamed...) && changedSince(c.inside, d.at, c.Started) {
+			f := c.describe(p, d)
+			f.changed = true
+			c.fail(f)
+			return
+		}
+	}
+}
+
+// nextLimit returns the hard limit of open files at the next start. Most servers raise their soft limit by themselves.
+func (c *checker) nextLimit() uint64 {
+	if c.Unit == nil || !c.Unit.Loaded {
+		return math.MaxUint64
+	}
+	return c.Unit.MaxOpenFiles
+}

@@ -1,0 +1,97 @@
+package needs
+
+import (
+	"fmt"
+	"hash/fnv"
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+)
+
+// Watch is what a Result depends on. The zero Watch never changes.
+type Watch struct {
+	paths     []watchedPath
+	known     map[watchedPath]bool
+	addresses []watchedAddress
+}
+
+type watchedPath struct {
+	path string
+	// content is true if each write counts. Logs and data directories change all the time, so only their owner and mode count.
+	content bool
+}
+
+type watchedAddress struct {
+	pid int
+	ip  netip.Addr
+}
+
+const maxWatched = 100
+
+// follow adds the files that decide how the process starts.
+func (w *Watch) follow(c *checker) {
+	if c.Unit == nil || c.Managed {
+		return
+	}
+	// systemd replaces the output of its generators at each daemon-reload.
+	for _, path := range append(c.unitFiles(), "/etc/systemd/system/multi-user.target.wants", "/run/systemd/generator", "/etc/fstab", "/etc/group") {
+		w.add(watchedPath{path, true})
+	}
+}
+
+func (w *Watch) add(p watchedPath) {
+	if w.known == nil {
+		w.known = map[watchedPath]bool{}
+	}
+	if !w.known[p] && len(w.paths) < maxWatched && filepath.IsAbs(p.path) {
+		w.known[p], w.paths = true, append(w.paths, p)
+	}
+}
+
+func rootOf(c *checker) string {
+	if c.container {
+		return fmt.Sprintf("/proc/%d/root", c.PID)
+	}
+	return ""
+}
+
+// addPath also watches the owner and the mode of the directory, unless that is one of the system's own.
+func (w *Watch) addPath(c *checker, path string, content bool) {
+	if info, err := c.inside.Stat(path); err == nil && info.IsDir() {
+		content = false
+	}
+	w.add(watchedPath{rootOf(c) + path, content})
+	if dir := filepath.Dir(path); strings.Count(dir, "/") > 1 && !within(dir, "/usr") {
+		w.add(watchedPath{rootOf(c) + dir, false})
+	}
+}
+
+// addDirectory watches the names in a directory.
+func (w *Watch) addDirectory(c *checker, dir string) { w.add(watchedPath{rootOf(c) + dir, true}) }
+
+func (w *Watch) addAddress(c *checker, ip netip.Addr) {
+	if !ip.IsLoopback() && !ip.IsUnspecified() && len(w.addresses) < maxWatched {
+		w.addresses = append(w.addresses, watchedAddress{c.PID, ip})
+	}
+}
+
+// Stamp returns a value that changes when the Result may have changed. It takes one system call for each path, and reads no file. It
+// blocks on a hung mount.
+func (w *Watch) Stamp() uint64 {
+	stamp := fnv.New64a()
+	for _, p := range w.paths {
+		var info syscall.Stat_t
+		_ = syscall.Stat(p.path, &info) // a missing file has zeros
+		if !p.content {
+			info.Ctim = syscall.Timespec{}
+		}
+		fmt.Fprintln(stamp, info.Dev, info.Mode, info.Uid, info.Gid, info.Ctim.Nano())
+	}
+	for _, a := range w.addresses {
+		fmt.Fprintln(stamp, machine.HasAddress(a.pid, a.ip))
+	}
+	return stamp.Sum64()
+}

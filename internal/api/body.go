@@ -1,0 +1,31 @@
+package api
+
+import (
+	"fmt"
+	"net/http"
+
+	"github.com/replicante-io/playbooks/internal/api/jsonbody"
+	"github.com/replicante-io/playbooks/internal/api/problem"
+)
+
+// The maximum sizes in bytes of an operator's reason and of a run's params.
+const (
+	maxReason = 4 << 10
+	maxParams = 1 << 20
+)
+
+// checkBody rejects a JSON body that cannot be stored unchanged. It skips uploads, which have their own parser.
+func checkBody(r *http.Request, body []byte) *Failure {
+	if isUpload(r) {
+		return nil
+	}
+	return jsonbody.Check(body)
+}
+
+// checkReason rejects a reason that is too long.
+func checkReason(reason string) error {
+	if len(reason) > maxReason {
+		return problem.BadRequest(fmt.Sprintf("body.reason must be at most %d bytes", maxReason))
+	}
+	return nil
+}

@@ -1,0 +1,154 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/replicante-io/playbooks/access"
+	"github.com/replicante-io/playbooks/election"
+	"github.com/replicante-io/playbooks/internal/api/auth"
+	"github.com/replicante-io/playbooks/internal/api/checkup"
+	"github.com/replicante-io/playbooks/internal/api/limit"
+	"github.com/replicante-io/playbooks/internal/api/problem"
+	"github.com/replicante-io/playbooks/internal/text"
+	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
+)
+
+const (
+	// maxCheckups limits the number of concurrent checkups, because each checkup reads all nodes.
+	maxCheckups = 2
+	// checkupTimeout limits the duration of a checkup. A checkup that times out returns its findings so far.
+	checkupTimeout = 25 * time.Second
+
+	replicaStatePath = "/checkup/replica"
+)
+
+// checkupRoutes examine the installation.
+type checkupRoutes struct {
+	*Config
+	leader   *leadership
+	examiner checkup.Examiner
+	slots    limit.Slots
+}
+
+func (s *server) registerCheckup(shared backend) {
+	r := &checkupRoutes{Config: &s.Config, leader: s.leader, slots: make(limit.Slots, maxCheckups),
+		examiner: checkup.Examiner{Store: s.Store, StoreKind: s.StoreKind, Rights: s.rights, Clusters: s.clusters, Etcd: s.Etcd,
+			EtcdVoters: s.EtcdVoters, StoreVoters: s.StoreVoters, StoreFCV: s.StoreFCV}}
+	register(s, huma.Operation{OperationID: "checkup", Method: http.MethodGet, Path: "/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
+		Summary: "Check the installation, as replictl doctor does"}, somewhere[struct{}](access.Read),
+		func(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) { return r.checkup(ctx, "") })
+	register(s, huma.Operation{OperationID: "checkup-cluster", Method: http.MethodGet, Path: "/clusters/{id}/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
+		Summary: "Check the control plane and one cluster"}, onKnown(access.Read, (*clusterInput).target),
+		func(ctx context.Context, in *clusterInput) (*oneOutput[record.Checkup], error) {
+			out, err := r.checkup(ctx, in.Cluster)
+			if err == nil && out.Body.Fleet != nil && out.Body.Fleet.Nodes == 0 {
+				err = shared.checkHasNodes(ctx, in.Cluster)
+			}
+			return out, err
+		})
+	register(s, huma.Operation{OperationID: "checkup-replica", Method: http.MethodGet, Path: replicaStatePath, Metadata: map[string]any{ownTimeout: limit.ReadTimeout},
+		Summary: "Get this replicore process's part of a checkup"}, somewhere[struct{}](access.Read),
+		func(ctx context.Context, _ *struct{}) (*oneOutput[record.ReplicaState], error) {
+			return &oneOutput[record.ReplicaState]{Body: r.state(ctx)}, nil
+		})
+}
+
+func (r *checkupRoutes) checkup(ctx context.Context, cluster string) (*oneOutput[record.Checkup], error) {
+	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
+	defer cancel()
+	if !r.slots.Take(waiting) {
+		return nil, problem.ErrBusy
+	}
+	defer r.slots.Leave()
+	replicas := []checkup.Replica{{Name: r.Name, Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.state(ctx), nil }}}
+	if r.Replicas != nil {
+		for _, other := range r.Replicas() {
+			if other.Instance == r.Instance {
+				replicas[0].URL = other.Advertise
+			} else if other.Name != "" {
+				replicas = append(replicas, checkup.Replica{Name: other.Name, Version: other.Version, URL: other.Advertise,
+					Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.ask(ctx, other) }})
+			}
+		}
+	}
+	leader, _ := r.leader.known()
+	return &oneOutput[record.Checkup]{Body: text.ForCheckup(r.examiner.Examine(ctx, replicas, leader.Name, cluster))}, nil
+}
+
+// state returns what this replica knows about itself.
+func (r *checkupRoutes) state(ctx context.Context) record.ReplicaState {
+	state := record.ReplicaState{Name: r.Name, Version: r.Version, Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	for _, reason := range slices.DeleteFunc(r.notReady(ctx), func(reason string) bool { return reason == NoLeaderKnown }) {
+		state.NotReady = append(state.NotReady, record.WithoutLogins(reason))
+	}
+	if r.Certificates != nil {
+		var err error
+		if state.Certificates, err = r.Certificates(); err != nil {
+			state.AuthorityError = err.Error()
+		}
+	}
+	if r.Mongod != nil {
+		var err error
+		if state.MongodVersion, err = r.Mongod(ctx); err != nil {
+			state.MongodError = err.Error()
+		}
+	}
+	state.TS = record.Now()
+	return state
+}
+
+// ask requests the state of another replica. If that replica is too old to have the route, ask returns only the name and version
+// that the replica published in the leader election.
+func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state record.ReplicaState, err error) {
+	status, err := askReplica(ctx, r.leader.client, r.Name, other.Advertise, replicaStatePath, &state)
+	switch {
+	case status == http.StatusNotFound && other.Version != r.Version:
+		return record.ReplicaState{Name: other.Name, Version: other.Version}, nil
+	case err == nil && state.Name != other.Name:
+		err = fmt.Errorf("replicore process %s answers at its address, %s", state.Name, other.Advertise)
+	}
+	return state, err
+}
+
+// AskLeader asks the replica at a URL who leads. The client has the certificate of the replica called name.
+func AskLeader(ctx context.Context, client *http.Client, name, server string) (leader election.Leader, err error) {
+	_, err = askReplica(ctx, client, name, server, "/leader", &leader)
+	return leader, err
+}
+
+// askReplica reads a route of another replica. It sends the request as the replica called name, because a replica may read everything.
+func askReplica(ctx context.Context, client *http.Client, name, server, path string, into any) (status int, err error) {
+	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodGet, strings.TrimSuffix(server, "/")+"/api/v1"+path, nil)
+	if err != nil {
+		return 0, err
+	}
+	auth.PassOn(request.Header, record.Caller{Name: name, Kind: record.CallerAnonymous}, name)
+	answer, err := client.Do(request)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = answer.Body.Close() }()
+	content, err := transport.ReadAll(answer.Body, 64<<10)
+	switch {
+	case err != nil:
+		return 0, err
+	case answer.StatusCode != http.StatusOK:
+		return answer.StatusCode, fmt.Errorf("%s answers %s", server, answer.Status)
+	}
+	return answer.StatusCode, json.Unmarshal(content, into)
+}
+
+// ShownCertificates returns the function for controller.Config.ShownCertificate, given the credentials of this replica's server.
+func ShownCertificates(tls *transport.Credentials) func(*record.Node) *record.Certificate {
+	return func(n *record.Node) *record.Certificate { return checkup.ShownCertificate(n, tls) }
+}
