@@ -92,10 +92,10 @@ func (h *history) openings(see func(o opening)) {
 
 func (s *StageSpec) checksHealth() bool { return s.Health != "none" }
 
-// protected reports whether the default availability limits apply to a stage. They do not apply if the playbook predates them, if
-// the stage has no health check, or if an operator overrides them. Among stages that run together, they apply only to the first.
+// protected reports whether the default availability limits apply to a stage. They do not apply if the stage has no health check,
+// or if an operator overrides them. Among stages that run together, they apply only to the first.
 func (r *Run) protected(spec *StageSpec) bool {
-	if r.Playbook.Spec.Defaults < 2 || !spec.checksHealth() || r.OverrideLimit {
+	if !spec.checksHealth() || r.OverrideLimit {
 		return false
 	}
 	lists, _ := r.Playbook.Spec.Together.(bson.A)

@@ -12,7 +12,7 @@ import (
 // after the release.
 func (s *story) held(node string, from, to int) *story {
 	id := "hold of " + node + " at " + clock(at(from))
-	one := newStory(Spec{Defaults: 2, Stages: []StageSpec{{Name: "hold", Steps: act}}})
+	one := newStory(Spec{Stages: []StageSpec{{Name: "hold", Steps: act}}})
 	one.Nodes, one.run.Hold, one.now = []Node{*one.node(node)}, &Hold{Node: node}, from-40
 	one.start().batch("hold", "", "", node).event("hold.granted", "", node, Data{})
 	one.now = to - 10
@@ -70,9 +70,9 @@ func holdStories() map[string]holdStory {
 		return s.batch("two", "", "", "n1", "n2", "n3", "n4").act("", "n1", "n2", "n3", "n4").finish("DONE", "", "DONE")
 	}
 	return map[string]holdStory{
-		"between the batches of an exclusive run": {slowly(careful).held("n3", 1500, 1800), nil},
+		"between the batches of an exclusive run": {slowly(oneAtATime).held("n3", 1500, 1800), nil},
 		"beside a run that has no limit":          {slowly(plain).held("n4", 1500, 2500), nil},
-		"beside a batch":                          {slowly(careful).held("n4", 1500, 2500), []string{"down nodes"}},
+		"beside a batch":                          {slowly(oneAtATime).held("n4", 1500, 2500), []string{"down nodes"}},
 		"beside a hold":                           {slowly(plain).held("n1", later, later+500).held("n3", later+100, later+200), []string{"down nodes"}},
 		"beside a hold on the other copy":         {slowly(plain).held("n1", later, later+500).held("n2", later+100, later+200), []string{"down nodes", "no harm"}},
 		"an action on a held node":                {slowly(plain).held("n2", 1500, 2500), []string{"held nodes"}},

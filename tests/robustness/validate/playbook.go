@@ -10,7 +10,6 @@ import (
 
 // Spec is the part of a playbook that the rules need, as its author wrote it.
 type Spec struct {
-	Defaults    int         `bson:"defaults"` // version of the defaults; 0 means the first version
 	Concurrency string      `bson:"concurrency"`
 	Approval    any         `bson:"approval"`
 	Together    any         `bson:"together"`

@@ -214,11 +214,11 @@ var (
 	tolerant = Spec{Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act, MaxFailures: 1}, {Name: "two", Batch: 4, Steps: act}}}
 	guarded  = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Guard: bson.D{{Key: "timeout", Value: "1m"}, {Key: "check", Value: bson.D{
 		{Key: "quorum", Value: `nodes.filter(n, n.status == "HEALTHY").size() >= 3`}}}}}}}
-	pick    = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Pick: 1, MaxFailures: 1}}}
-	limited = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, MaxUnavailable: "50%"}}}
-	careful = Spec{Defaults: 2, Stages: []StageSpec{{Name: "one", Steps: act}}}
-	asked   = Spec{Approval: "required", Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act, Approval: "required"}}}
-	paired  = Spec{Together: bson.A{bson.A{"one", "two"}}, Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act}, {Name: "two", Batch: 4, Steps: act}}}
+	pick       = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, Pick: 1, MaxFailures: 1}}}
+	limited    = Spec{Stages: []StageSpec{{Name: "one", Batch: 2, Steps: act, MaxUnavailable: "50%"}}}
+	oneAtATime = Spec{Stages: []StageSpec{{Name: "one", Steps: act}}}
+	asked      = Spec{Approval: "required", Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act, Approval: "required"}}}
+	paired     = Spec{Together: bson.A{bson.A{"one", "two"}}, Stages: []StageSpec{{Name: "one", Batch: 4, Steps: act}, {Name: "two", Batch: 4, Steps: act}}}
 )
 
 // failedInTwo returns a run that fails in its second batch. The run uses the playbook "undo".
@@ -334,7 +334,8 @@ var stories = []struct {
 		return simple(grouped).batch("one", "", "a", "n1", "n3").act("", "n1", "n3").batch("one", "", "b", "n2", "n4").act("", "n2", "n4").finish("DONE", "", "DONE")
 	}},
 	{"groups", "two groups at once", func() *story {
-		s := simple(grouped).batch("one", "", "a", "n1", "n2").act("", "n1", "n2").batch("one", "", "b", "n3", "n4").act("", "n3", "n4").finish("DONE", "", "DONE")
+		unlimited := with(grouped, func(spec *Spec) { spec.Stages[0].MaxUnavailable = "100%" })
+		s := simple(unlimited).batch("one", "", "a", "n1", "n2").act("", "n1", "n2").batch("one", "", "b", "n3", "n4").act("", "n3", "n4").finish("DONE", "", "DONE")
 		s.Executions[0].End = ptr(s.Executions[2].Start.Add(1))
 		return s
 	}},
@@ -350,7 +351,7 @@ var stories = []struct {
 		return simple(ordered).batch("one", "", "", "n1", "n3").act("", "n1", "n3").batch("one", "", "", "n2", "n4").act("", "n2", "n4").finish("DONE", "", "DONE")
 	}},
 	{"", "a later node first, as the other copy of the earlier one is down", func() *story {
-		s := simple(careful).say("UNAVAILABLE", "n4")
+		s := simple(oneAtATime).say("UNAVAILABLE", "n4")
 		s.Copies = []Copy{{"n1", "a", 1}, {"n4", "a", 1}}
 		return restOf(s, "n2", "n1", "n3", "n4")
 	}},
@@ -394,37 +395,34 @@ var stories = []struct {
 		return simple(spec).batch("one", "", "", "n1", "n2").act("", "n1", "n2").batch("one", "", "", "n3", "n4").act("", "n3", "n4").finish("DONE", "", "DONE")
 	}},
 	{"", "a node that died is waited for", func() *story {
-		return restOf(simple(careful).batch("one", "", "", "n1").act("", "n1").fall("n1").wait().recover("n1"), "n2", "n3", "n4")
+		return restOf(simple(oneAtATime).batch("one", "", "", "n1").act("", "n1").fall("n1").wait().recover("n1"), "n2", "n3", "n4")
 	}},
 	{"down nodes", "a node that died is not waited for", func() *story {
-		return restOf(simple(careful).batch("one", "", "", "n1").act("", "n1").fall("n1").wait(), "n2", "n3", "n4")
+		return restOf(simple(oneAtATime).batch("one", "", "", "n1").act("", "n1").fall("n1").wait(), "n2", "n3", "n4")
 	}},
 	{"", "a node that died is not waited for, as nobody knew it yet", func() *story {
-		s := simple(careful).batch("one", "", "", "n1").act("", "n1").fall("n1").batch("one", "", "", "n2").act("", "n2").wait().recover("n1")
+		s := simple(oneAtATime).batch("one", "", "", "n1").act("", "n1").fall("n1").batch("one", "", "", "n2").act("", "n2").wait().recover("n1")
 		return restOf(s, "n3", "n4")
 	}},
 	{"", "a node that died is taken itself", func() *story {
-		return restOf(simple(careful).fall("n1").wait().batch("one", "", "", "n1").act("", "n1").recover("n1"), "n2", "n3", "n4")
+		return restOf(simple(oneAtATime).fall("n1").wait().batch("one", "", "", "n1").act("", "n1").recover("n1"), "n2", "n3", "n4")
 	}},
 	{"", "a disabled node is down", func() *story {
-		s := restOf(simple(careful).batch("one", "", "", "n1").act("", "n1").fall("n1").wait(), "n2", "n3", "n4")
+		s := restOf(simple(oneAtATime).batch("one", "", "", "n1").act("", "n1").fall("n1").wait(), "n2", "n3", "n4")
 		s.StoredStatuses[0].Out = true
 		return s
 	}},
-	{"", "a node is down in a playbook with the defaults of earlier", func() *story {
-		return restOf(simple(with(careful, func(spec *Spec) { spec.Defaults = 0 })).fall("n4").wait(), "n1", "n2", "n3", "n4")
-	}},
 	{"", "a node is down and may be, as another one may fail", func() *story {
-		return restOf(simple(with(careful, func(spec *Spec) { spec.Stages[0].MaxFailures = 1 })).fall("n4").wait(), "n1", "n2", "n3", "n4")
+		return restOf(simple(with(oneAtATime, func(spec *Spec) { spec.Stages[0].MaxFailures = 1 })).fall("n4").wait(), "n1", "n2", "n3", "n4")
 	}},
 	{"down nodes", "two are down and one may be, as another one may fail", func() *story {
-		return restOf(simple(with(careful, func(spec *Spec) { spec.Stages[0].MaxFailures = 1 })).fall("n3", "n4").wait(), "n1", "n2", "n3", "n4")
+		return restOf(simple(with(oneAtATime, func(spec *Spec) { spec.Stages[0].MaxFailures = 1 })).fall("n3", "n4").wait(), "n1", "n2", "n3", "n4")
 	}},
 	{"down nodes", "a node is down, and max_unavailable says one", func() *story {
-		return restOf(simple(with(careful, func(spec *Spec) { spec.Stages[0].MaxUnavailable = 1 })).fall("n4").wait(), "n1", "n2", "n3", "n4")
+		return restOf(simple(with(oneAtATime, func(spec *Spec) { spec.Stages[0].MaxUnavailable = 1 })).fall("n4").wait(), "n1", "n2", "n3", "n4")
 	}},
 	{"", "a node is down, and max_unavailable allows all", func() *story {
-		return restOf(simple(with(careful, func(spec *Spec) { spec.Stages[0].MaxUnavailable = "100%" })).fall("n4").wait(), "n1", "n2", "n3", "n4")
+		return restOf(simple(with(oneAtATime, func(spec *Spec) { spec.Stages[0].MaxUnavailable = "100%" })).fall("n4").wait(), "n1", "n2", "n3", "n4")
 	}},
 	{"", "a node of another group is down", func() *story {
 		s := simple(with(grouped, twoAtOnce)).fall("n4").wait()
@@ -436,9 +434,9 @@ var stories = []struct {
 		return s.batch("one", "", "a", "n1").act("", "n1").batch("one", "", "a", "n2").act("", "n2").
 			batch("one", "", "b", "n3").act("", "n3").batch("one", "", "b", "n4").act("", "n4").finish("DONE", "", "DONE")
 	}},
-	{"down nodes", "another run works on a node", func() *story { return twoRuns(careful) }},
+	{"down nodes", "another run works on a node", func() *story { return twoRuns(oneAtATime) }},
 	{"", "another run makes a dump", func() *story {
-		return twoRuns(with(careful, func(spec *Spec) { spec.Stages[0].Health = "none" }))
+		return twoRuns(with(oneAtATime, func(spec *Spec) { spec.Stages[0].Health = "none" }))
 	}},
 	{"", "every shard keeps a copy", func() *story { return sharded(nil, "n1", "n3") }},
 	{"copies", "a shard has no copy left", func() *story { return sharded(nil, "n1", "n2") }},
@@ -488,7 +486,7 @@ func restOf(s *story, nodes ...string) *story {
 }
 
 func twoAtOnce(spec *Spec) {
-	spec.Defaults, spec.Stages[0].Batch = 2, 1
+	spec.Stages[0].Batch = 1
 	spec.Stages[0].Groups = &Groups{By: spec.Stages[0].Groups.By, AtOnce: 2}
 }
 
@@ -496,7 +494,7 @@ func twoAtOnce(spec *Spec) {
 // run's playbook.
 func twoRuns(other Spec) *story {
 	shared := func(spec *Spec) { spec.Concurrency = "shared" }
-	s := restOf(simple(with(careful, shared)), "n1", "n2", "n3", "n4")
+	s := restOf(simple(with(oneAtATime, shared)), "n1", "n2", "n3", "n4")
 	late := simple(with(other, shared))
 	late.now = int(s.Executions[1].Start.Sub(at(0)).Milliseconds()) - 17 // its batch opens 3 ms later
 	late.batch("one", "", "", "n1")
@@ -507,7 +505,7 @@ func twoRuns(other Spec) *story {
 // sharded returns a run whose first batch has the two given nodes. The nodes form a ring, in which each node shares a shard with
 // each neighbour. One more shard is on all nodes.
 func sharded(change func(*Spec), first ...string) *story {
-	s := simple(with(careful, func(spec *Spec) {
+	s := simple(with(oneAtATime, func(spec *Spec) {
 		spec.Stages[0].Batch = 2
 		if change != nil {
 			change(spec)

@@ -211,6 +211,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		{"batches", "an earlier batch started again", func(e *Evidence) { e.Events[11].Data.Batch, e.Events[12].Data.Batch = 2, 1 }},
 		{"batches", "a node is in no batch", func(e *Evidence) { e.event("b", "batch.started").Data.Nodes = []string{"n2"} }},
 		{"stages in order", "the second stage started within the first", func(e *Evidence) {
+			e.Runs[0].Playbook.Spec.Stages[1].MaxUnavailable = 2
 			e.action("a-1-2-1").StartTS = at(505)
 			e.executionOf("a-1-2-1").move(220) // now runs until at least 610
 			e.executionOf("a-1-2-1").End = ptr(at(620))
