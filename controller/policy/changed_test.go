@@ -39,7 +39,7 @@ func (w *world) worked(name string) string {
 }
 
 func TestADeadPrimaryAndItsReplicasAreLeftAloneUntilTheFailover(t *testing.T) {
-	for _, spec := range []string{today + upgrade(""), today + upgrade("max_unavailable: 3"), upgrade("health: none")} {
+	for _, spec := range []string{upgrade(""), upgrade("max_unavailable: 3"), upgrade("health: none")} {
 		w := replicated(t, 3, spec)
 		w.crashes("node-1")
 		w.members(true)
@@ -58,7 +58,7 @@ func TestADeadPrimaryAndItsReplicasAreLeftAloneUntilTheFailover(t *testing.T) {
 // A probe may get the name of the shard wrong if the server dies between two of its queries.
 func TestADeadPrimaryMayHaveMisnamedItsShard(t *testing.T) {
 	for _, misnamed := range []string{"", "data"} {
-		w := replicated(t, 3, today+upgrade("max_unavailable: 3"))
+		w := replicated(t, 3, upgrade("max_unavailable: 3"))
 		holds := func(name, role string) {
 			w.says(name, func(n *record.Node) { n.Role, n.Shards = role, []record.Shard{{ID: "slot-0", Role: role}} })
 		}
@@ -82,7 +82,7 @@ func TestADeadPrimaryMayHaveMisnamedItsShard(t *testing.T) {
 }
 
 func TestAPrimaryThatCrashesInItsBatchIsNotRestarted(t *testing.T) {
-	w := replicated(t, 2, today+upgrade(""))
+	w := replicated(t, 2, upgrade(""))
 	w.admit()
 	w.does("get")
 	w.crashes("node-1")
@@ -103,7 +103,7 @@ func TestAPrimaryThatMayBeDeadIsNotRestarted(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := replicated(t, 2, today+upgrade(""))
+			w := replicated(t, 2, upgrade(""))
 			w.admit()
 			w.does("get")
 			happen(w)
@@ -114,7 +114,7 @@ func TestAPrimaryThatMayBeDeadIsNotRestarted(t *testing.T) {
 }
 
 func TestANodeThatDiesRightAfterItGotTheRoleIsAPrimary(t *testing.T) {
-	w := replicated(t, 3, today+upgrade(""))
+	w := replicated(t, 3, upgrade(""))
 	w.admit()
 	w.does("get")
 	w.becomes("node-1", "SECONDARY")
@@ -126,7 +126,7 @@ func TestANodeThatDiesRightAfterItGotTheRoleIsAPrimary(t *testing.T) {
 }
 
 func TestANodeThatWasTakenAsDownAndRecoversWaitsForItsTurn(t *testing.T) {
-	w := replicated(t, 3, today+upgrade(""))
+	w := replicated(t, 3, upgrade(""))
 	w.crashes("node-2")
 	w.members(true)
 	w.admit()
@@ -143,7 +143,7 @@ func TestANodeThatWasTakenAsDownAndRecoversWaitsForItsTurn(t *testing.T) {
 }
 
 func TestAFinishedNodeThatStartsAgainHoldsTheNextRestart(t *testing.T) {
-	w := replicated(t, 3, today+upgrade("health: {settle: 10m, timeout: 1h}"))
+	w := replicated(t, 3, upgrade("health: {settle: 10m, timeout: 1h}"))
 	w.admit()
 	w.does("get restart undrain -")
 	w.watch(9 * time.Minute)
@@ -159,7 +159,7 @@ func TestAFinishedNodeThatStartsAgainHoldsTheNextRestart(t *testing.T) {
 
 // blockedByFinishedNode returns a run that has waited two minutes to restart node-2, because the finished node-1 has the given status.
 func blockedByFinishedNode(t *testing.T, status record.Status) *world {
-	w := replicated(t, 3, today+upgrade("health: {timeout: 5m}"))
+	w := replicated(t, 3, upgrade("health: {timeout: 5m}"))
 	w.admit()
 	w.does("get restart undrain get")
 	w.status("node-1", status)
@@ -201,7 +201,7 @@ func TestARetryGivesAFinishedNodeItsWholeTimeToRecover(t *testing.T) {
 func TestARetryStartsTheNodeThatFinishedNodesNeedAndNoOther(t *testing.T) {
 	for _, onFailure := range []string{"abort", "pause"} {
 		t.Run(onFailure, func(t *testing.T) {
-			w := replicated(t, 4, today+upgrade("max_unavailable: 4, health: {timeout: 1h}, on_failure: "+onFailure))
+			w := replicated(t, 4, upgrade("max_unavailable: 4, health: {timeout: 1h}, on_failure: "+onFailure))
 			w.admit()
 			w.does("get restart undrain get restart")
 			w.tellStatus("node-2", record.StatusUnavailable)
@@ -219,7 +219,7 @@ func TestARetryStartsTheNodeThatFinishedNodesNeedAndNoOther(t *testing.T) {
 }
 
 func TestAFailedNodeThatKeepsStartingIsNoHealthyCopy(t *testing.T) {
-	w := replicated(t, 3, today+upgrade("on_failure: pause, min_healthy_copies: 2, health: {settle: 10s, timeout: 1m}"))
+	w := replicated(t, 3, upgrade("on_failure: pause, min_healthy_copies: 2, health: {settle: 10s, timeout: 1m}"))
 	w.checks = basicChecks // a new leader polls at once, and so sees a restart earlier
 	loop := func(starts int) {
 		for range starts {
@@ -241,7 +241,7 @@ func TestAFailedNodeThatKeepsStartingIsNoHealthyCopy(t *testing.T) {
 }
 
 func TestDisablingADeadPrimaryDoesNotReplaceIt(t *testing.T) {
-	w := replicated(t, 3, today+upgrade(""))
+	w := replicated(t, 3, upgrade(""))
 	w.crashes("node-1")
 	w.members(true)
 	w.admit()
@@ -257,7 +257,7 @@ func TestDisablingADeadPrimaryDoesNotReplaceIt(t *testing.T) {
 }
 
 func TestNoNodeIsTakenOutOnAnswersFromBeforeAStall(t *testing.T) {
-	w := replicated(t, 3, today+upgrade(""))
+	w := replicated(t, 3, upgrade(""))
 	w.admit()
 	w.does("get")
 	w.meanwhile = func(answered bool) []policy.Input {
@@ -273,7 +273,7 @@ func TestNoNodeIsTakenOutOnAnswersFromBeforeAStall(t *testing.T) {
 }
 
 func TestOnlyTheShardsOfADeadPrimaryWaitForIt(t *testing.T) {
-	w := newWorld(t, 4, today+upgrade("max_unavailable: 3"))
+	w := newWorld(t, 4, upgrade("max_unavailable: 3"))
 	for name, shard := range map[string]record.Shard{"node-1": {ID: "a", Role: "PRIMARY"}, "node-2": {ID: "a", Role: "SECONDARY"},
 		"node-3": {ID: "b", Role: "SECONDARY"}, "node-4": {ID: "b", Role: "PRIMARY"}} {
 		w.says(name, func(n *record.Node) { n.Role, n.Shards = shard.Role, []record.Shard{shard} })
@@ -290,7 +290,7 @@ func TestOnlyTheShardsOfADeadPrimaryWaitForIt(t *testing.T) {
 }
 
 func TestAClusterThatIsAllDownIsRepairedFromItsPrimary(t *testing.T) {
-	w := replicated(t, 2, today+upgrade(""))
+	w := replicated(t, 2, upgrade(""))
 	w.becomes("node-1", "SECONDARY")
 	w.becomes("node-2", record.RolePrimary)
 	w.crashes("node-1")
@@ -303,7 +303,7 @@ func TestAClusterThatIsAllDownIsRepairedFromItsPrimary(t *testing.T) {
 }
 
 func TestAPrimaryThatTheRunHasStoppedHoldsNothing(t *testing.T) {
-	w := replicated(t, 2, today+`  stages:
+	w := replicated(t, 2, `  stages:
     - {name: down, health: none, steps: [{name: stop, action: x/stop}]}
     - {name: up, health: none, steps: [{name: restart, action: x/restart}]}
 `)
@@ -315,7 +315,7 @@ func TestAPrimaryThatTheRunHasStoppedHoldsNothing(t *testing.T) {
 }
 
 func TestAPersonWhoWasWarnedOfADeadPrimaryWaitsTwoMinutes(t *testing.T) {
-	w := replicated(t, 2, today+upgrade(""))
+	w := replicated(t, 2, upgrade(""))
 	n := w.nodes["node-1"]
 	n.FailoverUntil = new(w.now.Add(2 * time.Minute))
 	w.nodes["node-1"] = n
@@ -332,13 +332,13 @@ func TestAPersonWhoWasWarnedOfADeadPrimaryWaitsTwoMinutes(t *testing.T) {
 }
 
 func TestANodeThatStillServesIsNotTakenAsDown(t *testing.T) {
-	w := replicated(t, 3, today+upgrade(""))
+	w := replicated(t, 3, upgrade(""))
 	w.status("node-3", record.StatusUnhealthy) // an unhealthy node does not go first
 	w.members(true)
 	w.admit()
 	w.does("-")
 
-	w = replicated(t, 2, today+upgrade("")) // the primary still counts as serving, although its dead replica makes it unhealthy
+	w = replicated(t, 2, upgrade("")) // the primary still counts as serving, although its dead replica makes it unhealthy
 	w.status("node-1", record.StatusUnhealthy)
 	w.tellStatus("node-2", record.StatusUnreachable)
 	w.admit()
@@ -346,7 +346,7 @@ func TestANodeThatStillServesIsNotTakenAsDown(t *testing.T) {
 }
 
 func TestAnUnhealthyReplicaOfALostPrimaryCanBePromoted(t *testing.T) {
-	w := replicated(t, 2, today+`  stages:
+	w := replicated(t, 2, `  stages:
     - {name: s, targets: 'has(node.role) && node.role == "SECONDARY"', steps: [{name: promote, action: x/promote}]}
 `)
 	w.crashes("node-1")
@@ -356,7 +356,7 @@ func TestAnUnhealthyReplicaOfALostPrimaryCanBePromoted(t *testing.T) {
 	w.does("promote")
 }
 
-const byRole = today + `  stages:
+const byRole = `  stages:
     - {name: replicas, targets: 'node.role == "SECONDARY"', steps: [{name: a, action: x/ACTION}]}
     - {name: primary, targets: 'node.role == "PRIMARY"', steps: [{name: hand_over, action: x/switch}, {name: a, action: x/roll}]}
 `
@@ -419,7 +419,7 @@ func TestARestoredRunPausesAndOwesItsMaintenance(t *testing.T) {
 }
 
 func TestAResultFromBeforeARestorePausesTheRunAndFailsNoNode(t *testing.T) {
-	w := replicated(t, 2, today+"  stages: [{name: s, steps: [{name: a, action: x/a, wait_for: restart}]}]\n")
+	w := replicated(t, 2, "  stages: [{name: s, steps: [{name: a, action: x/a, wait_for: restart}]}]\n")
 	w.admit()
 	for range 2 {
 		node := w.does("a")

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// checked returns a run with one open batch, whose health check is the given expression.
+// checked returns a run with one open batch, whose health check is the given expression. The nodes change by set() during the batch.
 func checked(t *testing.T, nodes int, check string, set func(map[string]record.Node)) *world {
 	t.Helper()
 	w := newWorld(t, nodes, `  params: [{name: most, type: int, default: 10}]
@@ -22,10 +22,10 @@ func checked(t *testing.T, nodes int, check string, set func(map[string]record.N
 `)
 	w.run.Params = record.Document{"most": int64(10)}
 	w.load(false)
-	set(w.known)
-	w.members(true)
 	w.apply(policy.Admit{})
 	w.observe()
+	set(w.known)
+	w.members(true)
 	w.end("node-1", record.ActionDone, "")
 	w.end("node-2", record.ActionDone, "")
 	w.observe()

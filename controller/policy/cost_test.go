@@ -34,7 +34,7 @@ func TestStepsWhoseExpressionsAreDearStartByManyCommits(t *testing.T) {
 
 func TestAGateWhoseCheckTakesTooManyStepsForItsNodesFailsAtOnce(t *testing.T) {
 	w := newWorld(t, 20, "  params: [{name: text, type: string, required: true}]\n  stages:\n    - name: s\n      batch: 20\n"+
-		"      health: {check: '"+costly+"', timeout: 24h}\n      steps: [{name: t, action: x/t}]\n").withText()
+		"      health: {check: '"+costly+"', timeout: 24h, settle: 0s}\n      steps: [{name: t, action: x/t}]\n").withText()
 	w.admit()
 	begun := w.now
 	w.work()

@@ -12,9 +12,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// hasty is a minimal playbook that relies on the defaults.
-const hasty = today + oneStep
-
 // tellStatus changes the status of a node, and updates its etcd key at once.
 func (w *world) tellStatus(name string, status record.Status) {
 	n := w.known[name]
@@ -35,7 +32,7 @@ func (w *world) finish(name string, after record.Status) {
 func acting(w *world) []string { return sorted(w.orders) }
 
 func TestASecondRunTouchesNoOtherNodeWhileOneIsDown(t *testing.T) {
-	w := newWorld(t, 3, hasty)
+	w := newWorld(t, 3, oneStep)
 	w.tellStatus("node-2", record.StatusUnavailable)
 	w.apply(policy.Admit{})
 	w.observe()
@@ -50,7 +47,7 @@ func TestASecondRunTouchesNoOtherNodeWhileOneIsDown(t *testing.T) {
 }
 
 func TestABatchWaitsForANodeThatIsDownAndThenTheRunFails(t *testing.T) {
-	w := newWorld(t, 3, strings.Replace(hasty, "      steps", "      targets: 'node.id != \"node-2\"'\n      steps", 1))
+	w := newWorld(t, 3, strings.Replace(oneStep, "      steps", "      targets: 'node.id != \"node-2\"'\n      steps", 1))
 	w.tellStatus("node-2", record.StatusUnavailable)
 	w.apply(policy.Admit{})
 	w.observe()
@@ -73,7 +70,7 @@ func TestABatchWaitsForANodeThatIsDownAndThenTheRunFails(t *testing.T) {
 }
 
 func TestABatchOpensOnceTheNodeIsBack(t *testing.T) {
-	w := newWorld(t, 3, strings.Replace(hasty, "      steps", "      targets: 'node.id != \"node-2\"'\n      steps", 1))
+	w := newWorld(t, 3, strings.Replace(oneStep, "      steps", "      targets: 'node.id != \"node-2\"'\n      steps", 1))
 	w.tellStatus("node-2", record.StatusUnhealthy)
 	w.apply(policy.Admit{})
 	w.observe()
@@ -93,7 +90,7 @@ func TestTheDefaultLimitFollowsTheBatchesAndTheirBudget(t *testing.T) {
 		"      batch: 2\n      max_unavailable: 3\n":                 1,
 		"      batch: 3\n      groups: {by: node.attributes.zone}\n": 1, // two nodes of the group are down
 	} {
-		w := newWorld(t, 10, strings.Replace(hasty, "      steps", "      targets: 'node.attributes.up == true'\n"+spec+"      steps", 1))
+		w := newWorld(t, 10, strings.Replace(oneStep, "      steps", "      targets: 'node.attributes.up == true'\n"+spec+"      steps", 1))
 		for _, name := range sorted(w.known) {
 			n := w.known[name]
 			n.Attributes["up"] = name != "node-9" && name != "node-10"
@@ -113,7 +110,7 @@ func TestTheDefaultLimitFollowsTheBatchesAndTheirBudget(t *testing.T) {
 }
 
 func TestNodesThatNeverWereHealthyOrAreDisabledDoNotCount(t *testing.T) {
-	w := newWorld(t, 4, hasty)
+	w := newWorld(t, 4, oneStep)
 	for name, change := range map[string]func(*record.Node){
 		"node-1": func(n *record.Node) { n.Status, n.NeverHealthy = record.StatusJoining, true },
 		"node-2": func(n *record.Node) { n.Present = false },
@@ -133,7 +130,7 @@ func TestNodesThatNeverWereHealthyOrAreDisabledDoNotCount(t *testing.T) {
 }
 
 func TestANodeThatDoesNotStayHealthyStopsTheRun(t *testing.T) {
-	w := newWorld(t, 3, hasty)
+	w := newWorld(t, 3, oneStep)
 	w.apply(policy.Admit{})
 	w.observe()
 	w.end("node-1", record.ActionDone, "")
@@ -165,7 +162,7 @@ func TestANodeThatDoesNotStayHealthyStopsTheRun(t *testing.T) {
 }
 
 func TestARunDoesNotEndDoneWhileWhatItHasDoneIsDown(t *testing.T) {
-	w := newWorld(t, 2, today+`  stages:
+	w := newWorld(t, 2, `  stages:
     - {name: restart, batch: 2, steps: [{name: restart, action: x/restart, timeout: 1m}]}
     - {name: report, health: none, batch: 2, steps: [{name: report, action: x/report}]}
 `)
@@ -181,7 +178,7 @@ func TestARunDoesNotEndDoneWhileWhatItHasDoneIsDown(t *testing.T) {
 	w.end("node-2", record.ActionDone, "")
 	w.ended(record.RunDone) // another stage has processed the nodes
 
-	w = newWorld(t, 2, hasty)
+	w = newWorld(t, 2, oneStep)
 	w.apply(policy.Admit{})
 	for range 60 {
 		if w.nodes["node-1"].State == record.NodeDone && len(acting(w)) > 0 {
@@ -203,7 +200,7 @@ func TestARunDoesNotEndDoneWhileWhatItHasDoneIsDown(t *testing.T) {
 }
 
 func TestTheDefaultHealthCheckWantsEachNodeHealthy(t *testing.T) {
-	w := newWorld(t, 1, hasty)
+	w := newWorld(t, 1, oneStep)
 	w.tellStatus("node-1", record.StatusUnhealthy)
 	w.apply(policy.Admit{})
 	w.observe()
@@ -213,7 +210,7 @@ func TestTheDefaultHealthCheckWantsEachNodeHealthy(t *testing.T) {
 }
 
 func TestNoNodeIsLeftOutWhenThePrimaryMoves(t *testing.T) {
-	w := newWorld(t, 3, today+`  stages:
+	w := newWorld(t, 3, `  stages:
     - {name: replicas, targets: 'node.role == "SECONDARY"', steps: [{name: restart, action: x/restart, timeout: 1m}]}
     - {name: primary, targets: 'node.role == "PRIMARY"', steps: [{name: restart, action: x/restart, timeout: 1m}]}
     - {name: notify, always: true, health: none, steps: [{name: notify, action: x/notify}]}
@@ -264,7 +261,7 @@ func (w *world) shards(least int, held ...string) {
 }
 
 func TestNoShardLosesACopyThatItNeeds(t *testing.T) {
-	everything := strings.Replace(hasty, "      steps", "      batch: \"100%\"\n      steps", 1)
+	everything := strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      steps", 1)
 	for _, test := range []struct {
 		spec  string
 		least int
@@ -278,10 +275,10 @@ func TestNoShardLosesACopyThatItNeeds(t *testing.T) {
 		{everything, 2, []string{"r", "r", "r", "r", "r"}, "", []string{"node-1", "node-2", "node-3"}},
 		{everything, 1, []string{"a", "b"}, "", []string{"node-1", "node-2"}}, // each shard has only one copy
 		{everything, 2, []string{"r", "r", "r"}, "node-2", []string{"node-2"}},
-		{strings.Replace(hasty, "      steps", "      batch: \"100%\"\n      min_healthy_copies: 2\n      steps", 1), 0, []string{"a", "a", "a"}, "", []string{"node-1"}},
-		{strings.Replace(hasty, "      steps", "      groups: {by: 'node.shards[0].id', at_once: \"100%\"}\n      steps", 1), 0, []string{"ab", "bc", "ca"}, "", []string{"node-1"}},
+		{strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      min_healthy_copies: 2\n      steps", 1), 0, []string{"a", "a", "a"}, "", []string{"node-1"}},
+		{strings.Replace(oneStep, "      steps", "      groups: {by: 'node.shards[0].id', at_once: \"100%\"}\n      steps", 1), 0, []string{"ab", "bc", "ca"}, "", []string{"node-1"}},
 		// Zone "a" takes node-3. At the same moment, zone "b" is refused node-1, and takes its other node instead.
-		{strings.Replace(hasty, "      steps", "      groups: {by: node.attributes.zone, at_once: 2}\n      health: {check: 'true'}\n      steps", 1), 0, []string{"a", "b", "a", "b"}, "", []string{"node-3", "node-4"}},
+		{strings.Replace(oneStep, "      steps", "      groups: {by: node.attributes.zone, at_once: 2}\n      health: {check: 'true'}\n      steps", 1), 0, []string{"a", "b", "a", "b"}, "", []string{"node-3", "node-4"}},
 	} {
 		w := newWorld(t, len(test.held), test.spec)
 		w.shards(test.least, test.held...)
@@ -305,7 +302,7 @@ func TestNoShardLosesACopyThatItNeeds(t *testing.T) {
 }
 
 func TestAHundredBrokersAreRestartedInTheFewestBatches(t *testing.T) {
-	w := newWorld(t, 100, strings.Replace(hasty, "      steps", "      batch: \"100%\"\n      steps", 1))
+	w := newWorld(t, 100, strings.Replace(oneStep, "      steps", "      batch: \"100%\"\n      steps", 1))
 	for i := range 100 { // each partition has one copy in each of three racks
 		n := w.known[fmt.Sprintf("node-%d", i+1)]
 		n.Shards = []record.Shard{}
@@ -333,7 +330,7 @@ func TestAStepEndsOnceItHasTakenEffect(t *testing.T) {
 		"reboot":  func(n *record.Node) { n.BootID = "later" },
 		`'node.store_version != before.store_version && node.status == "HEALTHY"'`: func(n *record.Node) { n.StoreVersion = "8" },
 	} {
-		w := newWorld(t, 2, strings.Replace(hasty, "timeout: 1m", "timeout: 5m, wait_for: "+waitFor, 1))
+		w := newWorld(t, 2, strings.Replace(oneStep, "timeout: 1m", "timeout: 5m, wait_for: "+waitFor, 1))
 		for _, name := range sorted(w.known) {
 			n := w.known[name]
 			n.StartID, n.BootID, n.StoreVersion = "s", "b", "7"
@@ -372,7 +369,7 @@ func TestAStepEndsOnceItHasTakenEffect(t *testing.T) {
 }
 
 func TestAStepIsNotStartedWhoseEffectCannotBeSeen(t *testing.T) {
-	w := newWorld(t, 2, strings.Replace(hasty, "timeout: 1m", "wait_for: restart", 1))
+	w := newWorld(t, 2, strings.Replace(oneStep, "timeout: 1m", "wait_for: restart", 1))
 	w.apply(policy.Admit{})
 	w.work()
 	w.ended(record.RunFailed)
@@ -382,7 +379,7 @@ func TestAStepIsNotStartedWhoseEffectCannotBeSeen(t *testing.T) {
 }
 
 func TestAnOperatorOverridesTheLimit(t *testing.T) {
-	w := newWorld(t, 3, strings.Replace(hasty, "      steps", "      targets: 'node.id != \"node-2\"'\n      steps", 1))
+	w := newWorld(t, 3, strings.Replace(oneStep, "      steps", "      targets: 'node.id != \"node-2\"'\n      steps", 1))
 	w.tellStatus("node-2", record.StatusUnavailable)
 	w.apply(policy.Admit{})
 	w.observe()
@@ -401,7 +398,7 @@ func TestAnOperatorOverridesTheLimit(t *testing.T) {
 }
 
 func TestAHealthCheckWaitsForARestartThatTakesEffectLater(t *testing.T) {
-	w := newWorld(t, 3, hasty)
+	w := newWorld(t, 3, oneStep)
 	start := func(name, id string) {
 		n := w.known[name]
 		n.StartID = id
@@ -441,7 +438,7 @@ func TestAHealthCheckWaitsForARestartThatTakesEffectLater(t *testing.T) {
 }
 
 func TestAPrimaryThatComesLastHasABatchOfItsOwn(t *testing.T) {
-	w := newWorld(t, 5, strings.Replace(hasty, "      steps", "      batch: 3\n      order_by: 'node.role == \"PRIMARY\"'\n      steps", 1))
+	w := newWorld(t, 5, strings.Replace(oneStep, "      steps", "      batch: 3\n      order_by: 'node.role == \"PRIMARY\"'\n      steps", 1))
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}
@@ -461,7 +458,7 @@ func TestAPrimaryThatComesLastHasABatchOfItsOwn(t *testing.T) {
 }
 
 func TestAFailoverIsSkippedOnANodeThatIsDown(t *testing.T) {
-	w := newWorld(t, 2, strings.Replace(hasty, "steps: [", "order_by: 'node.role == \"PRIMARY\"'\n      steps: [{name: failover, action: x/failover, when: 'node.role == \"PRIMARY\"'}, ", 1))
+	w := newWorld(t, 2, strings.Replace(oneStep, "steps: [", "order_by: 'node.role == \"PRIMARY\"'\n      steps: [{name: failover, action: x/failover, when: 'node.role == \"PRIMARY\"'}, ", 1))
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}
@@ -485,7 +482,7 @@ func TestANodeThatIsDownIsInNoStageByRoleUntilTheEnd(t *testing.T) {
 		{"health: none", record.StatusUnavailable, record.NodeDone},
 		{"health: none", record.StatusUnreachable, record.NodeDone},
 	} {
-		w := newWorld(t, 3, today+"  stages:\n    - {name: s, "+test.keys+", targets: 'node.role == \"SECONDARY\"', steps: [{name: a, action: x/a}]}\n")
+		w := newWorld(t, 3, "  stages:\n    - {name: s, "+test.keys+", targets: 'node.role == \"SECONDARY\"', steps: [{name: a, action: x/a}]}\n")
 		for name := range w.known {
 			w.known[name] = healthy(w, name)
 		}
@@ -499,7 +496,7 @@ func TestANodeThatIsDownIsInNoStageByRoleUntilTheEnd(t *testing.T) {
 }
 
 func TestNodesAreWatchedForLongerOnceOneWentDownLate(t *testing.T) {
-	w := newWorld(t, 4, hasty)
+	w := newWorld(t, 4, oneStep)
 	w.apply(policy.Admit{})
 	w.observe()
 	pass := func(name string) time.Duration {
@@ -543,7 +540,7 @@ func TestNodesAreWatchedForLongerOnceOneWentDownLate(t *testing.T) {
 }
 
 func TestANodeThatDiedUnnoticedCountsBeforeTheNextBatchAndBeforeTheEnd(t *testing.T) {
-	w := newWorld(t, 3, hasty)
+	w := newWorld(t, 3, oneStep)
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}
@@ -585,7 +582,7 @@ func (w *world) watch(d time.Duration) {
 }
 
 func TestARestartAfterAnUpgradeIsAwaitedAlthoughTheUpgradeRestartedToo(t *testing.T) {
-	w := newWorld(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/upgrade}, {name: b, action: x/restart}]}]\n")
+	w := newWorld(t, 1, "  stages: [{name: s, steps: [{name: a, action: x/upgrade}, {name: b, action: x/restart}]}]\n")
 	start := func(id string) {
 		n := w.known["node-1"]
 		n.StartID = id
@@ -606,7 +603,7 @@ func TestARestartAfterAnUpgradeIsAwaitedAlthoughTheUpgradeRestartedToo(t *testin
 }
 
 func TestANodeThatKeepsCrashingDoesNotPassAtTheTimeout(t *testing.T) {
-	w := newWorld(t, 3, hasty)
+	w := newWorld(t, 3, oneStep)
 	w.admit()
 	w.observe()
 	w.end("node-1", record.ActionDone, "")
@@ -625,7 +622,7 @@ func TestANodeThatKeepsCrashingDoesNotPassAtTheTimeout(t *testing.T) {
 }
 
 func TestANodeThatDiesDuringTheNextStageIsNotPendingThere(t *testing.T) {
-	w := newWorld(t, 2, today+"  stages: [{name: a, batch: 2, max_failures: 1, steps: [{name: t, action: x/t}]}, {name: b, batch: [1, 2], steps: [{name: t, action: x/t}]}]\n")
+	w := newWorld(t, 2, "  stages: [{name: a, batch: 2, max_failures: 1, steps: [{name: t, action: x/t}]}, {name: b, batch: [1, 2], steps: [{name: t, action: x/t}]}]\n")
 	for w.admit(); w.orders["node-1"].Action.Stage != "b"; {
 		w.step()
 	}
@@ -637,7 +634,7 @@ func TestANodeThatDiesDuringTheNextStageIsNotPendingThere(t *testing.T) {
 }
 
 func TestARunWaitsForItsLimitAgainAfterAPause(t *testing.T) {
-	w := newWorld(t, 2, today+`  stages: [{name: s, targets: 'node.id == "node-1"', health: 'node.status == "HEALTHY"', steps: [{name: t, action: x/t}]}]`)
+	w := newWorld(t, 2, `  stages: [{name: s, targets: 'node.id == "node-1"', health: 'node.status == "HEALTHY"', steps: [{name: t, action: x/t}]}]`)
 	w.tellStatus("node-2", record.StatusUnavailable)
 	w.admit()
 	w.apply(command(record.VerbPause))
@@ -647,7 +644,7 @@ func TestARunWaitsForItsLimitAgainAfterAPause(t *testing.T) {
 }
 
 func TestALearnerThatIsPromotedHoldsACopy(t *testing.T) {
-	w := newWorld(t, 3, today+"  stages: [{name: s, batch: 3, steps: [{name: t, action: x/t}]}]\n")
+	w := newWorld(t, 3, "  stages: [{name: s, batch: 3, steps: [{name: t, action: x/t}]}]\n")
 	for _, role := range []string{"LEARNER", "SECONDARY"} {
 		for name, n := range w.known {
 			n.Shards = []record.Shard{{ID: "a", Role: role, MinHealthyCopies: 2}}

@@ -11,7 +11,7 @@ import (
 
 func TestACommandKeepsTheEffectThatItWasSentWith(t *testing.T) {
 	const halt = record.CommandPrefix + "get"
-	w := maintained(t, 1, today+strings.Replace(upgrade(""), "x/get", halt, 1))
+	w := maintained(t, 1, strings.Replace(upgrade(""), "x/get", halt, 1))
 	w.says("node-1", func(n *record.Node) { n.Effects = map[string]record.Effect{halt: record.EffectStop} })
 	w.does("get")
 	w.says("node-1", func(n *record.Node) {

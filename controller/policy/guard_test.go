@@ -13,7 +13,7 @@ import (
 // The world can evaluate these guards without the engine, from the reported statuses and roles.
 const (
 	strictGuard = "      guard: {check: 'nodes.all(n, n.status == \"HEALTHY\")', timeout: 5m}\n"
-	aGuard      = "      guard: {check: 'nodes.filter(n, n.status != \"HEALTHY\").size() <= 1', timeout: 5m}\n"
+	aGuard      = "      guard: {check: 'nodes.filter(n, n.status != \"HEALTHY\").size() <= 1', timeout: 5m, on_timeout: pause}\n"
 	aNamedGuard = "      guard: {check: {few: 'nodes.filter(n, n.status != \"HEALTHY\").size() <= 1', roles: 'nodes.all(n, n.role != \"x\")'}, timeout: 3m, on_timeout: fail}\n"
 )
 

@@ -86,7 +86,7 @@ func newScenario(r *rand.Rand) scenario {
 		shardless: len(shards) == 1 && r.IntN(4) == 0, declares: r.IntN(2) == 0, maintenance: anyOf(r, "", "", harm.Failover, harm.Failover, "alerts"),
 		restart: anySeconds(r, 2, 12), late: anyOf(r, 0, 0, anySeconds(r, 1, 8)), download: anySeconds(r, 5, 90),
 	}
-	s.spec = today + maintenanceSpecs[s.maintenance] + anyStages(r)
+	s.spec = maintenanceSpecs[s.maintenance] + anyStages(r)
 	for range 8 {
 		s.mishaps = append(s.mishaps, anyMishap(r, s.layout.Nodes()))
 	}

@@ -190,8 +190,8 @@ func TestResolvedNodeIsNotWaitedFor(t *testing.T) {
 	w.first(policy.AgentSilent{Node: "node-1", Reason: "connection refused"})
 	w.now = w.now.Add(time.Minute)
 	w.first(policy.Tick{}) // the action times out
-	w.now = w.now.Add(20 * time.Second)
-	w.first(policy.Tick{}) // the action does not stop before the stop timeout
+	w.now = w.now.Add(4 * time.Minute)
+	w.first(policy.Tick{}) // the agent is still silent at the end of lost_after
 	w.want("node-1", record.NodeUnknown)
 	if w.run.Waiting != nil && w.run.Waiting.For == record.WaitAgent {
 		t.Errorf("node-1 is UNKNOWN, node-2 is %s, and the run waits for %+v", w.nodes["node-2"].State, w.run.Waiting)
@@ -395,7 +395,7 @@ func TestAgentsAreNotAskedWhileARunWaitsForALock(t *testing.T) {
 }
 
 func TestABatchDoesNotWaitForALockedNodeThatWasForgotten(t *testing.T) {
-	w := newWorld(t, 2, oneStep)
+	w := newWorld(t, 2, oneStep+"      max_unavailable: 2\n") // the lock of node-1 counts against the limit
 	w.others["node-1"] = reservation.Holder{RunID: "run-0"}
 	w.apply(policy.Admit{})
 	w.observe()

@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-const inMaintenance = today + `  maintenance:
+const inMaintenance = `  maintenance:
     enter: {steps: [{name: enter, action: x/enter, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
     exit: {steps: [{name: exit, action: x/exit}], pick: 1}
 `
@@ -437,7 +437,7 @@ func TestWithoutPickEachNodeEntersAndExits(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
-const muting = today + `  maintenance:
+const muting = `  maintenance:
     enter: {steps: [{name: enter, action: x/enter, wait_for: 'nodes.all(n, n.attributes.paused)'}]}
     exit: {steps: [{name: exit, action: x/exit}]}
 `

@@ -10,7 +10,7 @@ import (
 )
 
 func rolled(keys string) string {
-	return today + "  stages: [{name: s, steps: [{name: a, action: x/a, timeout: 1m}], " + keys + "}]\n"
+	return "  stages: [{name: s, steps: [{name: a, action: x/a, timeout: 1m}], " + keys + "}]\n"
 }
 
 // loops lets time pass while a node's datastore restarts every four seconds, too quickly for a status check to find it down.
@@ -49,7 +49,7 @@ func TestAFinishedNodeThatStartsAgainHasToSettleAgain(t *testing.T) {
 }
 
 func TestSettleAdvancesWithBatchesThatActed(t *testing.T) {
-	w := replicated(t, 4, today+`  stages: [{name: s, steps: [{name: a, action: x/a, when: 'node.id != "node-1"'}], health: {settle: [1m, 10s], timeout: 5m}}]`+"\n")
+	w := replicated(t, 4, `  stages: [{name: s, steps: [{name: a, action: x/a, when: 'node.id != "node-1"'}], health: {settle: [1m, 10s], timeout: 5m}}]`+"\n")
 	w.admit()
 	w.does("a")
 	for _, settle := range []time.Duration{time.Minute, 10 * time.Second} {

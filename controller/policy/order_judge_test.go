@@ -60,7 +60,7 @@ func (w *world) checkOrder(e record.Event, before map[string]record.RunNode) {
 			oneByOne := spec.Groups == nil || spec.Groups.AtOnce.Count == 1
 			// Under a limit, a node that is already out may overtake nodes of equal order, because the cluster cannot spare them yet.
 			// Any node may overtake a node that has to stay for one of its shards.
-			overtakes := spec.MaxUnavailable != nil || w.spec.Defaults >= 2 && (facts[other].Status == record.StatusUnreachable || hasLastCopy(fact, seen, taken))
+			overtakes := spec.MaxUnavailable != nil || facts[other].Status == record.StatusUnreachable || hasLastCopy(fact, seen, taken)
 			if later && (sameGroup || oneByOne) || equal && sameGroup && !overtakes && record.CompareIDs(name, other) < 0 {
 				w.t.Fatalf("batch %v of stage %s takes %s (%s) before %s (%s)\n%s", e.Data["batch"], e.Stage, other, facts[other].Role, name, fact.Role, w.story())
 			}

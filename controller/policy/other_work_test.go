@@ -8,7 +8,7 @@ import (
 )
 
 func TestANodeThatABackupMakesUnhealthyIsAwaitedAsOtherWork(t *testing.T) {
-	w := newWorld(t, 3, today+`  stages:
+	w := newWorld(t, 3, `  stages:
     - {name: s, targets: 'node.id == "node-1"', steps: [{name: restart, action: restart}], health: {}}
 `)
 	locked := healthy(w, "node-2")

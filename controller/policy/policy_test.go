@@ -480,6 +480,7 @@ func TestGateThatTimesOutFailsOnlyTheNodesThatAreNotHealthy(t *testing.T) {
 		w.observe()
 		if crash {
 			w.crash()
+			w.observe() // node-2 settles again under the new leader
 		}
 		w.pass(2*time.Minute + time.Second)
 		w.observe()
@@ -490,22 +491,27 @@ func TestGateThatTimesOutFailsOnlyTheNodesThatAreNotHealthy(t *testing.T) {
 }
 
 func TestKnownNodeThatIsNotThereFailsAtItsTurn(t *testing.T) {
-	w := newWorld(t, 3, oneStep)
-	absent := w.known["node-2"]
-	absent.Present, absent.Status = false, record.StatusUnreachable
-	w.known["node-2"] = absent
-	n := w.nodes["node-2"]
-	n.Absent = true
-	w.nodes["node-2"] = n
-	w.load(true)
-	w.apply(policy.Admit{})
-	w.work()
-	w.ended(record.RunFailed)
-	w.want("node-1", record.NodeDone)
-	w.want("node-2", record.NodeFailed)
-	w.want("node-3", record.NodeNotReached)
-	if e := w.nodes["node-2"].Error; e.Code != record.CodeUnreachable {
-		t.Errorf("error %+v", e)
+	for limit, first := range map[string]record.NodeState{
+		"      max_unavailable: 2\n": record.NodeDone,
+		"":                           record.NodeNotReached, // node-2 uses up the default limit, so its turn comes first
+	} {
+		w := newWorld(t, 3, oneStep+limit)
+		absent := w.known["node-2"]
+		absent.Present, absent.Status = false, record.StatusUnreachable
+		w.known["node-2"] = absent
+		n := w.nodes["node-2"]
+		n.Absent = true
+		w.nodes["node-2"] = n
+		w.load(true)
+		w.apply(policy.Admit{})
+		w.work()
+		w.ended(record.RunFailed)
+		w.want("node-1", first)
+		w.want("node-2", record.NodeFailed)
+		w.want("node-3", record.NodeNotReached)
+		if e := w.nodes["node-2"].Error; e.Code != record.CodeUnreachable {
+			t.Errorf("error %+v", e)
+		}
 	}
 }
 
@@ -644,26 +650,31 @@ func TestNodeThatReturnsWithinItsGraceIsNotRemoved(t *testing.T) {
 	w.want("node-2", record.NodeDone)
 }
 
-func TestNodeThatDiesInItsOwnStepIsUnknownAfterItsGrace(t *testing.T) {
-	w := newWorld(t, 2, "  membership: {removed: ignore, grace: 10s}\n"+oneStep)
-	w.apply(policy.Admit{})
-	w.observe()
-	w.members(false, "node-1")
-	w.pass(12 * time.Second)
-	w.observe() // the agent answers, so the step keeps its full timeout
-	w.want("node-1", record.NodeRunning)
-	delete(w.known, "node-1")
-	w.crash()
-	w.pass(12 * time.Second)
-	w.observe()
-	w.want("node-1", record.NodeUnknown)
-	if w.run.Unsettled != 1 || !w.locked["node-1"] || w.nodes["node-1"].Error.Code != record.CodeNodeLost {
-		t.Fatalf("%d unsettled, error %+v", w.run.Unsettled, w.nodes["node-1"].Error)
-	}
-	w.resolved = true
-	w.apply(policy.Command{Command: record.Command{Verb: record.VerbResolve, Node: "node-1", State: record.NodeFailed}})
-	if w.run.Unsettled != 0 {
-		t.Errorf("%d unsettled after it was resolved", w.run.Unsettled)
+func TestNodeThatDiesInItsOwnStepIsUnknownAfterItsGraceAndLostAfter(t *testing.T) {
+	for keys, longer := range map[string]time.Duration{"timeout: 1h": 5 * time.Minute, "timeout: 1h, lost_after: 5s": 10 * time.Second} {
+		w := newWorld(t, 2, "  membership: {removed: ignore, grace: 10s}\n"+strings.Replace(oneStep, "timeout: 1m", keys, 1))
+		w.apply(policy.Admit{})
+		w.observe()
+		w.members(false, "node-1")
+		w.pass(longer + 2*time.Second)
+		w.observe() // the agent answers, so the step keeps its full timeout
+		w.want("node-1", record.NodeRunning)
+		delete(w.known, "node-1")
+		w.crash()
+		w.pass(longer - 2*time.Second)
+		w.observe()
+		w.want("node-1", record.NodeRunning)
+		w.pass(4 * time.Second)
+		w.observe()
+		w.want("node-1", record.NodeUnknown)
+		if w.run.Unsettled != 1 || !w.locked["node-1"] || w.nodes["node-1"].Error.Code != record.CodeNodeLost {
+			t.Fatalf("%d unsettled, error %+v", w.run.Unsettled, w.nodes["node-1"].Error)
+		}
+		w.resolved = true
+		w.apply(policy.Command{Command: record.Command{Verb: record.VerbResolve, Node: "node-1", State: record.NodeFailed}})
+		if w.run.Unsettled != 0 {
+			t.Errorf("%d unsettled after it was resolved", w.run.Unsettled)
+		}
 	}
 }
 
@@ -949,35 +960,44 @@ func TestStepIsNotDecidedByFactsThatAnEarlierStepAskedFor(t *testing.T) {
 	}
 }
 
-// The node reports no role, because its datastore is down or its agent does not answer.
+// The node reports no role, because its datastore is unhealthy or down, or its agent does not answer.
 func TestNodeThatCannotBeDecidedAboutIsOneFailure(t *testing.T) {
-	for _, expression := range []string{"targets: 'node.role != \"PRIMARY\"'", "order_by: 'node.role == \"PRIMARY\"'"} {
-		for _, status := range []record.Status{record.StatusUnreachable, record.StatusUnavailable} {
-			w := newWorld(t, 3, strings.Replace(oneStep, "      steps", "      health: none\n      max_failures: 1\n      "+expression+"\n      steps", 1))
-			for name := range w.known {
-				n := healthy(w, name)
-				n.Role = "SECONDARY"
-				w.known[name] = n
-			}
-			down := w.known["node-3"]
-			down.Status, down.Role = status, ""
-			w.known["node-3"] = down
-			w.apply(policy.Admit{})
-			w.observe()
-			if strings.HasPrefix(expression, "targets") && (w.run.Waiting == nil || w.run.Waiting.Node != "node-3") {
-				t.Errorf("%s, %s: waiting %+v", expression, status, w.run.Waiting)
-			}
-			w.work()
-			w.ended(record.RunFailed)
-			w.want("node-1", record.NodeDone)
-			w.want("node-2", record.NodeDone)
-			w.want("node-3", record.NodeFailed)
-			if took := w.now.Sub(w.run.CreatedTS); took < 30*time.Second || took > 40*time.Second {
-				t.Errorf("%s, %s: it took %s", expression, status, took)
-			}
-			if code := w.nodes["node-3"].Error.Code; code != record.CodeUndecidable && code != record.CodeUnreachable {
-				t.Errorf("%s, %s: %+v", expression, status, w.nodes["node-3"].Error)
-			}
+	const targets, orderBy = `targets: 'node.role != "PRIMARY"'`, `order_by: 'node.role == "PRIMARY"'`
+	for _, c := range []struct {
+		expression string
+		status     record.Status
+		waits      time.Duration
+		code       string
+	}{
+		{targets, record.StatusUnreachable, time.Minute, record.CodeUnreachable}, // once for its role, and once for its agent in the pass for remaining nodes
+		{targets, record.StatusUnhealthy, 2 * time.Minute, record.CodeFactsAbsent},
+		{orderBy, record.StatusUnreachable, 30 * time.Second, record.CodeUnreachable},
+		{orderBy, record.StatusUnavailable, 30 * time.Second, record.CodeUndecidable},
+	} {
+		w := newWorld(t, 3, strings.Replace(oneStep, "      steps", "      health: none\n      max_failures: 1\n      "+c.expression+"\n      steps", 1))
+		for name := range w.known {
+			n := healthy(w, name)
+			n.Role = "SECONDARY"
+			w.known[name] = n
+		}
+		down := w.known["node-3"]
+		down.Status, down.Role = c.status, ""
+		w.known["node-3"] = down
+		w.apply(policy.Admit{})
+		w.observe()
+		if c.expression == targets && (w.run.Waiting == nil || w.run.Waiting.Node != "node-3") {
+			t.Errorf("%s, %s: waiting %+v", c.expression, c.status, w.run.Waiting)
+		}
+		w.work()
+		w.ended(record.RunFailed)
+		w.want("node-1", record.NodeDone)
+		w.want("node-2", record.NodeDone)
+		w.want("node-3", record.NodeFailed)
+		if took := w.now.Sub(w.run.CreatedTS); took < c.waits || took > c.waits+10*time.Second {
+			t.Errorf("%s, %s: it took %s", c.expression, c.status, took)
+		}
+		if w.nodes["node-3"].Error.Code != c.code {
+			t.Errorf("%s, %s: %+v", c.expression, c.status, w.nodes["node-3"].Error)
 		}
 	}
 }
@@ -1077,9 +1097,10 @@ func TestWhatWaitsForANodeSaysItsStatusAndTheReasonForIt(t *testing.T) {
 		code   string
 	}{
 		{oneStep, record.StatusUnreachable, record.CodeUnreachable},
-		{strings.Replace(oneStep, "      steps", "      order_by: node.role\n      steps", 1), record.StatusUnavailable, record.CodeUndecidable},
-		{strings.Replace(oneStep, "      steps", "      targets: node.role != \"x\"\n      steps", 1), record.StatusUnavailable, record.CodeUndecidable},
-		{strings.Replace(oneStep, "timeout: 1m", "when: node.role != \"x\"", 1), record.StatusUnavailable, record.CodeFactsAbsent},
+		{strings.Replace(oneStep, "      steps", "      order_by: node.role\n      steps", 1), record.StatusUnknown, record.CodeUndecidable},
+		{strings.Replace(oneStep, "      steps", "      targets: node.role != \"x\"\n      steps", 1), record.StatusUnhealthy, record.CodeFactsAbsent},
+		{strings.Replace(oneStep, "      steps", "      groups: {by: node.role}\n      steps", 1), record.StatusUnavailable, record.CodeUndecidable},
+		{strings.Replace(oneStep, "timeout: 1m", "when: node.role != \"x\"", 1), record.StatusUnknown, record.CodeFactsAbsent},
 	} {
 		w := newWorld(t, 1, c.spec)
 		change(w.known, "node-1", func(n *record.Node) { n.Status, n.StatusReason = c.status, "no answer from redis" })
@@ -1112,16 +1133,19 @@ func TestEachWaitHasAnEventWithItsEnd(t *testing.T) {
 		want record.WaitReason
 		ends time.Duration // measured from the start; 0 if the wait has no deadline
 	}{
-		"a silent agent": {oneStep, func(w *world) { w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"}) }, record.WaitAgent, 80 * time.Second},
+		"a silent agent": {oneStep, func(w *world) { w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"}) }, record.WaitAgent, 5 * time.Minute},
+		"a silent agent without lost_after": {strings.Replace(unknown, "ON", "health", 1), func(w *world) {
+			w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"})
+		}, record.WaitAgent, 80 * time.Second},
 		"a silent agent that is told to stop": {oneStep, func(w *world) {
 			w.pass(time.Minute)
 			w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"})
-		}, record.WaitAgent, 80 * time.Second},
-		"a machine that may have died": {oneStep, func(w *world) {
+		}, record.WaitAgent, 6 * time.Minute},
+		"a machine that may have died": {strings.Replace(oneStep, "timeout: 1m", "timeout: 1h", 1), func(w *world) {
 			change(w.known, "node-1", func(n *record.Node) { n.Present = false })
 			w.members(false, "node-1")
 			w.first(policy.AgentSilent{Node: "node-1", Reason: "refused"})
-		}, record.WaitAgent, 30 * time.Second},
+		}, record.WaitAgent, 5 * time.Minute},
 		"an unknown end": {strings.Replace(unknown, "ON", "retry", 1), func(w *world) { w.unsettle("node-1") }, record.WaitUnsettled, time.Minute},
 		"a silent agent with an unknown end": {strings.Replace(unknown, "ON", "retry", 1), func(w *world) {
 			w.unsettle("node-1")

@@ -19,7 +19,6 @@ const namedGate = `{check: {up: 'node.status == "HEALTHY"', others: 'nodes.all(n
 // anySpec draws a playbook of one or two stages.
 func anySpec(t *rapid.T) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "  defaults: %d\n", rapid.IntRange(1, 2).Draw(t, "defaults"))
 	fmt.Fprintf(&b, "%s", rapid.SampledFrom([]string{"", "", "  approval: required\n", "  confirmation: required\n", "  approval: {timeout: 3m, on_timeout: approve}\n"}).Draw(t, "run_approval"))
 	fmt.Fprintf(&b, "%s", rapid.SampledFrom([]string{"", "", "  timeout: 4m\n"}).Draw(t, "timeout"))
 	b.WriteString(rapid.SampledFrom([]string{"", "", "", "  windows: [{cron: '*/3 * * * *', for: 1m}]\n",

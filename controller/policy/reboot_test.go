@@ -13,7 +13,7 @@ import (
 // rebooting returns a world whose only node has been stopped on purpose, and has been sent its reboot. The given YAML keys are added
 // to the reboot step.
 func rebooting(t *testing.T, keys string) *world {
-	w := newWorld(t, 1, today+`  stages:
+	w := newWorld(t, 1, `  stages:
     - name: a
       steps:
         - {name: stop, action: x/stop}

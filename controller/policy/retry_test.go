@@ -290,10 +290,11 @@ func TestARetryLeavesOutANodeThatWasForgottenAfterItFailed(t *testing.T) {
 	w.load(true)
 	w.retry()
 	w.want("node-1", record.NodeSkipped)
+	w.note(policy.Forgotten{Node: "node-1"}) // only for the world's checks: the engine has found no such node in the inventory
 	w.admit()
 	w.observe()
 	w.end("node-2", record.ActionDone, "")
-	w.observe()
+	w.work()
 	w.ended(record.RunDone)
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/record"
@@ -65,10 +66,13 @@ func TestACommitIsBoundedInBytesWhateverTheArguments(t *testing.T) {
 			t.Fatalf("%d actions were started", len(w.orders))
 		}
 		ends()
-		for key, request := range w.asked {
-			if key.Purpose == policy.ForGate {
-				apply(w.answer(request))
+		for range 2 { // the nodes settle between the two polls
+			for key, request := range w.asked {
+				if key.Purpose == policy.ForGate {
+					apply(w.answer(request))
+				}
 			}
+			w.now = w.now.Add(5 * time.Second)
 		}
 		if end == "done" {
 			for !w.run.State.Final() && len(w.orders) > 0 {

@@ -54,12 +54,12 @@ func (w *world) heldByCluster(reason record.WaitReason) {
 	}
 }
 
-// heldWorlds calls test() once for each cluster rule. In each call, the rule blocks the run's first batch. The playbook has the old
-// defaults.
+// heldWorlds calls test() once for each cluster rule. In each call, the rule blocks the run's first batch. With `max_failures`,
+// the default limit leaves room for a batch beside node-3, which is down.
 func heldWorlds(t *testing.T, test func(w *world, keys string)) {
 	for keys, reason := range map[string]record.WaitReason{atTenPM: record.WaitWindow, allUp: record.WaitGuard, "max_unavailable: 1": record.WaitNode} {
 		t.Run(string(reason), func(t *testing.T) {
-			w := newWorld(t, 3, `  stages: [{name: s, targets: 'node.id != "node-3"', `+checkedStep+"}]\n")
+			w := newWorld(t, 3, `  stages: [{name: s, max_failures: 1, targets: 'node.id != "node-3"', `+checkedStep+"}]\n")
 			w.status("node-3", record.StatusUnavailable)
 			w.describe(keys)
 			w.admit()
@@ -182,7 +182,7 @@ func TestTheLimitOfAClusterShapesTheBatchesOfThePlanAndOfTheRun(t *testing.T) {
 		`batch: "100%", max_unavailable: 1`:      {"s/: node-1", "s/: node-2", "s/: node-3", "s/: node-4"},
 		`groups: {by: node.id, at_once: "100%"}`: {"s/node-1: node-1", "s/node-2: node-2", "s/node-3: node-3", "s/node-4: node-4"},
 	} {
-		w := newWorld(t, 4, today+"  stages: [{name: s, "+keys+", "+checkedStep+"}]\n")
+		w := newWorld(t, 4, "  stages: [{name: s, "+keys+", "+checkedStep+"}]\n")
 		w.describe("max_unavailable: 2")
 		plan := w.planned()
 		for w.admit(); !w.run.State.Final() && w.step(); {

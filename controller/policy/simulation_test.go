@@ -334,19 +334,22 @@ func TestAPlanShowsAGuardThatDoesNotHoldNowAndGoesOn(t *testing.T) {
 
 func TestAPlanStopsNowhereBehindAGuardThatKeepsTheRun(t *testing.T) {
 	for _, c := range []struct {
-		stage string
-		stops bool
+		stage  string
+		status record.Status // of node-2, which reports no role
+		stops  bool
 	}{
-		{"", true},
-		{`guard: 'nodes.exists(n, n.status == "UNREACHABLE")'`, true},
-		{`guard: 'nodes.all(n, n.status != "UNREACHABLE")'`, false},
-		{`guard: 'nodes.all(n, n.status != "UNREACHABLE")', targets: 'node.role == "PRIMARY"'`, true}, // `targets` is evaluated before the guard
+		{"", record.StatusUnreachable, true},
+		{`guard: 'nodes.exists(n, n.status == "UNREACHABLE")'`, record.StatusUnreachable, true},
+		{`guard: 'nodes.all(n, n.status != "UNREACHABLE")'`, record.StatusUnreachable, false},
+		// `targets` is evaluated before the guard, but it defers a node whose agent does not answer.
+		{`guard: 'nodes.all(n, n.status != "UNHEALTHY")', targets: 'node.role == "PRIMARY"'`, record.StatusUnhealthy, true},
+		{`guard: 'nodes.all(n, n.status != "UNREACHABLE")', targets: 'node.role == "PRIMARY"'`, record.StatusUnreachable, false},
 	} {
 		w := newWorld(t, 2, "  stages: [{name: s, steps: [{name: t, action: x/t}], "+c.stage+"}]\n")
 		for name := range w.known {
 			n := healthy(w, name)
 			if name == "node-2" {
-				n.Status, n.Role = record.StatusUnreachable, ""
+				n.Status, n.Role = c.status, ""
 			}
 			w.known[name] = n
 		}

@@ -10,7 +10,7 @@ import (
 
 // sleeping returns a world whose only node has just begun to sleep for an hour, between two actions.
 func sleeping(t *testing.T, spec string) *world {
-	w := newWorld(t, 1, today+spec+`  stages:
+	w := newWorld(t, 1, spec+`  stages:
     - {name: a, health: none, steps: [{name: drain, action: x/drain}, {name: rest, sleep: 1h}, {name: undrain, action: x/undrain, always: true}]}
 `)
 	w.admit()
@@ -54,7 +54,7 @@ func TestASleepCountsAgainstTheTimeoutOfItsRun(t *testing.T) {
 }
 
 func TestAStageThatOnlySleepsTakesNoNodeOut(t *testing.T) {
-	w := newWorld(t, 3, today+"  stages: [{name: soak, batch: '100%', steps: [{name: rest, sleep: 24h}]}]\n")
+	w := newWorld(t, 3, "  stages: [{name: soak, batch: '100%', steps: [{name: rest, sleep: 24h}]}]\n")
 	w.shards(2, "a", "a", "a")
 	w.cluster = clusterDocument(t, "max_unavailable: 1")
 	w.load(false)
@@ -72,7 +72,7 @@ func TestAStageThatOnlySleepsTakesNoNodeOut(t *testing.T) {
 }
 
 func TestANodeThatBecomesThePrimaryWhileItSleepsHandsOverFirst(t *testing.T) {
-	w := newWorld(t, 1, today+`  stages:
+	w := newWorld(t, 1, `  stages:
     - {name: a, steps: [{name: hand_over, action: x/h, when: 'node.role == "PRIMARY"'}, {name: rest, sleep: 1m}, {name: restart, action: x/restart}]}
 `)
 	for _, role := range []string{"SECONDARY", "PRIMARY"} {

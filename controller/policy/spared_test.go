@@ -22,7 +22,7 @@ func (w *world) isOut(name string) bool {
 // checkSpared checks that the cluster can spare the nodes of a batch that has just opened.
 func (w *world) checkSpared(e record.Event) {
 	w.t.Helper()
-	if e.Type != record.EventBatchStarted || w.spec.Defaults < 2 || w.run.OverrideLimit || w.afterOutcome(e) {
+	if e.Type != record.EventBatchStarted || w.run.OverrideLimit || w.afterOutcome(e) {
 		return
 	}
 	spec := w.stageSpec(e.Stage)
@@ -102,7 +102,7 @@ func (w *world) checkCopiesKept(e record.Event, spec *playbook.Stage, out map[st
 // checkLasted checks that the nodes which passed are still healthy when a run ends DONE.
 func (w *world) checkLasted(e record.Event) {
 	w.t.Helper()
-	if e.Type != record.EventRunFinished || e.Data["state"] != string(record.RunDone) || w.spec.Defaults < 2 {
+	if e.Type != record.EventRunFinished || e.Data["state"] != string(record.RunDone) {
 		return
 	}
 	for name, n := range w.nodes {

@@ -41,7 +41,7 @@ func TestABatchDoesNotTrustAStatusFromBeforeTheRunBeganOrWentOn(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, 3, today+`  stages: [{name: s, targets: 'node.id != "node-3"', `+checkedStep+"}]\n")
+			w := newWorld(t, 3, `  stages: [{name: s, targets: 'node.id != "node-3"', `+checkedStep+"}]\n")
 			w.checks = basicChecks // the other checks assume that etcd keys are up to date
 			history(w)
 			w.observe()
@@ -54,7 +54,7 @@ func TestABatchDoesNotTrustAStatusFromBeforeTheRunBeganOrWentOn(t *testing.T) {
 
 func TestANewLeaderAsksAllAgentsBeforeTheFirstBatchOnlyInASmallCluster(t *testing.T) {
 	for nodes, all := range map[int]bool{100: true, 101: false} {
-		w := newWorld(t, nodes, today+"  stages: [{name: s, "+checkedStep+"}]\n")
+		w := newWorld(t, nodes, "  stages: [{name: s, "+checkedStep+"}]\n")
 		w.admit()
 		if _, effects := w.fresh(true).Resume(w.now); len(effects.RequestFacts) != 1 || effects.RequestFacts[0].All != all {
 			t.Errorf("%d nodes: asks %+v", nodes, effects.RequestFacts)
@@ -63,7 +63,7 @@ func TestANewLeaderAsksAllAgentsBeforeTheFirstBatchOnlyInASmallCluster(t *testin
 }
 
 func TestTheWaitForAHealthCheckNamesANodeThatHasPassedAndIsDown(t *testing.T) {
-	w := newWorld(t, 2, today+"  stages: [{name: s, "+checkedStep+"}]\n")
+	w := newWorld(t, 2, "  stages: [{name: s, "+checkedStep+"}]\n")
 	for w.admit(); w.orders["node-2"].Node == ""; {
 		w.step()
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-const donor = today + `  stages:
+const donor = `  stages:
     - name: s
       health: none
       steps: [{name: desync, action: x/a}, {name: dump, action: x/b}, {name: upload, action: x/c}, {name: resync, action: x/d, always: true}]
@@ -124,7 +124,7 @@ func TestAPausedRunNamesTheStepsWithAlwaysThatItHoldsBack(t *testing.T) {
 }
 
 func TestAStepWithoutAnActionWaits(t *testing.T) {
-	w := maintained(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/a}, {name: w, wait_for: node.attributes.paused}, {name: b, action: x/b}]}]\n")
+	w := maintained(t, 1, "  stages: [{name: s, steps: [{name: a, action: x/a}, {name: w, wait_for: node.attributes.paused}, {name: b, action: x/b}]}]\n")
 	if w.does("a -"); w.run.Waiting.For != record.WaitEffect {
 		t.Errorf("it waits for %+v", w.run.Waiting)
 	}
@@ -151,7 +151,7 @@ func TestASilentAgentIsAwaitedForLostAfter(t *testing.T) {
 		"timeout: 4m, on_unknown: retry":  5 * time.Minute,
 		"timeout: 1h, on_unknown: health": time.Hour + ledger.StopTimeout,
 	} {
-		w := maintained(t, 1, today+"  stages: [{name: s, steps: [{name: a, action: x/a, "+keys+"}]}]\n")
+		w := maintained(t, 1, "  stages: [{name: s, steps: [{name: a, action: x/a, "+keys+"}]}]\n")
 		w.observe()
 		w.checks = basicChecks // a new leader would not know yet that the agent is silent
 		w.apply(policy.AgentSilent{Node: "node-1"})
@@ -180,7 +180,7 @@ func TestAFailedNodeThatIsAcceptedDoesOnlyWhatIsLeft(t *testing.T) {
 		{twoSteps("on_failure: pause"), "a", record.NodeWaiting, "b a b -"},
 		{twoSteps("on_failure: pause") + later, "a b", record.NodeWaiting, "a b c c -"},
 	} {
-		w := maintained(t, 2, today+c.stages)
+		w := maintained(t, 2, c.stages)
 		w.fails(c.failsAt)
 		w.resolved = true
 		w.apply(policy.Command{Command: record.Command{Verb: record.VerbResolve, Node: "node-1", State: record.NodeDone}})
@@ -196,7 +196,7 @@ func TestAFailedNodeThatIsAcceptedDoesOnlyWhatIsLeft(t *testing.T) {
 }
 
 func TestAHealthCheckThatTurnsFalseAgainIsAnEvent(t *testing.T) {
-	w := maintained(t, 1, today+twoSteps("health: {settle: 1m}"))
+	w := maintained(t, 1, twoSteps("health: {settle: 1m}"))
 	w.finish(w.does("a b"), record.StatusUnavailable)
 	for _, status := range []record.Status{record.StatusHealthy, record.StatusUnavailable} {
 		if w.watch(5 * time.Second); w.had(record.EventBatchUnhealthy) {

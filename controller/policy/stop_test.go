@@ -44,7 +44,7 @@ func TestANodeThatGoesDownOutsideTheBatchHoldsTheRestart(t *testing.T) {
 		"max_unavailable: 3, min_healthy_copies: 2":                  record.CauseCopies,
 		`health: none, guard: 'nodes.all(n, n.status == "HEALTHY")'`: string(record.WaitGuard),
 	} {
-		w := maintained(t, 3, today+upgrade(keys))
+		w := maintained(t, 3, upgrade(keys))
 		w.does("get")
 		w.status("node-3", record.StatusUnavailable)
 		w.does("get -")
@@ -62,7 +62,7 @@ func TestANodeThatGoesDownOutsideTheBatchHoldsTheRestart(t *testing.T) {
 }
 
 func TestAHeldRestartFailsItsRunAfterAnHour(t *testing.T) {
-	w := maintained(t, 3, today+upgrade(""))
+	w := maintained(t, 3, upgrade(""))
 	w.does("get")
 	w.status("node-3", record.StatusUnavailable)
 	w.does("get -")
@@ -73,7 +73,7 @@ func TestAHeldRestartFailsItsRunAfterAnHour(t *testing.T) {
 }
 
 func TestANodeThatAnotherRunHasTakenCountsBeforeTheRestart(t *testing.T) {
-	w := maintained(t, 5, today+upgrade("max_unavailable: 2"))
+	w := maintained(t, 5, upgrade("max_unavailable: 2"))
 	w.does("get")
 	w.status("node-3", record.StatusUnavailable)
 	w.others["node-5"] = reservation.Holder{RunID: "run-2"}
@@ -82,7 +82,7 @@ func TestANodeThatAnotherRunHasTakenCountsBeforeTheRestart(t *testing.T) {
 }
 
 func TestWhatTheBatchItselfHasChangedHoldsNothing(t *testing.T) {
-	w := newWorld(t, 3, today+upgrade(`guard: 'nodes.all(n, n.status == "HEALTHY" && !has(n.attributes.drained)) && nodes.exists_one(n, n.role == "PRIMARY")'`))
+	w := newWorld(t, 3, upgrade(`guard: 'nodes.all(n, n.status == "HEALTHY" && !has(n.attributes.drained)) && nodes.exists_one(n, n.role == "PRIMARY")'`))
 	for name := range w.known {
 		w.known[name] = healthy(w, name)
 	}
@@ -101,7 +101,7 @@ func TestAProbesObjectionHoldsOnlyTheStepThatTakesItsNodeOut(t *testing.T) {
 		func(w *world) { w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "" }) },
 		func(w *world) { w.apply(override(record.RuleUnsafeToStop)) },
 	} {
-		w := maintained(t, 2, today+upgrade(""))
+		w := maintained(t, 2, upgrade(""))
 		w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "a backup is running" })
 		w.does("get -")
 		if w.heldBy(record.CauseUnsafeToStop); w.run.Waiting.Data["why"] != "a backup is running" {
@@ -116,7 +116,7 @@ func TestAProbesObjectionHoldsOnlyTheStepThatTakesItsNodeOut(t *testing.T) {
 }
 
 func TestAReplicaThatBecomesThePrimaryWhileItsRestartIsHeldHandsOverFirst(t *testing.T) {
-	w := maintained(t, 2, today+strings.Replace(upgrade(""), "x/get", `x/get, when: 'has(node.role) && node.role == "PRIMARY"'`, 1))
+	w := maintained(t, 2, strings.Replace(upgrade(""), "x/get", `x/get, when: 'has(node.role) && node.role == "PRIMARY"'`, 1))
 	w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "a backup is running" })
 	w.does("-")
 	w.says("node-1", func(n *record.Node) { n.Role, n.UnsafeToStop = record.RolePrimary, "" })
@@ -124,7 +124,7 @@ func TestAReplicaThatBecomesThePrimaryWhileItsRestartIsHeldHandsOverFirst(t *tes
 }
 
 func TestACaveatHoldsTheStepThatItIsAboutUntilItsOwnRuleIsOverridden(t *testing.T) {
-	w := maintained(t, 2, today+upgrade(""))
+	w := maintained(t, 2, upgrade(""))
 	w.says("node-1", func(n *record.Node) {
 		n.Upkeep = &record.Upkeep{Caveats: []record.Caveat{{Code: record.CodeDowntime}, {Code: record.CodeUnsupported, Actions: []string{"x/other"}}, {Code: record.CodeDataLoss}}}
 	})
@@ -138,7 +138,7 @@ func TestACaveatHoldsTheStepThatItIsAboutUntilItsOwnRuleIsOverridden(t *testing.
 }
 
 func TestADeclaredEffectComesBeforeTheNameOfAnAction(t *testing.T) {
-	w := maintained(t, 1, today+upgrade(""))
+	w := maintained(t, 1, upgrade(""))
 	w.says("node-1", func(n *record.Node) {
 		n.UnsafeToStop, n.Effects = "no", map[string]record.Effect{"x/restart": record.EffectNone, "x/undrain": record.EffectStop}
 	})
@@ -149,13 +149,13 @@ func TestADeclaredEffectComesBeforeTheNameOfAnAction(t *testing.T) {
 }
 
 func TestAStepThatIsSkippedIsNotHeld(t *testing.T) {
-	w := maintained(t, 1, today+strings.Replace(upgrade(""), "x/restart", "x/restart, when: 'has(node.attributes.stale)'", 1))
+	w := maintained(t, 1, strings.Replace(upgrade(""), "x/restart", "x/restart, when: 'has(node.attributes.stale)'", 1))
 	w.says("node-1", func(n *record.Node) { n.UnsafeToStop = "no" })
 	w.does("get undrain -")
 }
 
 func TestAFreezeHoldsTheRestartOfAnOpenBatchOnlyAfterAPause(t *testing.T) {
-	w := maintained(t, 2, today+upgrade(""))
+	w := maintained(t, 2, upgrade(""))
 	w.does("get")
 	w.freeze("sales", 0, time.Hour)
 	w.does("get restart undrain -")
@@ -219,7 +219,7 @@ func TestMaintenanceThatSomebodyHasEndedIsEnteredAgain(t *testing.T) {
 }
 
 func TestTheRestartsOfABatchShareOneStatusCheck(t *testing.T) {
-	w := maintained(t, 50, today+upgrade(`batch: "100%"`))
+	w := maintained(t, 50, upgrade(`batch: "100%"`))
 	w.observe()
 	states := map[string]record.ActionState{}
 	for _, node := range acting(w) {
@@ -235,7 +235,7 @@ func TestTheRestartsOfABatchShareOneStatusCheck(t *testing.T) {
 // Processing the facts that unblock the batch also closes the request for those facts. The engine must still discard the facts, or
 // it would process them in an endless loop.
 func TestTheTurnPassesOnWhenAnAnswerShowsThatTheDeadPrimaryIsBack(t *testing.T) {
-	w := newWorld(t, 3, today+"  stages: [{name: s, health: {settle: 0s}, steps: [{name: restart, action: x/restart}]}]")
+	w := newWorld(t, 3, "  stages: [{name: s, health: {settle: 0s}, steps: [{name: restart, action: x/restart}]}]")
 	primary, replica := []record.Shard{{ID: "a", Role: "PRIMARY"}}, []record.Shard{{ID: "a", Role: "SECONDARY"}}
 	w.says("node-1", func(n *record.Node) { n.Shards = replica })
 	w.says("node-2", func(n *record.Node) { n.Shards = replica })

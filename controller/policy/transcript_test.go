@@ -220,7 +220,8 @@ func (s *story) describe() {
 }
 
 var purposes = map[policy.FactPurpose]string{policy.ForTargets: "the targets", policy.ForSelection: "the next batch", policy.ForGate: "the health",
-	policy.ForStep: "the step", policy.ForVerifying: "the unknown step", policy.ForRemoval: "the removal", policy.ForSubset: "the newcomers"}
+	policy.ForStep: "the step", policy.ForVerifying: "the unknown step", policy.ForRemoval: "the removal", policy.ForSubset: "the newcomers",
+	policy.ForStatus: "the status"}
 
 func (s *story) changes(before, after map[string]string, mark string) {
 	for _, key := range slices.Sorted(maps.Keys(after)) {

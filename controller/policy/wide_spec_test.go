@@ -45,7 +45,6 @@ var wideApprovals = []string{"required", "{timeout: 1m}", "{message: 'lag ${para
 func wideSpec(t *rapid.T) string {
 	d := newDice(t)
 	var b strings.Builder
-	fmt.Fprintf(&b, "  defaults: %d\n", oneOf(d, 1, 2, 2, 2, 2))
 	b.WriteString("  params: [{name: lag, type: int}, {name: zero, type: int}, {name: text, type: string},\n" +
 		"    {name: size, type: int, min: 1, max: 4, required: true}, {name: rest, type: duration, min: 0s, max: 20s, required: true}]\n")
 	stages := oneOf(d, 1, 1, 2, 2, 3)

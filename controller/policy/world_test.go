@@ -174,15 +174,9 @@ func parse(t tb, text string) *playbook.Playbook {
 	return playbooks[0]
 }
 
-// today selects the current defaults for a test playbook. Without it, the playbook gets the defaults of the oldest revisions.
-const today = "  defaults: 2\n"
-
 // newWorld returns a world with a queued run over the HEALTHY nodes node-1 to node-n. The spec is YAML, indented by two spaces.
 func newWorld(t tb, n int, spec string) *world {
 	t.Helper()
-	if !strings.Contains(spec, "defaults:") {
-		spec = "  defaults: 1\n" + spec
-	}
 	p := tracing.parse(t, "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: test}\nspec:\n"+spec)
 	w := &world{
 		t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), spec: p.Spec,

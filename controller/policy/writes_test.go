@@ -24,7 +24,7 @@ func withDrivers(t *testing.T, change func(*record.Upkeep)) *world {
 }
 
 func queuedWithDrivers(t *testing.T, change func(*record.Upkeep)) *world {
-	w := newWorld(t, 3, today+`  stages:
+	w := newWorld(t, 3, `  stages:
     - name: s
       targets: node.id == "node-1"
       steps:
@@ -323,7 +323,7 @@ func TestANodeThatStaysDownAfterAHandOverBecomesOverdue(t *testing.T) {
 // The leader sends the state of writes before the key that has changed it, and does not repeat that state.
 func TestARunSeesAnOutageThatArrivesBeforeTheKeyOfItsNode(t *testing.T) {
 	for _, name := range []string{"node-1", "newcomer"} {
-		w := newWorld(t, 1, today+"  stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]\n")
+		w := newWorld(t, 1, "  stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]\n")
 		w.members(true)
 		w.admit()
 		w.observe()

@@ -120,7 +120,6 @@ func TestTheLowerLimitOfTheStageAndTheClusterHolds(t *testing.T) {
 		{"below all", `max_unavailable: "100%"`, nil, "2 node cluster 1h0m0s"},
 		{"the stage's is lower", "max_unavailable: 1", nil, "1 node playbook 1h0m0s"},
 		{"the same", "max_unavailable: 2", nil, "2 node playbook 1h0m0s"},
-		{"earlier defaults", "", given(func(f *fixture) { f.Spec.Defaults = 1 }), "2 node cluster 1h0m0s"},
 		{"no check", "health: none", nil, "none"},
 		{"overridden", "max_unavailable: 3", given((*fixture).OverrideLimit), "3 node playbook 1h0m0s"},
 	}, func(f *fixture) string {
