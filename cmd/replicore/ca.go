@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
@@ -69,7 +70,7 @@ func caInitCommand() *cobra.Command {
   %s  with %s, for whoever issues certificates
 Next, a certificate for each server:
   replicore ca issue NAME --host HOSTNAME --dir %s --out DIRECTORY
-`, installation, dir, ca.RootCertificate, ca.RootKey, ca.IssuingCertificate, ca.IssuingKey, dir)
+`, installation, dir, ca.RootCertificate, ca.RootKey, ca.IssuingCertificate, ca.IssuingKey, escape.Shell(dir))
 			return nil
 		}}
 	caDir(cmd, &dir)

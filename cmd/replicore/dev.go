@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
 	"github.com/replicante-io/playbooks/cmd/internal/dev"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/version"
 )
 
@@ -123,7 +124,7 @@ func printReady(w io.Writer, c dev.Config, url, page, replictl string) {
 		"The link logs in once, within 10 minutes; %s page prints another one.\n", page, replictl)
 	fmt.Fprintf(&b, "\nIn another terminal:\n")
 	if file := os.Getenv("RCTL_CONFIG"); file != "" {
-		fmt.Fprintf(&b, "  export RCTL_CONFIG=%s\n", file)
+		fmt.Fprintf(&b, "  export RCTL_CONFIG=%s\n", escape.Shell(file))
 	}
 	if c.Agents > 0 {
 		fmt.Fprintf(&b, "  %[1]s playbook list                   # the examples are stored\n"+

@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/internal/provision"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -47,7 +48,7 @@ The command writes only to --out. A repeat keeps the authorities there, and a co
 			if place, err := corePlace(""); err == nil && p.From == "" && setup.Exists(place.File()) && !cmd.Flags().Changed("installation") &&
 				!setup.Exists(filepath.Join(p.Dir, "ca")) {
 				return fmt.Errorf("this machine already has a control plane\n  To keep its nodes and its store, add --from %s\n"+
-					"  To prepare another control plane, name it with --installation", place.File())
+					"  To prepare another control plane, name it with --installation", escape.Shell(place.File()))
 			}
 			if p.Store.URL, err = withPassword(cmd, p.Store.URL, passwordFile); err != nil {
 				return err

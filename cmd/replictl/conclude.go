@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/text"
 )
 
@@ -89,7 +90,11 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 // the suggestion refers to the same run.
 func (t *tool) subjects(cmd *cobra.Command) []string {
 	if usage.FirstArgument(cmd) == "RUN" && cmd.Flags().Arg(0) == lookup.LastRun && cmd.Flags().Changed("cluster") {
-		return []string{lookup.LastRun + " --cluster " + t.settings.Cluster}
+		return []string{lookup.LastRun + " --cluster " + escape.Shell(t.settings.Cluster)}
 	}
-	return cmd.Flags().Args()
+	var quoted []string
+	for _, arg := range cmd.Flags().Args() {
+		quoted = append(quoted, escape.Shell(arg))
+	}
+	return quoted
 }

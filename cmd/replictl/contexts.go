@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 func (t *tool) contexts() *cobra.Command {
@@ -57,7 +58,7 @@ func (t *tool) contextUse() *cobra.Command {
 				return err
 			}
 			if _, ok := file.Contexts[args[0]]; !ok && !contexts.IsDev(args[0]) {
-				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(settings.ContextHint(args[0], file), "\n  Add it with: replictl context set "+args[0]+" --server URL"))
+				return fmt.Errorf("there is no context %q%s", args[0], cmp.Or(settings.ContextHint(args[0], file), "\n  Add it with: replictl context set "+escape.Shell(args[0])+" --server URL"))
 			}
 			file.Current = args[0]
 			return file.Write(t.settings.ContextsFile)

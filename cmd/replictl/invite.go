@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 func nodeInvite(t *tool) *cobra.Command {
@@ -85,7 +86,7 @@ func invite(ctx context.Context, t *tool, c *client.Client, cluster, node string
 		return err
 	}
 	text = access.JoinPin(text, token.Pin)
-	line := "repliagent join " + strings.Join(slices.Compact(urls), ",") + " --token " + text
+	line := escape.Shell("repliagent", "join", strings.Join(slices.Compact(urls), ","), "--token", text)
 	if !t.ForPeople() {
 		return t.Print(struct {
 			client.EnrollToken

@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -75,7 +76,7 @@ func (t *tool) ownContext() (contexts.File, string, error) {
 	switch {
 	case exists && kept.Server != servers:
 		return file, "", exit.Usagef("the context %s is for %s, not for %s\n  Add another context and log in with: replictl context set NAME --server %s && replictl login --context NAME",
-			name, kept.Server, servers, servers)
+			name, kept.Server, servers, escape.Shell(servers))
 	case !exists:
 		made := contexts.Context{Server: servers}
 		if t.settings.CAFile != "" {

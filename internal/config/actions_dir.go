@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // ActionsDir is the default folder for actions, next to the agent's config file.
@@ -229,10 +231,10 @@ func checkWriters(path string, owners []uint32) error {
 			}
 			const danger = "who could then choose what the agent runs"
 			if owner := ownerOf(info); !slices.Contains(owners, owner) {
-				return fmt.Errorf("%s belongs to user %d, %s; run chown root %[1]s", at, owner, danger)
+				return fmt.Errorf("%s belongs to user %d, %s; run chown root %s", at, owner, danger, escape.Shell(at))
 			}
 			if sticky := at != start && info.Mode()&fs.ModeSticky != 0; info.Mode()&0o022 != 0 && !sticky {
-				return fmt.Errorf("%s can be written by its group or by others, %s; run chmod go-w %[1]s", at, danger)
+				return fmt.Errorf("%s can be written by its group or by others, %s; run chmod go-w %s", at, danger, escape.Shell(at))
 			}
 			if at == filepath.Dir(at) {
 				break

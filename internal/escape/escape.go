@@ -1,8 +1,9 @@
-// Package escape makes untrusted text safe to print on a terminal.
+// Package escape makes untrusted text safe to print on a terminal, and to paste into a shell.
 package escape
 
 import (
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -47,6 +48,21 @@ func between(text, separator string, escape func(string) string) string {
 		parts[i] = escape(parts[i])
 	}
 	return strings.Join(parts, separator)
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// Shell joins words into a command line, and quotes those that a POSIX shell would split or expand. Use it for each value in a printed
+// command. Only validated names, such as those of clusters, nodes, runs and playbooks, can do without it.
+func Shell(words ...string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		if !plainWord.MatchString(word) {
+			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		}
+		quoted[i] = word
+	}
+	return strings.Join(quoted, " ")
 }
 
 // Writer wraps a writer, and escapes everything written to it. It keeps line breaks and tabs. A character that is split over two

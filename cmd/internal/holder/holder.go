@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -108,7 +109,7 @@ func (h *Holder) WarnStillHeld(cause error) {
 }
 
 func (h *Holder) releaseCommand() string {
-	return "replictl node release " + h.Node + " -c " + h.Cluster
+	return escape.Shell("replictl", "node", "release", h.Node, "-c", h.Cluster)
 }
 
 func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout time.Duration, noWait bool) (record.HoldStatus, error) {

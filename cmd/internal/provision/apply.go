@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
 )
@@ -147,13 +148,14 @@ func (a *Application) checkExisting(ctx context.Context) error {
 	}
 	a.before = &before
 	if !own.Root().Equal(a.authority.Root()) || a.grows() && a.machines.GrowsFrom != a.Host {
-		return fmt.Errorf("this machine runs another control plane than that of %s\n  To keep it, prepare the file here, with --from %s", a.File, path)
+		return fmt.Errorf("this machine runs another control plane than that of %s\n  To keep it, prepare the file here, with --from %s", a.File, escape.Shell(path))
 	}
 	if host, port := splitURL(before.API.Advertise); host != a.Host || port != a.machines.Port {
 		return fmt.Errorf("%s is for %s, and cannot become %s", path, before.API.Advertise, urlOf(a.Host, a.machines.Port))
 	}
 	if !a.grows() && replica.HasAppliedStore(&before) != (a.mongod != nil) {
-		return fmt.Errorf("%s and %s name different stores, and only one is a MongoDB of replicore apply\n  Prepare the file again with --from %[2]s", a.File, path)
+		return fmt.Errorf("%s and %s name different stores, and only one is a MongoDB of replicore apply\n  Prepare the file again with --from %s",
+			a.File, path, escape.Shell(path))
 	}
 	a.leaves = a.leavesFormerSet()
 	if a.leaves {

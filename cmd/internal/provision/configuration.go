@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
@@ -56,7 +57,8 @@ func (a *Application) configuration(place setup.Place) (files []file, err error)
 		return []file{result}, nil
 	case sameStore:
 	case a.machines.StoreID == "" && (a.mongod == nil || !sameDatabase): // with an ID, checkStore makes sure that the URL names the right store
-		return nil, fmt.Errorf("%s and %s differ in store.url or store.database\n  Correct the latter, or prepare the file again with --from %[2]s", a.File, a.Place.File())
+		return nil, fmt.Errorf("%s and %s differ in store.url or store.database\n  Correct the latter, or prepare the file again with --from %s",
+			a.File, a.Place.File(), escape.Shell(a.Place.File()))
 	default:
 		*own.node("store") = *shared.node("store")
 		files = relocate(own.node("store"), a.machines.Files, dir)

@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/cmd/internal/replicaset"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/record"
@@ -174,10 +175,10 @@ func (a *Application) advise(ctx context.Context) error {
 func (a *Application) advisePrograms() {
 	count, mongod := "two", ""
 	if a.mongod != nil {
-		count, mongod = "three", "  mongod --config "+setup.Shell(a.mongod.path(mongodConfig))+"\n"
+		count, mongod = "three", "  mongod --config "+escape.Shell(a.mongod.path(mongodConfig))+"\n"
 	}
 	fmt.Fprintf(a.Out, "Keep these %s programs running, and restart replicore if its configuration has changed:\n%s  etcd --config-file %s\n  %s\n",
-		count, mongod, setup.Shell(a.member.path(memberConfig)), a.Place.Command("server"))
+		count, mongod, escape.Shell(a.member.path(memberConfig)), a.Place.Command("server"))
 }
 
 func (a *Application) checkReady(ctx context.Context) error {

@@ -12,10 +12,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/atomicfile"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // systemConfig is the config directory of the systemd units.
@@ -118,7 +120,7 @@ func (p Place) Command(words ...string) string {
 			program = self
 		}
 	}
-	return strings.Join(append(append([]string{Shell(program)}, words...), "--config", Shell(p.File())), " ")
+	return escape.Shell(slices.Concat([]string{program}, words, []string{"--config", p.File()})...)
 }
 
 // Run runs a system command. If the command fails, the error includes its output.
@@ -129,16 +131,6 @@ func Run(ctx context.Context, program string, args ...string) error {
 		return fmt.Errorf("%s %s: %w: %s", program, strings.Join(args, " "), err, strings.TrimSpace(string(printed)))
 	}
 	return nil
-}
-
-var plainWord = regexp.MustCompile(`^[A-Za-z0-9_/.,:@=+-]+$`)
-
-// Shell quotes text, if necessary, so that a shell reads it as one word.
-func Shell(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 var (

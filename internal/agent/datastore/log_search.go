@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // The pause between two searches grows with the age of the problem, from the first of these times to the second.
@@ -257,14 +258,14 @@ func (l *logSearch) command() string {
 	places := l.all()
 	var commands []string
 	if places.Unit != "" {
-		commands = append(commands, "journalctl -u "+shellWord(places.Unit)+" -n 50")
+		commands = append(commands, "journalctl -u "+escape.Shell(places.Unit)+" -n 50")
 	}
 	for _, path := range places.Files {
 		if isPattern(path) {
 			path = places.newest(path)
 		}
 		if path != "" {
-			return strings.Join(append(commands, "tail -n 50 "+shellWord(path)), "; ")
+			return strings.Join(append(commands, "tail -n 50 "+escape.Shell(path)), "; ")
 		}
 	}
 	return strings.Join(commands, "; ")

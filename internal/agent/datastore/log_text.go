@@ -9,7 +9,6 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // Limits of what one search reads of each log.
@@ -49,11 +49,11 @@ func readFile(view machine.View, path string, earlier fs.FileInfo) logText {
 		first := lines[0].Number
 		if offset <= maxLinesCounted {
 			if before, err := countLines(view, path, offset); err == nil {
-				return fmt.Sprintf("line %d of %s", before+first, path), printLines(lines, before) + " " + shellWord(path)
+				return fmt.Sprintf("line %d of %s", before+first, path), printLines(lines, before) + " " + escape.Shell(path)
 			}
 		}
 		at := offset + int64(len(bytes.Join(bytes.SplitAfter(text, []byte("\n"))[:first-1], nil))) + 1
-		return fmt.Sprintf("%s, at byte %d", path, at), fmt.Sprintf("tail -c +%d %s | %s", at, shellWord(path), printLines(lines, 1-first))
+		return fmt.Sprintf("%s, at byte %d", path, at), fmt.Sprintf("tail -c +%d %s | %s", at, escape.Shell(path), printLines(lines, 1-first))
 	}}
 }
 
@@ -88,16 +88,7 @@ func printLines(lines []logcause.Line, shift int) string {
 		}
 		lines = lines[n:]
 	}
-	return "sed -n " + shellWord(strings.Join(ranges, ";"))
-}
-
-var plainWord = regexp.MustCompile(`^[\w@:.,/-]+$`)
-
-func shellWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	return "sed -n " + escape.Shell(strings.Join(ranges, ";"))
 }
 
 // sinceFlag returns journalctl's flag that skips the entries before a time.
@@ -126,7 +117,7 @@ func readJournal(ctx context.Context, reaper *agent.Reaper, unit, since string) 
 	return logText{name: name, entries: logcause.Parse(strings.Join(lines, "\n")), err: err, locate: func(lines []logcause.Line) (string, string) {
 		at := times[lines[0].Number-1]
 		before := slices.Index(times, at) // lines that arrive together have the same time
-		return name, fmt.Sprintf("journalctl -q -o cat -u %s %s | %s", shellWord(unit), sinceFlag(time.UnixMicro(at)), printLines(lines, -before))
+		return name, fmt.Sprintf("journalctl -q -o cat -u %s %s | %s", escape.Shell(unit), sinceFlag(time.UnixMicro(at)), printLines(lines, -before))
 	}}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/agent/units"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -91,9 +92,9 @@ func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) erro
 	case err != nil:
 		return reason.Errorf("%w", err).Advise("without systemd, name commands in datastore.replace")
 	case unit.Masked:
-		return reason.Errorf("unit %s is masked", name).Advise("run systemctl unmask %s", name)
+		return reason.Errorf("unit %s is masked", name).Advise("run systemctl unmask %s", escape.Shell(name))
 	case !unit.Loaded && unit.PID != 0:
-		return reason.Errorf("the file of unit %s is gone, or has an error", name).Advise("see systemctl status %s", name)
+		return reason.Errorf("the file of unit %s is gone, or has an error", name).Advise("see systemctl status %s", escape.Shell(name))
 	case !unit.Loaded:
 		return reason.Errorf("there is no unit %s", name).Advise("correct datastore.unit")
 	case status.remote:

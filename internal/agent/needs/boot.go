@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // This file judges a reboot. For mounts, directories in memory and addresses, one rule serves: warn if it has appeared after the boot had
@@ -104,11 +105,11 @@ func WhyStaysDown(ctx context.Context, systemd *units.Manager, name string) (cau
 		return "", "", err
 	}
 	if s, err := systemd.Service(ctx, name); err == nil && s.Masked {
-		return "unit " + name + " is masked, and would not start at boot", "run systemctl unmask " + name, nil
+		return "unit " + name + " is masked, and would not start at boot", "run systemctl unmask " + escape.Shell(name), nil
 	} else if err == nil && !s.Loaded {
-		return "unit " + name + " is gone or has an error, and would not start at boot", "see systemctl status " + name, nil
+		return "unit " + name + " is gone or has an error, and would not start at boot", "see systemctl status " + escape.Shell(name), nil
 	}
-	return "unit " + name + " would not start at boot", "run systemctl enable " + name, nil
+	return "unit " + name + " would not start at boot", "run systemctl enable " + escape.Shell(name), nil
 }
 
 func (b *boot) checkStart() {

@@ -12,6 +12,7 @@ import {useLoaded} from '../data/load'
 import {useMaySomewhere} from '../data/rights'
 import {StartLink} from '../playbooks/start_link'
 import {Banner} from '../ui/banner'
+import {quoted} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Foreseen} from '../ui/foreseen'
 import {Mark} from '../ui/mark'
@@ -157,7 +158,7 @@ function Ask({cluster: given, made, close}: {cluster: string | undefined; made: 
         const [{text, hash}, replicas, before] = await Promise.all([secret, read<List<Leader>>('/replicas'), nodesOf(cluster)])
         const {pin} = await write<EnrollToken>('POST', path, {node: node || undefined, hash, expire_ts: expire} satisfies InviteInputBody)
         const urls = [...new Set(replicas.items.map((one) => one.advertise))].sort().join() || location.origin
-        made({line: `repliagent join ${urls} --token ${text}.${pin}`, cluster, node, expire, before})
+        made({line: `repliagent join ${quoted(urls)} --token ${text}.${pin}`, cluster, node, expire, before})
       }}
       close={close}
     >

@@ -25,6 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -98,8 +99,8 @@ func (j *joiner) check(ctx context.Context) (record.JoinAnswer, error) {
 	invited, err := j.plane.CheckJoin(ctx, j.asked)
 	if err == nil && invited.Node != j.asked.Node {
 		return invited, fmt.Errorf("the invitation is for node %s, and this is node %s\n"+
-			"  To invite this node, run: replictl node invite -c %s --node %[2]s",
-			invited.Node, j.asked.Node, invited.Cluster)
+			"  To invite this node, run: replictl node invite -c %s --node %s",
+			invited.Node, j.asked.Node, invited.Cluster, escape.Shell(j.asked.Node))
 	}
 	return invited, explain(err)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // ErrNoServer is wrapped by the error of FindServer if no running server matches the flags.
@@ -76,7 +77,7 @@ func noServer(wanted *config.Datastore) error {
 // List returns a numbered line with the flags of each server. Each line begins with a line break.
 func List(found []datastore.Found) (list string) {
 	for n, f := range found {
-		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, f.Address)
+		list += fmt.Sprintf("\n  %d  --driver %s --address %s", n+1, f.Driver, escape.Shell(f.Address))
 	}
 	return list
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/lookup"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -66,7 +67,7 @@ func paramValues(spec record.Document, name string) []string {
 		if choices, has := p["choices"].([]any); has && render.Field(p, "name") == name {
 			var found []string
 			for _, choice := range choices {
-				if word := fmt.Sprint(choice); layout.ShellWord(word) == word {
+				if word := fmt.Sprint(choice); escape.Shell(word) == word {
 					found = append(found, name+"="+word)
 				}
 			}
@@ -75,7 +76,7 @@ func paramValues(spec record.Document, name string) []string {
 		switch value := p["default"].(type) {
 		case map[string]any, []any:
 		case any:
-			if word := fmt.Sprint(value); render.Field(p, "name") == name && render.Field(p, "type") != "bool" && layout.ShellWord(word) == word {
+			if word := fmt.Sprint(value); render.Field(p, "name") == name && render.Field(p, "type") != "bool" && escape.Shell(word) == word {
 				return []string{name + "=" + word + "\tdefault"}
 			}
 		}

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -104,17 +103,13 @@ func (f *Finder) isCampaign(ctx context.Context, c *client.Client, name string) 
 // withCluster suggests the user's command line once per cluster, with --cluster added. If there are many clusters, it suggests a
 // single line with a placeholder.
 func (f *Finder) withCluster(names []string) []render.Suggestion {
-	words := make([]string, len(f.Typed))
-	for i, word := range f.Typed {
-		words[i] = layout.ShellWord(word)
-	}
-	typed := strings.Join(words, " ")
+	typed := escape.Shell(f.Typed...)
 	if len(names) > maxOffered {
 		return []render.Suggestion{render.Suggest("choose one", typed+" --cluster CLUSTER")}
 	}
 	next := make([]render.Suggestion, len(names))
 	for i, name := range names {
-		next[i] = render.Suggest("choose "+name, typed+" --cluster "+layout.ShellWord(name))
+		next[i] = render.Suggest("choose "+name, typed+" --cluster "+escape.Shell(name))
 	}
 	return next
 }

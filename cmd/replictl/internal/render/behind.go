@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -48,10 +49,13 @@ func Remedies(remedies []record.Remedy) (lines []string) {
 	for _, r := range remedies {
 		to := optional(" to ", strings.TrimSpace(r.Datastore+" "+r.Version))
 		if r.Start != nil {
-			command := "run start " + r.Start.Playbook + " -c " + layout.ShellWord(r.Start.Cluster) + optional(" -p version=", r.Version) +
-				" --where " + layout.ShellWord(r.Start.Where)
+			command := "run start " + r.Start.Playbook + " -c " + escape.Shell(r.Start.Cluster)
+			if r.Version != "" {
+				command += " -p version=" + escape.Shell(r.Version)
+			}
+			command += " --where " + escape.Shell(r.Start.Where)
 			for _, cluster := range r.Start.Nodes {
-				command += " --node " + layout.ShellWord(cluster)
+				command += " --node " + escape.Shell(cluster)
 			}
 			lines = append(lines, Suggest(r.Action+" "+text.Plural(r.Nodes, "node")+to, command).String())
 		}

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/internal/command"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -16,7 +16,7 @@ import (
 const NotFound = "not_found"
 
 // AfterError suggests commands to try after the API has returned the given error code. The argument "path" is the failed command,
-// such as "replictl run get".
+// such as "replictl run get". Its args are already quoted for a shell.
 func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	path = strings.TrimPrefix(path, "replictl ")
 	subject := "NAME"
@@ -36,13 +36,13 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	case code == record.CodeNoNodes, code == NotFound && (path == "node list" || path == "run list" || path == "inventory"):
 		return []Suggestion{Suggest("see the clusters with known nodes", "cluster list")}
 	case code == record.CodeUnknownAction:
-		return []Suggestion{Suggest("see the actions that a node has", "node get NODE -o wide --cluster "+cluster)}
+		return []Suggestion{Suggest("see the actions that a node has", "node get NODE -o wide --cluster "+escape.Shell(cluster))}
 	case code == record.CodeNoClusters:
 		return []Suggestion{Suggest("see the labels", "cluster list")}
 	case code == NotFound && (group == "schedule" || group == "freeze" || group == "cluster"):
 		return []Suggestion{Suggest("see the "+group+"s", group+" list")}
 	case code == record.CodeUnknownNodes, code == NotFound && group == "node":
-		return []Suggestion{Suggest("see the known nodes", "node list --cluster "+cluster)}
+		return []Suggestion{Suggest("see the known nodes", "node list --cluster "+escape.Shell(cluster))}
 	case code == NotFound && path == "run resolve":
 		return []Suggestion{Suggest("see the runs", "run list"), Suggest("see the nodes of the run", "run nodes "+subject)}
 	case code == NotFound && group == "run":
@@ -50,9 +50,9 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 	case code == record.CodeFrozen:
 		return []Suggestion{Suggest("see the freezes", "freeze list")}
 	case code == record.CodeNodesDisabled:
-		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+cluster)}
+		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+escape.Shell(cluster))}
 	case code == record.CodeClusterBusy:
-		return []Suggestion{Suggest("see the runs of the cluster", "run list --cluster "+cluster)}
+		return []Suggestion{Suggest("see the runs of the cluster", "run list --cluster "+escape.Shell(cluster))}
 	case code == record.CodeKeepsRevision:
 		return []Suggestion{Suggest("end it", "run cancel "+subject)}
 	case code == record.CodeWrongState && path == "run resolve":
@@ -144,7 +144,7 @@ func AfterCancel(run *record.Run) []Suggestion {
 func ReleaseSuggestion(h *record.Hold) Suggestion {
 	line := "node release " + h.Node + " --cluster " + h.Cluster
 	if h.Holder != h.Actor {
-		line += " --holder " + strconv.Quote(h.Holder)
+		line += " --holder " + escape.Shell(h.Holder)
 	}
 	return Suggest("release it when the work is done", line)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -117,7 +118,7 @@ func paramWords(params record.Document) string {
 		if !isText {
 			value = layout.JSON(params[name])
 		}
-		words = append(words, name+"="+layout.ShellWord(value))
+		words = append(words, name+"="+escape.Shell(value))
 	}
 	return strings.Join(words, " ")
 }

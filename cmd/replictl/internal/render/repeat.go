@@ -4,9 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -26,7 +25,7 @@ func OverrideAtStart(start record.RunRequest, rules ...record.Rule) Suggestion {
 func OverrideInPlan(start record.RunRequest, file string, rules ...record.Rule) Suggestion {
 	line := "plan " + requestWords(start)
 	if file != "" {
-		line += " --file " + layout.ShellWord(file)
+		line += " --file " + escape.Shell(file)
 	}
 	if start.OverrideLimit {
 		line += " --override-limit"
@@ -42,9 +41,9 @@ func OverrideFreezeAtStart(start record.RunRequest) []Suggestion {
 
 // OverrideAtHold suggests the command that repeats the request for a hold with more overrides.
 func OverrideAtHold(node record.NodeKey, holder string, ask record.HoldRequest, rules ...record.Rule) Suggestion {
-	line := "node hold " + layout.ShellWord(node.Node) + " --cluster " + layout.ShellWord(node.Cluster)
+	line := "node hold " + escape.Shell(node.Node) + " --cluster " + escape.Shell(node.Cluster)
 	if holder != "" {
-		line += " --holder " + layout.ShellWord(holder)
+		line += " --holder " + escape.Shell(holder)
 	}
 	if ask.For != record.DefaultHoldFor.String() {
 		line += " --for " + ask.For
@@ -78,20 +77,20 @@ func startLine(start record.RunRequest) string { return "run start " + requestWo
 
 // requestWords returns the arguments that "run start" and "plan" share, without the overrides.
 func requestWords(start record.RunRequest) string {
-	words := []string{start.Playbook, "--cluster", layout.ShellWord(start.Cluster)}
+	words := []string{start.Playbook, "--cluster", start.Cluster}
 	if start.Revision != 0 {
 		words = append(words, "--revision", fmt.Sprint(start.Revision))
 	}
 	for _, name := range slices.Sorted(maps.Keys(start.Params)) {
-		words = append(words, "-p", layout.ShellWord(fmt.Sprint(name, "=", start.Params[name])))
+		words = append(words, "-p", fmt.Sprint(name, "=", start.Params[name]))
 	}
 	for _, node := range start.Nodes {
-		words = append(words, "--node", layout.ShellWord(node))
+		words = append(words, "--node", node)
 	}
 	if start.Where != "" {
-		words = append(words, "--where", layout.ShellWord(start.Where))
+		words = append(words, "--where", start.Where)
 	}
-	return strings.Join(words, " ")
+	return escape.Shell(words...)
 }
 
 // sameRequest returns a request for the work of a run, without its overrides and empty params.

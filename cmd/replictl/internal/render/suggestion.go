@@ -1,7 +1,7 @@
 package render
 
 import (
-	"strings"
+	"regexp"
 
 	"github.com/mattn/go-runewidth"
 
@@ -16,6 +16,9 @@ func Suggest(purpose, command string) Suggestion { return Suggestion{purpose, co
 
 func (s Suggestion) String() string { return "to " + s.purpose + ": replictl " + s.command }
 
+// shellWord matches a word of a command line, with its quoted parts. Between quotes, a line cannot be continued.
+var shellWord = regexp.MustCompile(`(?:'[^']*'|\\.|\S)+`)
+
 // Lines wraps a suggestion to the given width, or returns one line if the width is 0. A long command gets its own line and
 // continues after a backslash, so that it can still be copied.
 func (s Suggestion) Lines(width int) []string {
@@ -24,9 +27,8 @@ func (s Suggestion) Lines(width int) []string {
 	}
 	lines := layout.Wrap("  to "+s.purpose+":", width, layout.Unbounded)
 	line := "    replictl"
-	for _, word := range strings.Fields(s.command) {
-		quoted := strings.Count(line, "'")%2 == 1 // between quotes, the shell would keep the backslash
-		if !quoted && runewidth.StringWidth(line+" "+word+` \`) > width {
+	for _, word := range shellWord.FindAllString(s.command, -1) {
+		if runewidth.StringWidth(line+" "+word+` \`) > width {
 			lines = append(lines, line+` \`)
 			line = "     "
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/internal/contexts"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // keysOf returns the non-empty settings of a context, by key.
@@ -66,7 +67,7 @@ func severalDevs(file contexts.File) string {
 	var others []string
 	for _, name := range slices.Sorted(maps.Keys(file.Contexts)) {
 		if contexts.IsDev(name) && name != contexts.Dev {
-			others = append(others, "--context "+name)
+			others = append(others, "--context "+escape.Shell(name))
 		}
 	}
 	if len(others) == 0 {

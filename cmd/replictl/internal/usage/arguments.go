@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/schema"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/record"
@@ -68,7 +68,7 @@ func flagMeant(cmd *cobra.Command, args []string) string {
 		case name != arg && name != "" && arg[0] != '-':
 			return "\n  Use plain hyphens instead of a typographic dash, as in " + strings.Repeat("-", min(len(name), 2)) + name
 		case strings.Contains(arg, "=") && cmd.Flags().Lookup("param") != nil:
-			return "; for a param, write -p " + layout.ShellWord(arg)
+			return "; for a param, write -p " + escape.Shell(arg)
 		}
 	}
 	return ""

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
@@ -67,7 +67,7 @@ func commandHint(cmd *cobra.Command, args []string) string {
 	case word == "logs":
 		return "; did you mean replictl run logs?"
 	case cmd.Name() == "run":
-		return "; to run a playbook of that name: replictl run start " + layout.ShellWord(args[0])
+		return "; to run a playbook of that name: replictl run start " + escape.Shell(args[0])
 	}
 	var own []string
 	for _, sub := range cmd.Commands() {

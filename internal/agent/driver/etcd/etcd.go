@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // Kind describes the driver.
@@ -32,7 +33,9 @@ func rights(c driver.Config) string {
 }
 
 // userName returns the driver's user for an etcdctl command. It is a placeholder if the driver logs in with its certificate.
-func userName(c driver.Config) string { return cmp.Or(c.User, "COMMON_NAME_OF_THE_CERTIFICATE") }
+func userName(c driver.Config) string {
+	return escape.Shell(cmp.Or(c.User, "COMMON_NAME_OF_THE_CERTIFICATE"))
+}
 
 const (
 	roleSecondary = "SECONDARY"

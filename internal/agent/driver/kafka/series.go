@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -97,7 +98,7 @@ func judgeFeatures(a answers, f *driver.Facts) {
 	// The flag --release-version would also raise kraft.version, and fails as a whole if the voters are static.
 	flag := fmt.Sprintf("--feature %s=%d", metadataVersion, stable)
 	f.Unfinalized = &record.Unfinalized{Setting: metadataVersion, Value: levelName(a.Features.Finalized), Where: "on any broker",
-		Command: "kafka-features.sh --bootstrap-server " + addressOf(a.Cluster, first.NodeID) + " upgrade " + flag,
+		Command: "kafka-features.sh --bootstrap-server " + escape.Shell(addressOf(a.Cluster, first.NodeID)) + " upgrade " + flag,
 		GivesUp: "Once it is raised, no node can go back to the earlier series."}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // A replication throttle applies to every replica that is out of sync, not only during a reassignment. If it is left behind, a restarted
@@ -84,5 +85,5 @@ func (t *throttle) explain(behind *reason.Reason) *reason.Reason {
 	}
 	return reason.Errorf("%w, and a throttle on the topic %s lets it copy only %d bytes a second (%s of broker %d)", behind, t.Topic, t.Rate, t.Setting, t.Broker).
 		Advise("if no reassignment needs the throttle, remove it: kafka-configs.sh --bootstrap-server BROKER --alter --topic %s --delete-config %s",
-			t.Topic, strings.Join(t.Lists, ","))
+			escape.Shell(t.Topic), strings.Join(t.Lists, ","))
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // planOptions returns the options that a simulation and its installation share. apt would take the agent's sandbox for a chroot, where it
@@ -41,7 +42,7 @@ func (a *Apt) PlanUpgrade(ctx context.Context, packages []string, version string
 		case target == now.version:
 			continue
 		case now.held:
-			return installer.Plan{}, reason.Errorf("package %s is held at %s", name, now.version).Advise("to get %s, run apt-mark unhold %s", target, name)
+			return installer.Plan{}, reason.Errorf("package %s is held at %s", name, now.version).Advise("to get %s, run apt-mark unhold %s", target, escape.Shell(name))
 		}
 		plan.Args, differs = append(plan.Args, name+"="+target), true
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // policy lists the versions of a package, newest first.
@@ -93,7 +94,7 @@ func (a *Apt) target(ctx context.Context, name, now, version, chosen string) (st
 	target := p.choose(now, version)
 	if version == "" && len(p.phased) > 0 && slices.Index(p.available, p.phased[0]) < slices.Index(p.available, target) {
 		a.Action.WarnOf(reason.Errorf("%s %s is a phased update that has not reached this machine", name, p.phased[0]).
-			Advise("to install it now, give -p version=%s", p.phased[0]))
+			Advise("to install it now, give -p version=%s", escape.Shell(p.phased[0])))
 	}
 	return target, nil
 }

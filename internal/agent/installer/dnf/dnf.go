@@ -17,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // Dnf implements installer.Installer.
@@ -138,7 +139,7 @@ func (d *Dnf) Install(ctx context.Context, plan installer.Plan) ([]installer.Cha
 	defer cancel()
 	if names := failedScripts(printed); err == nil && len(names) > 0 {
 		err = fmt.Errorf("dnf cannot install the packages: the script of %s has failed. Correct the cause, run dnf reinstall %s on the node, and retry the run",
-			machine.Some(names), strings.Join(names, " "))
+			machine.Some(names), escape.Shell(names...))
 	} else if installer.Failed(err) {
 		err = fmt.Errorf("dnf cannot install the packages: %w. Correct the cause, and retry the run", err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // rpm's database is in one of these directories.
@@ -119,7 +120,7 @@ func (d *Dnf) unfinished(ctx context.Context, all database) (what, advice string
 	}
 	failed, failedAt := failedScripts(string(printed)), installer.Modified(d.Log())
 	if names := all.where(func(name string) bool { return slices.Contains(failed, name) && !all.latest(name).at.After(failedAt) }); len(names) > 0 {
-		return "the script of " + machine.Some(names) + " has failed", "Run dnf reinstall " + strings.Join(names, " "), nil
+		return "the script of " + machine.Some(names) + " has failed", "Run dnf reinstall " + escape.Shell(names...), nil
 	}
 	if !all.mayHaveDuplicates() {
 		return "", "", nil
