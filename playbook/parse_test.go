@@ -201,14 +201,15 @@ func TestTextThatIsNotUTF8IsRefusedAtItsFirstBadByte(t *testing.T) {
 		text, code, message string
 		line, column        int
 	}{
-		"latin 1":     {"a: b\né: \xe9", "encoding", "0xe9", 2, 4},
-		"truncated":   {"a: \xe2\x82", "encoding", "0xe2", 1, 4},
-		"utf-16 le":   {"\xff\xfea\x00", "encoding", "UTF-16", 1, 1},
-		"utf-16 be":   {"\xfe\xff\x00a", "encoding", "UTF-16", 1, 1},
-		"utf-16 bare": {"a\x00:\x00", "encoding", "NUL", 1, 2},
-		"escape":      {"a: 1\r\nb: \x1b[0m", "encoding", "U+001B", 2, 4},
-		"c1":          {"a: \u0090", "encoding", "U+0090", 1, 4},
-		"too large":   {strings.Repeat("# comment\n", 200_000), "too_large", "1048576", 1, 1},
+		"latin 1":       {"a: b\né: \xe9", "encoding", "0xe9", 2, 4},
+		"truncated":     {"a: \xe2\x82", "encoding", "0xe2", 1, 4},
+		"utf-16 cut":    {"\xff\xfea\x00:", "encoding", "UTF-16 is damaged", 1, 1},
+		"utf-16 escape": {"\xfe\xff\x00a\x00\n\x00b\x00\x1b", "encoding", "U+001B", 2, 2},
+		"utf-16 grows":  {"\xff\xfe" + strings.Repeat("\x2c\x67", 400_000), "too_large", "1048576", 1, 1},
+		"utf-16 bare":   {"a\x00:\x00", "encoding", "NUL", 1, 2},
+		"escape":        {"a: 1\r\nb: \x1b[0m", "encoding", "U+001B", 2, 4},
+		"c1":            {"a: \u0090", "encoding", "U+0090", 1, 4},
+		"too large":     {strings.Repeat("# comment\n", 200_000), "too_large", "1048576", 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := playbook.Parse("x.yaml", []byte(c.text))

@@ -21,6 +21,7 @@ func TestEachPlaybookOfAFileKeepsItsOwnText(t *testing.T) {
 	}{
 		{"alone", "# head\n---\n" + a + "# tail", []string{"# head\n---\n" + a + "# tail"}},
 		{"a byte-order mark", "\ufeff" + a, []string{a}},
+		{"UTF-16", "\xff\xfe" + strings.Join(strings.Split(a, ""), "\x00") + "\x00", []string{a}},
 		{"two", "# of a\n" + a + "# still a\n---\n# of b\n\n" + b, []string{"# of a\n" + a + "# still a\n", "# of b\n\n" + b}},
 		{"after another kind", freeze + "---\n" + a + "---\n---\n" + b + "---\n", []string{a + "---\n", b + "---\n"}},
 		{"a comment at the marker", a + "--- # b\n" + b, []string{a, "--- # b\n" + b}},

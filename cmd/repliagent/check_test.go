@@ -51,7 +51,7 @@ func TestCheckWarnsOfCommandsThatCannotBeStarted(t *testing.T) {
 		write("good", "#!/bin/sh -e\n", 0o700):   "",
 		write("crlf", "#!/bin/sh\r\n", 0o700):    "has Windows line ends",
 		write("bom", "\ufeff#!/bin/sh\n", 0o700): "begins with a byte-order mark",
-		write("wide", "\xff\xfe#\x00", 0o700):    "is UTF-16",
+		write("wide", "\xff\xfe#\x00", 0o700):    "begins with a byte-order mark, or is UTF-16",
 		write("bare", "echo\n", 0o700):           "does not begin with #!",
 		write("other", "#!/no/shell\n", 0o700):   "needs /no/shell",
 		write("plain", "#!/bin/sh\n", 0o600):     "is not executable",

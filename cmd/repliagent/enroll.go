@@ -5,7 +5,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/internal/yamltree"
@@ -44,7 +44,7 @@ the root (tls).`,
 		}
 		text := *token
 		if text == "-" {
-			read, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), 1<<10))
+			read, err := textfile.Read(cmd.InOrStdin(), 1<<10)
 			if err != nil {
 				return fmt.Errorf("read the token: %w", err)
 			}

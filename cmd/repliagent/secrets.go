@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"sync"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -74,8 +74,7 @@ func (r *readers) hide() {
 	}
 }
 
-// readSecret reads a secret from a file, up to twice the maximum size of a secret. It keeps surrounding quotes, because no tool
-// adds them to a file by accident.
+// readSecret reads a secret from a file. It keeps surrounding quotes, because no tool adds them to a file by accident.
 func readSecret(path string) (string, error) {
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // do not block if path is a FIFO
 	if err != nil {
@@ -85,7 +84,7 @@ func readSecret(path string) (string, error) {
 	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
 		return "", errors.Join(fmt.Errorf("%s is not a regular file", path), err)
 	}
-	value, err := io.ReadAll(io.LimitReader(file, 2*agent.MaxSecret))
+	value, err := textfile.Read(file, 3*agent.MaxSecret) // leaves room for UTF-16 and line ends; the agent checks the trimmed size
 	return yamltree.Trim(string(value)), err
 }
 

@@ -18,6 +18,7 @@ func TestASecretIsReadWithoutWhatEditorsAndContainersAdd(t *testing.T) {
 		return secrets.of(&secret)()
 	}
 	for text, want := range map[string]string{
+		"\xff\xfe" + strings.Repeat("a\x00", 32<<10) + "\r\x00\n\x00": strings.Repeat("a", 32<<10), "p\xe4ss": "p\xe4ss",
 		"\ufeffpass word\r\n": "pass word", " password \n\n": "password", "-----BEGIN\nx\n-----END\n": "-----BEGIN\nx\n-----END", `"quoted"`: `"quoted"`,
 	} {
 		file := filepath.Join(dir, "secret")
@@ -26,7 +27,7 @@ func TestASecretIsReadWithoutWhatEditorsAndContainersAdd(t *testing.T) {
 		}
 		for _, secret := range []config.Secret{{File: file}, {Credential: "secret"}} {
 			if got, err := read(secret); got != want || err != nil {
-				t.Errorf("%+v with %q is read as %q, %v", secret, text, got, err)
+				t.Errorf("%+v with %.40q is read as %.40q, %v", secret, text, got, err)
 			}
 		}
 	}

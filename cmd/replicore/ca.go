@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/escape"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
@@ -177,7 +177,7 @@ func caShowCommand() *cobra.Command {
 				files = []string{filepath.Join(dir, ca.RootCertificate), filepath.Join(dir, ca.IssuingCertificate)}
 			}
 			for _, file := range files {
-				text, err := os.ReadFile(file)
+				text, err := textfile.ReadFile(file, textfile.MaxSize)
 				if err != nil {
 					return err
 				}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/membership"
 )
@@ -183,7 +183,7 @@ func (u *etcdUsers) print(out io.Writer, user etcd.User) {
 // before etcd gets the password, so a crash cannot lose the password.
 func password(dir, user string) (string, error) {
 	file := filepath.Join(dir, user)
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadFile(file, textfile.MaxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		text = []byte(rand.Text())
 		mode := fs.FileMode(0o640) // the replica may need to read its password through the directory's group

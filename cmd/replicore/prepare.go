@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/provision"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/escape"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -95,13 +96,11 @@ func withPassword(cmd *cobra.Command, storeURL, file string) (string, error) {
 
 func readPassword(cmd *cobra.Command, file string) (string, error) {
 	if file != "" {
-		f, err := os.Open(file)
+		text, err := textfile.ReadFile(file, 4096)
 		if err != nil {
 			return "", fmt.Errorf("--store-password-file: %w", err)
 		}
-		defer func() { _ = f.Close() }()
-		text, err := io.ReadAll(io.LimitReader(f, 4096))
-		return yamltree.Trim(string(text)), err
+		return yamltree.Trim(string(text)), nil
 	}
 	keyboard := int(os.Stdin.Fd())
 	state, err := term.MakeRaw(keyboard) // Ctrl-C then ends the question, and the terminal is restored

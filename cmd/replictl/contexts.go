@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/settings"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/escape"
+	"github.com/replicante-io/playbooks/internal/textfile"
 )
 
 func (t *tool) contexts() *cobra.Command {
@@ -93,7 +94,7 @@ current one.`,
 				}
 			}
 			if tokenFile != "" {
-				token, err := os.ReadFile(tokenFile)
+				token, err := textfile.ReadFile(tokenFile, textfile.MaxSize)
 				if err != nil {
 					return fmt.Errorf("read the token: %w", err)
 				}

@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -20,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/text"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -182,12 +181,7 @@ func (t *tool) nodeEnable() *cobra.Command {
 
 // readCertificate returns only the first certificate of a PEM file, because the file may also contain a private key.
 func readCertificate(path string) ([]byte, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, 1<<20))
+	text, err := textfile.ReadFile(path, textfile.MaxSize)
 	if err != nil {
 		return nil, err
 	}

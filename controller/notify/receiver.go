@@ -2,14 +2,12 @@ package notify
 
 import (
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -142,15 +140,7 @@ func (r *receiver) redact(text string) string {
 
 // readLines reads the non-empty lines of a file.
 func readLines(name string) ([]string, error) {
-	file, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }()
-	content, err := transport.ReadAll(file, maxFile)
-	if errors.Is(err, transport.ErrTooLarge) {
-		return nil, fmt.Errorf("%s has more than %d bytes", name, maxFile)
-	}
+	content, err := textfile.ReadFile(name, maxFile)
 	if err != nil {
 		return nil, err
 	}

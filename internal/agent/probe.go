@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/output"
 	"github.com/replicante-io/playbooks/internal/agent/process"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/charset"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -82,7 +83,11 @@ func (p ProbeCommand) Probe(ctx context.Context) (Info, error) {
 	case printed.TooMuch:
 		return Info{}, fmt.Errorf("the probe printed more than %d bytes", MaxProbeOutput)
 	}
-	return parseInfo([]byte(hide.Text(printed.Stdout)))
+	text, err := charset.Decode([]byte(printed.Stdout)) // first, because the mask finds secrets only in UTF-8
+	if err != nil {
+		return Info{}, fmt.Errorf("read the probe's output: %w", err)
+	}
+	return parseInfo([]byte(hide.Text(string(text))))
 }
 
 // Printed is the raw output of a command. Secrets are not masked.

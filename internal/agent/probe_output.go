@@ -68,16 +68,14 @@ func InfoOf(facts map[string]any, secrets Secrets) (Info, error) {
 	return info, p.err
 }
 
-// byteOrderMark is the prefix that some programs write before UTF-8 text.
-var byteOrderMark = []byte("\uFEFF")
-
 // splitOutput extracts the JSON object from a probe's output. It also returns the first line of the text before the object, and the
 // first line of the text after it.
 func splitOutput(output []byte) (before string, object json.RawMessage, after string, err error) {
-	rest := bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(output), byteOrderMark))
+	const blank = " \t\r\n\ufeff" // a script may print a line, and then a file with its byte-order mark
+	rest := bytes.TrimSpace(bytes.TrimLeft(output, blank))
 	for start := rest; len(start) > 0 && start[0] != '{'; {
 		_, start, _ = bytes.Cut(start, []byte("\n"))
-		start = bytes.TrimPrefix(bytes.TrimLeft(start, " \t\r\n"), byteOrderMark)
+		start = bytes.TrimLeft(start, blank)
 		if len(start) > 0 && start[0] == '{' {
 			before, rest = firstLine(string(rest)), start
 		}

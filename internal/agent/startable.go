@@ -7,6 +7,8 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+
+	"github.com/replicante-io/playbooks/internal/charset"
 )
 
 // WhyNoStart explains why a program cannot be started and how to fix that, or returns "". It also returns "" for a file that it may
@@ -41,11 +43,9 @@ func WhyNoStart(program string) string {
 func whyNoScript(head []byte) string {
 	line, _, _ := strings.Cut(string(head), "\n")
 	interpreter, script := strings.CutPrefix(line, "#!")
-	switch {
-	case strings.HasPrefix(line, "\ufeff"):
-		return "begins with a byte-order mark; save it as UTF-8 without one, so that #! comes first"
-	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
-		return "is UTF-16; save it as UTF-8 without a byte-order mark"
+	switch decoded, _ := charset.Decode(head); {
+	case !bytes.Equal(decoded, head): // the kernel decodes nothing
+		return "begins with a byte-order mark, or is UTF-16; save it as UTF-8 without the mark, so that #! comes first"
 	case !script && bytes.IndexByte(head, 0) >= 0: // a binary
 		return ""
 	case !script:

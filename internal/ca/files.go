@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/replicante-io/playbooks/internal/textfile"
 )
 
 // Names of the files of an authority, in its directory.
@@ -63,7 +65,7 @@ func Parse(text []byte) (*Authority, error) {
 
 // Load reads an authority from its key file and its certificate chain. The authority's own certificate must come first.
 func Load(certificateFile, keyFile string) (*Authority, error) {
-	text, err := os.ReadFile(certificateFile)
+	text, err := textfile.ReadFile(certificateFile, textfile.MaxSize)
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate of the authority: %w", err)
 	}
@@ -86,7 +88,7 @@ func Load(certificateFile, keyFile string) (*Authority, error) {
 }
 
 func loadKey(path string) (*ecdsa.PrivateKey, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, textfile.MaxSize)
 	if err != nil {
 		return nil, fmt.Errorf("read the key of the authority: %w", err)
 	}
@@ -143,7 +145,7 @@ func savePair(certificateFile string, certificate []byte, keyFile string, key []
 
 // AddRoot adds root to a file of trusted certificates, creating the file if needed. Existing roots stay trusted.
 func AddRoot(path string, root *x509.Certificate) error {
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, textfile.MaxSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return WriteFile(path, EncodeCertificates(root), 0o644)
 	}

@@ -5,12 +5,13 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/replicante-io/playbooks/internal/textfile"
 )
 
 const (
@@ -46,7 +47,7 @@ func (r *Renewal) Run(ctx context.Context) {
 
 // IfExpired renews the certificate if it has expired.
 func (r *Renewal) IfExpired(ctx context.Context) {
-	text, _ := os.ReadFile(r.CertificateFile) // the code that loads the certificate reports read errors
+	text, _ := textfile.ReadFile(r.CertificateFile, textfile.MaxSize) // the code that loads the certificate reports read errors
 	if present, err := ParseCertificates(text); err == nil && time.Now().After(present[0].NotAfter) {
 		if _, err := r.renewIfDue(ctx, time.Now()); err != nil {
 			r.Log.Warn("certificate not renewed", "file", r.CertificateFile, "error", err)
@@ -56,7 +57,7 @@ func (r *Renewal) IfExpired(ctx context.Context) {
 
 // renewIfDue renews the certificate if it is due, and returns the delay until the next check.
 func (r *Renewal) renewIfDue(ctx context.Context, now time.Time) (next time.Duration, err error) {
-	text, err := os.ReadFile(r.CertificateFile)
+	text, err := textfile.ReadFile(r.CertificateFile, textfile.MaxSize)
 	if err != nil {
 		return retryInterval, err
 	}

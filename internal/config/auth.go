@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
-	"os"
 
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -71,7 +71,7 @@ func (o OIDC) ClientSecret() (string, error) {
 	if o.ClientSecretFile == "" {
 		return "", nil
 	}
-	text, err := os.ReadFile(o.ClientSecretFile)
+	text, err := textfile.ReadFile(o.ClientSecretFile, textfile.MaxSize)
 	if err != nil {
 		return "", fmt.Errorf("read auth.oidc.client_secret_file: %w", err)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -294,7 +295,7 @@ func (e Etcd) Password() (string, error) {
 	if e.PasswordFile == "" {
 		return "", nil
 	}
-	data, err := os.ReadFile(e.PasswordFile)
+	data, err := textfile.ReadFile(e.PasswordFile, textfile.MaxSize)
 	if err != nil {
 		return "", fmt.Errorf("read etcd.password_file: %w", err)
 	}

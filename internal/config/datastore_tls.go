@@ -4,7 +4,9 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
+
+	"github.com/replicante-io/playbooks/internal/textfile"
+	"github.com/replicante-io/playbooks/internal/transport"
 )
 
 // DatastoreTLS holds the TLS settings of a driver or a reading.
@@ -35,14 +37,14 @@ func (t *DatastoreTLS) Load() (*tls.Config, error) {
 	}
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
 	if t.CertFile != "" {
-		own, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		own, err := transport.LoadKeyPair(t.CertFile, t.KeyFile)
 		if err != nil {
 			return nil, err
 		}
 		c.Certificates = []tls.Certificate{own}
 	}
 	if t.CAFile != "" {
-		roots, err := os.ReadFile(t.CAFile)
+		roots, err := textfile.ReadFile(t.CAFile, textfile.MaxSize)
 		if err != nil {
 			return nil, err
 		}

@@ -3,13 +3,12 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
 	"math"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -28,7 +27,7 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 	}
 	data, err := s.text, error(nil)
 	if data == nil {
-		data, err = readFile(s.file)
+		data, err = textfile.ReadFile(s.file, limit)
 	}
 	if err != nil {
 		s.problems = append(s.problems, fmt.Errorf("read configuration: %w", err))
@@ -55,16 +54,6 @@ func (s *source) decode(root reflect.Value, limit int, fileOnly bool) map[string
 		s.problems = append(s.problems, errors.New(hideSecrets(problem.String())))
 	}
 	return scalars
-}
-
-// readFile reads up to maxFile+1 bytes of a file, which is enough to detect that it is too large.
-func readFile(name string) ([]byte, error) {
-	file, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = file.Close() }()
-	return io.ReadAll(io.LimitReader(file, maxFile+1))
 }
 
 // decoder sets the fields of structs from the document of a configuration file.

@@ -8,13 +8,14 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/replicante-io/playbooks/internal/textfile"
 )
 
 // TLSFiles name the files with a program's certificate, its key and the roots that it trusts, all PEM.
@@ -159,7 +160,7 @@ func (c *Credentials) read() (*material, error) {
 			continue
 		}
 		var err error
-		if fresh.contents[i], err = readPEM(name); err != nil {
+		if fresh.contents[i], err = textfile.ReadFile(name, maxPEM); err != nil {
 			return nil, err
 		}
 	}
@@ -196,20 +197,17 @@ func (m *material) has(contents [3][]byte) bool {
 	return true
 }
 
-func readPEM(name string) ([]byte, error) {
-	file, err := os.Open(name)
+// LoadKeyPair reads a certificate and its key from PEM files.
+func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	certificate, err := textfile.ReadFile(certFile, maxPEM)
 	if err != nil {
-		return nil, err
+		return tls.Certificate{}, err
 	}
-	defer func() { _ = file.Close() }()
-	content, err := ReadAll(file, maxPEM)
-	if errors.Is(err, ErrTooLarge) {
-		return nil, fmt.Errorf("%s is too large for a PEM file: it has more than %d bytes", name, maxPEM)
+	key, err := textfile.ReadFile(keyFile, maxPEM)
+	if err != nil {
+		return tls.Certificate{}, err
 	}
-	if bytes.HasPrefix(content, []byte("\xff\xfe")) || bytes.HasPrefix(content, []byte("\xfe\xff")) {
-		return nil, fmt.Errorf("%s is saved as UTF-16; save it as UTF-8", name)
-	}
-	return bytes.TrimPrefix(content, []byte("\ufeff")), err // a byte-order mark would hide the first PEM block
+	return tls.X509KeyPair(certificate, key)
 }
 
 func (m *material) takeRoots(name string) error {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -11,11 +12,17 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/tests/transporttest"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -418,24 +425,29 @@ func TestCredentialsSayWhatIsWrongWithTheirFiles(t *testing.T) {
 	}
 }
 
-func TestFilesForTLSMayBeginWithAByteOrderMark(t *testing.T) {
+func TestFilesForTLSMayBeSavedAsWindowsToolsSaveThem(t *testing.T) {
 	prod := transporttest.NewAuthority(t, "prod")
-	files := trusting(prod.Files(t, t.TempDir(), prod.Controller("core-1")))
-	for _, name := range []string{files.CAFile, files.CertFile, files.KeyFile} {
-		text, err := os.ReadFile(name)
-		if err == nil {
-			err = os.WriteFile(name, append([]byte("\ufeff"), text...), 0o600)
-		}
-		if err != nil {
+	for _, saved := range []encoding.Encoding{unicode.UTF8BOM, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM), unicode.UTF16(unicode.BigEndian, unicode.UseBOM)} {
+		dir := t.TempDir()
+		if err := ca.Create(dir, "prod"); err != nil {
 			t.Fatal(err)
 		}
-	}
-	credentials(t, files)
-	if err := os.WriteFile(files.CAFile, []byte("\xff\xfe-\x00"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := transport.NewCredentials(files, nil); err == nil || !strings.Contains(err.Error(), "saved as UTF-16") {
-		t.Errorf("roots in UTF-16: %v", err)
+		files := trusting(prod.Files(t, t.TempDir(), prod.Controller("core-1")))
+		for _, name := range []string{files.CAFile, files.CertFile, files.KeyFile, filepath.Join(dir, ca.IssuingCertificate), filepath.Join(dir, ca.IssuingKey)} {
+			text, err := os.ReadFile(name)
+			if err == nil {
+				text, err = saved.NewEncoder().Bytes(text)
+			}
+			if err = errors.Join(err, os.WriteFile(name, text, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		_, ofTransport := transport.NewCredentials(files, nil)
+		_, ofDatastore := (&config.DatastoreTLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile}).Load()
+		_, ofAuthority := ca.LoadIssuing(dir)
+		if err := errors.Join(ofTransport, ofDatastore, ofAuthority); err != nil {
+			t.Errorf("%s: %v", saved, err)
+		}
 	}
 }
 

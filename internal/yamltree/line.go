@@ -1,47 +1,15 @@
 package yamltree
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 )
 
-const byteOrderMark = '\ufeff'
-
-// maxUTF16 is the size limit for decoding UTF-16. Longer input is left as it is, because the caller may have truncated it.
-// Decoding could shrink such input enough to pass the caller's size check.
-const maxUTF16 = 32 << 10
-
-// Trim removes byte-order marks and whitespace around a value. If the value has a UTF-16 byte-order mark, as Windows PowerShell
-// writes, Trim decodes it first.
+// Trim removes whitespace around a value. A byte-order mark counts as whitespace, because "$(cat FILE)" copies it into a flag or a variable.
 func Trim(text string) string {
-	return strings.TrimFunc(fromUTF16(text), func(r rune) bool { return r == byteOrderMark || unicode.IsSpace(r) })
-}
-
-// fromUTF16 decodes valid UTF-16 with a byte-order mark, and returns any other text unchanged.
-func fromUTF16(text string) string {
-	var order binary.ByteOrder
-	switch {
-	case len(text)%2 != 0 || len(text) > maxUTF16:
-		return text
-	case strings.HasPrefix(text, "\xff\xfe"):
-		order = binary.LittleEndian
-	case strings.HasPrefix(text, "\xfe\xff"):
-		order = binary.BigEndian
-	default:
-		return text
-	}
-	units := make([]uint16, len(text)/2)
-	for i := range units {
-		units[i] = order.Uint16([]byte(text[2*i : 2*i+2]))
-	}
-	if decoded := string(utf16.Decode(units)); !strings.ContainsAny(decoded, "\x00\ufffd") {
-		return decoded
-	}
-	return text
+	return strings.TrimFunc(text, func(r rune) bool { return r == '\ufeff' || unicode.IsSpace(r) })
 }
 
 // TrimVariable trims the value of an environment variable, and rejects a value in quotes. A shell removes such quotes, but a

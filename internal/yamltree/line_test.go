@@ -30,18 +30,6 @@ func TestALineIsReadWithoutWhatIsAroundIt(t *testing.T) {
 	}
 }
 
-func TestAValueThatWasSavedAsUTF16IsRead(t *testing.T) {
-	long := "\xff\xfe" + strings.Repeat("a\x00", 32<<10-1)
-	for text, want := range map[string]string{
-		"\xff\xfep\x00\xe4\x00\r\x00\n\x00": "pä", "\xfe\xff\x00p\x00\xe4\x00\n": "pä",
-		"\xff\xfep\x00w": "\xff\xfep\x00w", "\xff\xfe\x00\xd8": "\xff\xfe\x00\xd8", long: long,
-	} {
-		if got := yamltree.Trim(text); got != want {
-			t.Errorf("%.20q is read as %.20q", text, got)
-		}
-	}
-}
-
 func TestMarksAndFillersThatShowNothingAreInvisible(t *testing.T) {
 	for text, want := range map[string]int{"PRIMARY\ufe0f": 7, "\ufe0fa": 0, "a\u034fb": 1, "a\u3164": 1, "a\u2800": 1, "db-1\ufe0f": 4,
 		"⚠\ufe0f": -1, "1\ufe0f\u20e3": -1, "e\u0301": -1} {

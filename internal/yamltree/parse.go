@@ -1,7 +1,6 @@
 package yamltree
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/replicante-io/playbooks/internal/charset"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -56,17 +56,18 @@ func Load(value any) (*Reader, Value, error) {
 
 // decode converts the data to a string. It returns a problem if the data is not valid text.
 func decode(data []byte, limit int) (string, *record.Problem) {
-	if len(data) > limit {
+	var err error
+	if len(data) <= limit {
+		data, err = charset.Decode(data)
+	}
+	switch {
+	case err != nil:
+		return "", &record.Problem{Line: 1, Column: 1, Code: CodeEncoding, Message: "the text cannot be read: " + err.Error()}
+	case len(data) > limit: // as it is saved, or in UTF-8
 		return "", &record.Problem{Line: 1, Column: 1, Code: CodeTooLarge,
 			Message: fmt.Sprintf("the text has %d bytes; at most %d are allowed", len(data), limit)}
 	}
-	for _, order := range []string{"\xff\xfe", "\xfe\xff"} {
-		if bytes.HasPrefix(data, []byte(order)) {
-			return "", &record.Problem{Line: 1, Column: 1, Code: CodeEncoding,
-				Message: "the text is UTF-16, as its first two bytes show; save it as UTF-8"}
-		}
-	}
-	content := strings.TrimPrefix(string(data), "\ufeff")
+	content := string(data)
 	for i := 0; i < len(content); {
 		r, size := utf8.DecodeRuneInString(content[i:])
 		message := ""
@@ -74,7 +75,7 @@ func decode(data []byte, limit int) (string, *record.Problem) {
 		case r == utf8.RuneError && size == 1:
 			message = fmt.Sprintf("the byte 0x%02x is not valid UTF-8; save the text as UTF-8", content[i])
 		case r == 0:
-			message = "the text contains a NUL character; if it is UTF-16, save it as UTF-8"
+			message = "the text contains a NUL character; if it is UTF-16 without a byte-order mark, or UTF-32, save it as UTF-8"
 		case !printable(r):
 			message = fmt.Sprintf("the control character U+%04X is not allowed; remove it", r)
 		}

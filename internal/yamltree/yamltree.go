@@ -23,7 +23,7 @@ import (
 // The codes in this section and the following sections appear in `problems[].code`.
 const (
 	CodeYAML       = "yaml"        // The text is not valid YAML, or uses an unsupported feature of YAML.
-	CodeEncoding   = "encoding"    // The text is not UTF-8, or contains control or invisible characters. In a document that is already stored, invisible characters are only a warning.
+	CodeEncoding   = "encoding"    // The text is not valid UTF-8 or UTF-16, or contains control or invisible characters. In a document that is already stored, invisible characters are only a warning.
 	CodeTooLarge   = "too_large"   // The document, or a value in it, exceeds a size limit.
 	CodeUnknownKey = "unknown_key" // The key or name does not exist.
 	CodeWrongType  = "wrong_type"  // A value has the wrong type, such as a list instead of a string.

@@ -15,6 +15,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/replicante-io/playbooks/internal/atomicfile"
+	"github.com/replicante-io/playbooks/internal/textfile"
 )
 
 // Dev is the name of the context for the most recently started "replicore dev".
@@ -53,7 +54,7 @@ func Path() (string, error) {
 // Read reads the file. It returns no contexts if the file does not exist, or path is "".
 func Read(path string) (File, error) {
 	file := File{}
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, textfile.MaxSize)
 	if errors.Is(err, fs.ErrNotExist) || path == "" {
 		return file, nil
 	}

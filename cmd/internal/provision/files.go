@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,22 +12,10 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/ca"
+	"github.com/replicante-io/playbooks/internal/textfile"
 )
 
-const maxFile = 16 << 20
-
-func readFile(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if len(text) > maxFile {
-		return nil, fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20)
-	}
-	return text, err
-}
+func readFile(path string) ([]byte, error) { return textfile.ReadFile(path, textfile.MaxSize) }
 
 // file is a file to write.
 type file struct {

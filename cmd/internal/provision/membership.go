@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/release"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
@@ -253,7 +254,7 @@ func (m *member) remembered(ctx context.Context, host string) (members []listed)
 		ID                   uint64
 		PeerURLs, ClientURLs []string
 	}
-	_ = json.NewDecoder(io.LimitReader(answer.Body, maxFile)).Decode(&found) // an answer without a list says nothing
+	_ = json.NewDecoder(io.LimitReader(answer.Body, textfile.MaxSize)).Decode(&found) // an answer without a list says nothing
 	for _, f := range found {
 		members = append(members, listed{f.ID, strings.Join(f.PeerURLs, ","), len(f.ClientURLs) > 0})
 	}

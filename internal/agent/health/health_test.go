@@ -147,8 +147,10 @@ func TestAReadingThatFailsIsNeitherHealthyNorSafe(t *testing.T) {
 func TestAFileThatWouldBeMisreadObjectsToAStop(t *testing.T) {
 	const wide, pattern, busy = "UTF-16", "wildcard or variable", "busy"
 	for _, c := range []struct{ file, content, read, want string }{
-		{"state", "\xff\xfeb\x00u\x00s\x00y\x00", "state", wide},
-		{"state", "\xfe\xff\x00b\x00u\x00s\x00y", "state", wide},
+		{"state", "\xff\xfeb\x00u\x00s\x00y\x00", "state", busy},
+		{"state", "\xfe\xff\x00b\x00u\x00s\x00y", "state", busy},
+		{"state", "\xff\xfeb\x00u", "state", wide},
+		{"state", "\xff\xfe\x00\x00b\x00\x00\x00u\x00\x00\x00", "state", wide},
 		{"state", "b\x00u\x00s\x00y\x00", "state", wide},
 		{"state", "\x00b\x00u\x00s\x00y", "state", wide},
 		{"state", "\x00\x00\xfe\xff\x00\x00\x00b", "state", wide},

@@ -1,6 +1,8 @@
 package health
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/charset"
 	"github.com/replicante-io/playbooks/internal/jsonkeys"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -16,11 +19,12 @@ import (
 // parse stores the raw text in the values map. It also stores the text parsed as fields or as JSON, if an expression needs that
 // form.
 func (r *reading) parse(text string, values map[string]any) (err error) {
-	if isWide(text) {
+	decoded, err := charset.Decode([]byte(text))
+	if err != nil || isWide(decoded) {
 		delete(values, "text")
-		return errors.New("its text is in UTF-16 or UTF-32, and readings take only UTF-8; convert it, for example with iconv in a command")
+		return cmp.Or(err, errors.New("its text is in UTF-32, or in UTF-16 without a byte-order mark; convert it, for example with iconv in a command"))
 	}
-	text = strings.TrimSpace(strings.TrimPrefix(text, "\uFEFF"))
+	text = strings.TrimSpace(string(decoded))
 	values["text"] = text
 	if r.fields {
 		values["fields"] = parseFields(text)
@@ -33,12 +37,11 @@ func (r *reading) parse(text string, values map[string]any) (err error) {
 	return nil
 }
 
-// isWide reports whether a text is in UTF-16 or UTF-32. Such a text begins with a byte order mark, or with a NUL in every second
-// byte. Other NUL bytes are allowed, because they separate the words of /proc/PID/cmdline.
-func isWide(text string) bool {
-	nul := func(i int) bool { return i < len(text) && text[i] == 0 }
-	return strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") || strings.HasPrefix(text, "\x00\x00\xfe\xff") ||
-		nul(0) && nul(2) || nul(1) && nul(3) || len(text) == 2 && nul(0) != nul(1)
+// isWide reports whether at least half of a text's first bytes are NUL. An expression would silently fail to find a word in such a text.
+// Fewer NUL bytes are allowed, because they separate the words of /proc/PID/cmdline.
+func isWide(text []byte) bool {
+	head := text[:min(len(text), 4)]
+	return len(head) > 1 && 2*bytes.Count(head, []byte{0}) >= len(head)
 }
 
 // parseJSON parses one JSON value. It drops keys whose value is null, as the parser for probe output does.

@@ -3,7 +3,6 @@ package join
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -152,7 +151,7 @@ func FindRoot(ctx context.Context, replicas []string, pin string) (*x509.Certifi
 // ownerOf returns the node that the configured certificate was issued to. It returns the zero key if the certificate is missing or
 // invalid, belongs to another installation, or belongs to a machine that has been replaced.
 func (p *plane) ownerOf(ctx context.Context, files config.TLS) record.NodeKey {
-	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+	pair, err := transport.LoadKeyPair(files.CertFile, files.KeyFile)
 	if err != nil {
 		return record.NodeKey{}
 	}

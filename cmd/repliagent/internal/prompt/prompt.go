@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 )
 
@@ -100,24 +101,20 @@ func (t *Terminal) read(ctx context.Context, question string, read func() (strin
 	return "", errNoAnswer
 }
 
+// maxSecret is the maximum size of a token or a password, in bytes.
+const maxSecret = 16 << 10
+
 // ReadInput reads a token or a password from the input, up to its end.
-func (t *Terminal) ReadInput() (string, error) { return readLimited(t.in) }
+func (t *Terminal) ReadInput() (string, error) {
+	text, err := textfile.Read(t.in, maxSecret)
+	if err != nil {
+		return "", fmt.Errorf("read standard input: %w", err)
+	}
+	return yamltree.Trim(string(text)), nil
+}
 
 // ReadFile reads a token or a password from a file, which may be a pipe.
 func ReadFile(path string) (string, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer file.Close()
-	return readLimited(file)
-}
-
-func readLimited(file *os.File) (string, error) {
-	const most = 16 << 10
-	text, err := io.ReadAll(io.LimitReader(file, most+1))
-	if len(text) > most {
-		return "", fmt.Errorf("%s has more than %d bytes", file.Name(), most)
-	}
+	text, err := textfile.ReadFile(path, maxSecret)
 	return yamltree.Trim(string(text)), err
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/text"
+	"github.com/replicante-io/playbooks/internal/textfile"
 	"github.com/replicante-io/playbooks/internal/yamltree"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -195,12 +196,11 @@ func (s *Set) addFile(path string) error {
 
 // add reads a file and checks its size. The server checks sizes too, but may reject the request without naming the file.
 func (s *Set) add(name string, from io.Reader) error {
-	data, err := io.ReadAll(io.LimitReader(from, record.MaxPlaybookText+1))
-	if err != nil {
-		return unreadable(name, err)
-	}
-	if len(data) > record.MaxPlaybookText {
+	data, err := textfile.Read(from, record.MaxPlaybookText)
+	if errors.Is(err, textfile.ErrTooLarge) {
 		return fmt.Errorf("%s:1:1: the text has more than %d bytes, which is the size limit for a file", name, record.MaxPlaybookText)
+	} else if err != nil {
+		return unreadable(name, err)
 	}
 	s.size += len(data)
 	if s.size > maxTotalText {
