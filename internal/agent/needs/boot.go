@@ -141,9 +141,9 @@ func (b *boot) checkStart() {
 	}
 }
 
-// harmlessLine matches the lines of a unit that cannot keep a server from starting.
-var harmlessLine = regexp.MustCompile(`^($|[;\[]|(Description|Documentation|After|Wants|Nice|OOMScoreAdjust|Restart|RestartSec|StartLimit\w+|Timeout\w*Sec) *=|` +
-	`(Limit(NOFILE|NPROC|MEMLOCK|CORE)|TasksMax) *= *(\d{4,}|infinity)$)`)
+// harmlessSetting matches the settings of a unit that cannot keep a server from starting.
+var harmlessSetting = regexp.MustCompile(`^((Description|Documentation|After|Wants|Nice|OOMScoreAdjust|Restart|RestartSec|StartLimit\w+|Timeout\w*Sec)=|` +
+	`(Limit(NOFILE|NPROC|MEMLOCK|CORE)|TasksMax)=(\d{4,}|infinity)$)`)
 
 // unreadUnitFile returns a file of the unit that systemd has not read since it was changed or removed, or "". Newer versions of systemd
 // ask for a reload of all units after a change of any.
@@ -153,18 +153,25 @@ func (b *boot) unreadUnitFile() string {
 		return ""
 	}
 	for _, path := range slices.Concat(b.Unit.Files, b.dropIns()) {
-		matters := slices.ContainsFunc(linesOf(path), func(line string) bool { return !harmlessLine.MatchString(line) && !hasLine(b.Unit, line) })
-		if systemView().Missing(path) || matters && systemView().Changed(path).After(*booted) {
+		if systemView().Missing(path) || systemView().Changed(path).After(*booted) && mayAffectStart(b.Unit, path) {
 			return path
 		}
 	}
 	return ""
 }
 
-// hasLine reports whether a unit, as systemd has read it, is known to have what a line of its files says.
-func hasLine(u *units.Service, line string) bool {
-	key, value, _ := strings.Cut(line, "=")
-	key, value = strings.TrimSpace(key), strings.TrimLeft(value, " -+!")
+// mayAffectStart reports whether a unit's file has a setting that matters, and that systemd has not loaded. A file that cannot be read or
+// parsed may have one.
+func mayAffectStart(u *units.Service, path string) bool {
+	text, readable := systemFile(path)
+	settings, err := units.Settings(text)
+	return !readable || err != nil || slices.ContainsFunc(settings, func(s string) bool { return !harmlessSetting.MatchString(s) && !hasSetting(u, s) })
+}
+
+// hasSetting reports whether a unit, as systemd has read it, is known to have a setting of its files.
+func hasSetting(u *units.Service, setting string) bool {
+	key, value, _ := strings.Cut(setting, "=")
+	value = strings.TrimLeft(value, " -+!")
 	words := SplitWords(value)
 	lacks := func(list []string) bool {
 		return slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(list, strings.TrimPrefix(word, "-")) })
@@ -237,15 +244,28 @@ func declared(word string, patterns ...string) bool {
 
 const unreadable = "\x00"
 
-// linesOf returns the lines of files without their comments. Only root can choose these files.
+// systemFile reads a file that only root can choose. Anything but a regular file, such as a link to /dev/null, counts as empty.
+func systemFile(path string) (text string, readable bool) {
+	content, _, err := systemView().ReadFile(path)
+	info, _ := systemView().Stat(path)
+	return string(content), err == nil || info == nil || !info.Mode().IsRegular()
+}
+
+// linesOf returns the lines of the system's files without their comments. For a service that can be parsed, it returns the settings.
 func linesOf(patterns ...string) (lines []string) {
 	for _, pattern := range patterns {
 		for _, path := range systemView().Glob(pattern) {
-			text, _, err := systemView().ReadFile(path)
-			if info, _ := systemView().Stat(path); err != nil && info != nil && info.Mode().IsRegular() {
+			text, readable := systemFile(path)
+			if !readable {
 				lines = append(lines, unreadable)
 			}
-			for line := range strings.Lines(string(text)) {
+			if filepath.Ext(path) == ".service" {
+				if settings, err := units.Settings(text); err == nil {
+					lines = append(lines, settings...)
+					continue
+				}
+			}
+			for line := range strings.Lines(text) {
 				line, _, _ = strings.Cut(line, "#")
 				lines = append(lines, strings.TrimSpace(line))
 			}

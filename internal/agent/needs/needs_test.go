@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"math"
 	"math/big"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -181,10 +183,33 @@ func TestAnAddressMustBeTheMachinesAndFree(t *testing.T) {
 		{Address{Host: "127.0.0.2", Port: taken}, ""},
 		{Address{Host: "192.0.2.77", Port: 1}, "refuses"},
 		{Address{Host: "192.0.2.77", Port: 1, Optional: true}, ""},
+		{Address{Host: "192.0.2.77", Port: 1, OneOfAll: true}, "refuses"},
+		{Address{Host: "localhost", Port: 1}, ""},
+		{Address{Host: "localhost", Port: taken}, "refuses"},
+		{Address{Host: "*", Port: taken}, "refuses"},
+		{Address{Host: "*", Port: taken, OneOfAll: true}, "warns"}, // IPv6 is free
 	} {
 		c.Place, c.Fatal = at, true
 		if s.Addresses = []Address{c.Address}; s.outcome() != c.want {
 			t.Errorf("%+v: want %q; got %+v", c.Address, c.want, s.check())
+		}
+	}
+	s.Started = time.Now().Add(time.Hour) // so that no setting has changed
+	for _, c := range []struct {
+		Address
+		want string
+	}{
+		{Address{Host: "192.0.2.77", Port: 1}, "the machine lacks the address 192.0.2.77"},
+		{Address{Host: "192.0.2.77", Port: 1, OneOfAll: true}, ""},
+		{Address{Host: "127.0.0.1", Port: taken, PortPlace: Place{Setting: "port"}}, "the setting port names port " + strconv.Itoa(taken)},
+		{Address{Host: "not a name", Port: 1}, "the name in"},
+	} {
+		c.Place, c.Fatal = at, true
+		s.Addresses = []Address{c.Address}
+		r := s.check()
+		got := fmt.Sprint(r.Findings, r.NotChecked)
+		if !strings.Contains(got, c.want) || c.want == "" && got != "[] []" {
+			t.Errorf("%+v without a change: want %q; got %s", c.Address, c.want, got)
 		}
 	}
 }
@@ -245,6 +270,49 @@ func TestAVolumeUnderTmpIsNotEmptiedWithIt(t *testing.T) {
 	for dir, want := range map[string]bool{"/tmp": true, "/tmp/data": true, "/tmp/volume": false, "/tmp/volume/data": false, "/tmpdata": false, "/srv": false} {
 		if got := emptiedWithTmp(dir, mounted); got != want {
 			t.Errorf("%s: want %t; got %t", dir, want, got)
+		}
+	}
+}
+
+func TestAChangedUnitFileMattersUnlessItsSettingsAreHarmlessOrLoaded(t *testing.T) {
+	long := strings.Repeat("x", 10_000)
+	path := filepath.Join(t.TempDir(), "test.service")
+	b := &boot{checker: &checker{List: List{Process: &Process{Unit: &units.Service{Name: "test.service", Loaded: true, Stale: true, Files: []string{path},
+		User: "redis", Environment: []string{"A=b#c", "L=" + long}, Start: []units.Command{{Key: "ExecStart", Args: []string{"/bin/server", "--port", "1"}}}}}}}}
+	for text, matters := range map[string]bool{
+		"": false,
+		"[Unit]\nDescription=x\n\n[Service]\nUser = redis\nExecStart=/bin/server --port 1":   false,
+		"[Service]\nExecStart=/bin/server \\\n  --port 1\n":                                  false,
+		"[Service]\r\nExecStart=/bin/server \\\r\n  --port 1\r\n":                            false,
+		"[Service]\nExecStart=/bin/server \\\n# --debug \\\n  ; why\n  --port 1\n":           false,
+		"\ufeff[Service]\nEnvironment=A=b#c\n":                                               false,
+		"[Service]\nEnvironment=L=" + long + "\nEnvironment=L=" + long + "\n#" + long + "\n": false,
+		"[Service]\nExecStart=/bin/server \\\n  --port 2\n":                                  true,
+		"[Service]\nUser=redis # is part of the name\n":                                      true,
+		"[Service]\n# a comment does not continue \\\nUser=other\n":                          true,
+		"[Service]\nEnvironment=L=" + long + "\nUser=other\n":                                true,
+		"[Service]\nno setting\nUser=redis\n":                                                true,
+		"[Service\nUser=redis\n":                                                             true,
+		"no unit at all\n":                                                                   true,
+	} {
+		must(t, os.WriteFile(path, []byte(text), 0o644))
+		if got := b.unreadUnitFile() == path; got != matters {
+			t.Errorf("%.70q: want it to matter: %t; got %t", text, matters, got)
+		}
+	}
+}
+
+func TestAUnitDeclaresOnlyWhatItsSettingsName(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "test.service")
+	for text, want := range map[string]bool{
+		"[Service]\nRuntimeDirectory = db\n":           true,
+		"[Service]\n;RuntimeDirectory=db\n":            false,
+		"[Service]\nno setting\nRuntimeDirectory=db\n": true, // systemd skips that line
+		"[Service]\nno setting\n":                      false,
+	} {
+		must(t, os.WriteFile(path, []byte(text), 0o644))
+		if got := declared("RuntimeDirectory=db", path); got != want {
+			t.Errorf("%q: want %t; got %t", text, want, got)
 		}
 	}
 }
