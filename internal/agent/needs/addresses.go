@@ -29,7 +29,7 @@ func (c *checker) checkAddresses() {
 	var failures []failure
 	listens := false
 	for _, a := range c.Addresses {
-		f, works := c.judgeAddress(a, own, others)
+		f, works := c.addressFailure(a, own, others)
 		listens = listens || works
 		if f != nil {
 			failures = append(failures, *f)
@@ -43,9 +43,9 @@ func (c *checker) checkAddresses() {
 	}
 }
 
-// judgeAddress returns the failure of an address, or nil. The result works is true if the server could listen on any of its IP addresses.
-func (c *checker) judgeAddress(a Address, own, others []netip.AddrPort) (_ *failure, works bool) {
-	ips, literal, err := resolve(c.ctx, a.Host)
+// addressFailure returns the failure of an address, or nil. The result works is true if the server could listen on any of its IP addresses.
+func (c *checker) addressFailure(a Address, own, others []netip.AddrPort) (_ *failure, works bool) {
+	facts, err := c.askAddress(a, own, others)
 	if failed, is := errors.AsType[*net.DNSError](err); is && failed.IsNotFound && !c.container {
 		return &failure{Place: a.Place, changed: true, cause: "the name in " + a.String() + " does not resolve", advice: "repair the name, or correct the setting",
 			detail: "The name is " + a.Host + "."}, false
@@ -53,35 +53,92 @@ func (c *checker) judgeAddress(a Address, own, others []netip.AddrPort) (_ *fail
 		c.doubt("whether the name in " + a.String() + " resolves")
 		return nil, true
 	}
-	var absent, taken *failure
+	fault, works := judgeAddress(a, facts)
+	if fault == nil {
+		return nil, works
+	}
+	return describeAddress(a, fault), works
+}
+
+// addressFacts is what the machine says about an Address.
+type addressFacts struct {
+	ips            []ipFacts
+	literal        bool // the setting has an IP address or a wildcard, and not a name
+	settingChanged bool // since the server started
+	hostsChanged   bool // the setting has a name, and /etc/hosts has changed since the server started
+}
+
+// ipFacts is what the machine says about one IP address of an Address.
+type ipFacts struct {
+	netip.Addr
+	absent bool // no process can listen on it
+	inUse  bool // the server listens on it now
+	taken  bool // another process has the port
+}
+
+// askAddress resolves an address, and compares it with the machine's addresses and with the sockets of the server and of other processes.
+func (c *checker) askAddress(a Address, own, others []netip.AddrPort) (addressFacts, error) {
+	ips, literal, err := resolve(c.ctx, a.Host)
+	if err != nil {
+		return addressFacts{}, err
+	}
+	facts := addressFacts{literal: literal, settingChanged: c.settingChanged(a.Place), hostsChanged: !literal && changedSince(systemView(), "/etc/hosts", c.Started)}
 	for _, ip := range ips {
-		at := netip.AddrPortFrom(ip, uint16(a.Port))
-		holds := slices.ContainsFunc(own, func(held netip.AddrPort) bool { return held.Addr() == ip })
-		overlaps := func(held netip.AddrPort) bool {
-			return held.Port() == at.Port() && held.Addr().Is4() == ip.Is4() && (held.Addr() == ip || held.Addr().IsUnspecified() || ip.IsUnspecified())
-		}
 		c.result.Watch.addAddress(c, ip)
+		at := netip.AddrPortFrom(ip, uint16(a.Port))
+		facts.ips = append(facts.ips, ipFacts{
+			Addr:   ip,
+			absent: !ip.IsUnspecified() && !machine.HasAddress(c.PID, ip) && !bindsAnyAddress(ip),
+			inUse:  slices.ContainsFunc(own, func(held netip.AddrPort) bool { return held.Addr() == ip }),
+			taken:  !slices.Contains(own, at) && slices.ContainsFunc(others, func(held netip.AddrPort) bool { return overlap(held, at) }),
+		})
+	}
+	return facts, nil
+}
+
+// overlap reports whether two sockets cannot listen at the same time.
+func overlap(a, b netip.AddrPort) bool {
+	sameIP := a.Addr() == b.Addr() || a.Addr().IsUnspecified() || b.Addr().IsUnspecified()
+	return a.Port() == b.Port() && a.Addr().Is4() == b.Addr().Is4() && sameIP
+}
+
+// addressFault is an IP address on which the server could not listen, because it is absent or its port is taken.
+type addressFault struct {
+	ip             ipFacts
+	changed, fatal bool // as in a failure
+}
+
+// judgeAddress returns the fault to report, or nil, and whether any IP address works. A taken port comes before an absent address.
+func judgeAddress(a Address, facts addressFacts) (_ *addressFault, works bool) {
+	works = slices.ContainsFunc(facts.ips, func(ip ipFacts) bool { return !ip.absent && !ip.taken })
+	var absent, taken *addressFault
+	for _, ip := range facts.ips {
+		required := !a.Optional && (facts.literal || !ip.IsLoopback()) // localhost may name ::1 on a machine without IPv6
 		switch {
-		case !ip.IsUnspecified() && !machine.HasAddress(c.PID, ip) && !bindsAnyAddress(ip):
-			if holds || !a.Optional && (literal || !ip.IsLoopback()) {
-				absent = &failure{Place: a.Place, changed: holds || !literal && changedSince(systemView(), "/etc/hosts", c.Started), fatal: a.Fatal && literal && !a.Optional,
-					cause: fmt.Sprintf("the machine lacks the address %s, which is in %s", ip, a), advice: "add the address to the machine again, or correct the setting"}
-			}
-		case !slices.Contains(own, at) && slices.ContainsFunc(others, overlaps):
-			place := cmp.Or(a.PortPlace, a.Place)
-			taken = &failure{Place: place, changed: c.settingChanged(a.Place), fatal: a.Fatal, advice: "choose another port, or stop that process",
-				cause: fmt.Sprintf("the setting %s names port %d, on which another process listens", place, a.Port), detail: describeHolder(at)}
-		default:
-			works = true
+		case ip.absent && (ip.inUse || required):
+			absent = &addressFault{ip: ip, changed: ip.inUse || facts.hostsChanged, fatal: a.Fatal && facts.literal && !a.Optional}
+		case !ip.absent && ip.taken:
+			taken = &addressFault{ip: ip, changed: facts.settingChanged, fatal: a.Fatal && !(works && a.OneOfAll)}
 		}
 	}
-	if absent != nil && !absent.changed && (works || a.OneOfAll && !c.settingChanged(a.Place)) { // the server runs without it already
+	runsWithoutIt := absent != nil && !absent.changed && (works || a.OneOfAll && !facts.settingChanged)
+	if runsWithoutIt {
 		absent = nil
 	}
-	if taken != nil && works && a.OneOfAll {
-		taken.fatal = false
-	}
 	return cmp.Or(taken, absent), works
+}
+
+func describeAddress(a Address, fault *addressFault) *failure {
+	f := &failure{Place: a.Place, changed: fault.changed, fatal: fault.fatal}
+	if fault.ip.absent {
+		f.cause = fmt.Sprintf("the machine lacks the address %s, which is in %s", fault.ip.Addr, a)
+		f.advice = "add the address to the machine again, or correct the setting"
+		return f
+	}
+	f.Place = cmp.Or(a.PortPlace, a.Place)
+	f.cause = fmt.Sprintf("the setting %s names port %d, on which another process listens", f.Place, a.Port)
+	f.advice, f.detail = "choose another port, or stop that process", describeHolder(netip.AddrPortFrom(fault.ip.Addr, uint16(a.Port)))
+	return f
 }
 
 // resolve returns the IP addresses of a host, and whether the host is one of them itself.
