@@ -178,6 +178,7 @@ var allowed = map[string][]string{
 	"tests/keystest":            {"internal/keys"},
 	"tests/figures":             {},
 	"tests/golden":              {},
+	"tests/stored":              {},
 	"tests/generated":           {},
 	"tests/robustness":          everything,
 	"tests/robustness/cluster":  {"internal/freeport", "internal/installation"},

@@ -39,7 +39,7 @@ import (
 
 func TestReplica(t *testing.T) {
 	// This call must come first, because etcdtest.Start changes the working directory.
-	written := writtenBefore(t, "sqlite.sql")
+	written, backups := writtenBefore(t, "sqlite.sql"), writtenBefore(t, "sqlite.backup.gz")
 	cluster := etcdtest.Start(t, 1)
 	cases := []struct {
 		name string
@@ -54,6 +54,7 @@ func TestReplica(t *testing.T) {
 		{"AnotherStoreIsRefused", otherStore},
 		{"AFollowerWithAnotherStoreSaysSo", otherStoreFollows},
 		{"AStoreThatAnEarlierVersionHasWrittenIsContinued", continuesSQLite},
+		{"ABackupThatAnEarlierVersionHasWrittenIsRestored", restoresSQLite},
 		{"TheStoreGetsALaterSchemaOnceAllReplicasKnowIt", laterSchema},
 		{"AnUpgradeThatWasInterruptedIsCompletedBeforeRunsContinue", interruptedUpgrade},
 		{"AFreshStoreIsBoundByItsFirstLeader", freshStore},
@@ -83,7 +84,7 @@ func TestReplica(t *testing.T) {
 	for i, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			etcd, _ := etcdtest.Dial(t, cluster)
-			c.test(t, &installation{t: t, cluster: cluster, etcd: etcd, prefix: fmt.Sprintf("/case-%d", i), written: written})
+			c.test(t, &installation{t: t, cluster: cluster, etcd: etcd, prefix: fmt.Sprintf("/case-%d", i), written: written, backups: backups})
 		})
 	}
 }
@@ -94,7 +95,8 @@ type installation struct {
 	cluster *integration.Cluster
 	etcd    *clientv3.Client
 	prefix  string
-	written []string // the result of writtenBefore
+
+	written, backups []string // results of writtenBefore
 }
 
 func (i *installation) config(name, storeURL string) replica.Config {

@@ -38,7 +38,19 @@ func TestAMongoDBThatAnEarlierVersionHasWrittenIsContinued(t *testing.T) {
 		c := i.config("core-1", "")
 		c.Store = config.Store{URL: set.URL, Database: fmt.Sprintf("written-%d", n)}
 		restore(t, client.Database(c.Store.Database), text)
-		continues(t, i, c)
+		continues(t, i, c, false)
+	}
+}
+
+func TestABackupOfMongoDBThatAnEarlierVersionHasWrittenIsRestored(t *testing.T) {
+	backups, set := writtenBefore(t, "mongo.backup.gz"), testenv.MongoSet(t, 1)
+	cluster := etcdtest.Start(t, 1)
+	etcd, _ := etcdtest.Dial(t, cluster)
+	for n, backup := range backups {
+		i := &installation{t: t, cluster: cluster, etcd: etcd, prefix: fmt.Sprintf("/restored-%d", n)}
+		c := i.config("core-1", "")
+		c.Store = config.Store{URL: set.URL, Database: fmt.Sprintf("restored-%d", n)}
+		restoreAndContinue(t, i, c, backup)
 	}
 }
 
@@ -67,7 +79,7 @@ func TestAFileThatAnEarlierVersionHasWrittenIsContinuedInMongoDB(t *testing.T) {
 		must(err)
 		moving := store.Copy{From: from, To: to.(store.CopyTarget), Progress: func(string, string, int, int) {}}
 		must(moving.Run(t.Context()), from.Close(), to.Close())
-		continues(t, i, c)
+		continues(t, i, c, false)
 	}
 }
 

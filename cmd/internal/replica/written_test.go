@@ -1,9 +1,12 @@
 package replica_test
 
 import (
+	"compress/gzip"
 	"database/sql"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	_ "modernc.org/sqlite"
@@ -13,10 +16,11 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
+	"github.com/replicante-io/playbooks/tests/stored"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
-// writtenBefore returns dumps of the stores that earlier versions wrote. See tests/robustness/upgrade/written_test.go.
+// writtenBefore returns the dumps or backups of the stores that earlier versions wrote. See tests/robustness/upgrade/written_test.go.
 func writtenBefore(t *testing.T, file string) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join("testdata", "written-by-*", file))
@@ -44,7 +48,7 @@ func continuesSQLite(t *testing.T, i *installation) {
 		if _, err := db.Exec(statements); err != nil {
 			t.Fatal(err)
 		}
-		continues(t, i, i.config("core-1", url))
+		continues(t, i, i.config("core-1", url), false)
 		// The SQL views must include the fields that the earlier version did not have.
 		var columns int
 		if err := db.QueryRow("SELECT count(also_requested_by) + count(*) FROM playbook_runs").Scan(&columns); err != nil || columns < 3 {
@@ -56,9 +60,26 @@ func continuesSQLite(t *testing.T, i *installation) {
 	}
 }
 
+func restoresSQLite(t *testing.T, i *installation) {
+	for _, backup := range i.backups {
+		restoreAndContinue(t, i, i.config("core-1", i.sqlite()), backup)
+	}
+}
+
+// restoreAndContinue restores a compressed backup of an earlier version, and continues its runs.
+func restoreAndContinue(t *testing.T, i *installation, c replica.Config, compressed string) {
+	reader, err := gzip.NewReader(strings.NewReader(compressed))
+	stored.Must(t, err)
+	backup, err := io.ReadAll(reader)
+	path := filepath.Join(t.TempDir(), "backup")
+	stored.Must(t, err, os.WriteFile(path, backup, 0o600))
+	stored.Must(t, replica.Restore(t.Context(), &c.Core, path, io.Discard))
+	continues(t, i, c, true)
+}
+
 // continues starts a replica on an earlier version's store. The store has a finished run, a run that awaits approval, and a
-// queued run.
-func continues(t *testing.T, i *installation, c replica.Config) {
+// queued run. After a restore, the open runs must pause first.
+func continues(t *testing.T, i *installation, c replica.Config, restored bool) {
 	s, err := replica.OpenStore(c.Core, store.Config{}, nil, etcdtest.Log(t, "store"))
 	if err != nil {
 		t.Fatal(err)
@@ -88,8 +109,26 @@ func continues(t *testing.T, i *installation, c replica.Config) {
 	if events, err := r.plane.Events(t.Context(), ended.ID, 0); err != nil || len(events) == 0 || events[0].Type != record.EventRunCreated {
 		t.Errorf("its events: %+v, %v", events, err)
 	}
+	resume := func(id string) {
+		wait.Until(t, "the restored run pauses", func() bool {
+			run, err := r.plane.Run(t.Context(), id)
+			return err == nil && run.State == record.RunPaused
+		})
+		_, err := r.plane.Command(t.Context(), id, record.Command{Verb: record.VerbResume})
+		stored.Must(t, err)
+	}
+	if restored {
+		resume(approved.ID)
+		wait.Until(t, "the run waits for its approval again", func() bool {
+			run, err := r.plane.Run(t.Context(), approved.ID)
+			return err == nil && run.Waiting != nil && run.Waiting.For == record.WaitApproval
+		})
+	}
 	if _, err := r.plane.Command(t.Context(), approved.ID, record.Command{Verb: record.VerbApprove, Stage: "second"}); err != nil {
 		t.Fatal(err)
+	}
+	if restored {
+		resume(queued.ID) // it pauses when it leaves the queue
 	}
 	for _, id := range []string{approved.ID, queued.ID} {
 		var run record.Run

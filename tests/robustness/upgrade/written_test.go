@@ -3,10 +3,13 @@
 package upgrade
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"database/sql"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,26 +61,28 @@ metadata: {name: friday}
 spec: {clusters: ["orders*"], from: 2026-11-27T00:00:00Z, to: 2026-11-30T00:00:00Z, reason: peak sales}
 `
 
-// With UPDATE=1, this test generates the stores that the tests of cmd/internal/replica load. Each has a finished run, a run that
-// waits for an approval, and a third run that is queued behind the second.
-func TestDataIsWrittenByThePreviousVersion(t *testing.T) {
-	if os.Getenv("UPDATE") == "" {
-		t.Skip("it only writes test data, with PREVIOUS=VERSION tools/gotest -parts released-data")
+// With $RECORD set to a tag or commit, this test lets that release write the stores and backups that the tests of cmd/internal/replica
+// load. Each has a finished run, a run that waits for an approval, and a third run that is queued behind the second.
+func TestTheStoresOfAReleaseAreRecorded(t *testing.T) {
+	release := os.Getenv("RECORD")
+	if release == "" {
+		t.Skip("it only writes test data, with make snapshot")
 	}
-	previous := build(t, released()[len(released())-1])
-	to := filepath.Join("..", "..", "..", "cmd", "internal", "replica", "testdata", "written-by-"+filepath.Base(previous))
+	previous := build(t, release)
+	to := filepath.Join("..", "..", "..", "cmd", "internal", "replica", "testdata", "written-by-"+release)
 	file := filepath.Join(t.TempDir(), "core.db")
 	url, database := testenv.Mongo(t), "written-"+uuid.NewString()
-	for _, store := range []string{"sqlite://" + file, url} {
-		writeWith(t, previous, store, database)
-	}
 	in := testenv.Plane{T: t}
 	in.Must(os.MkdirAll(to, 0o755))
+	for name, store := range map[string]string{"sqlite": "sqlite://" + file, "mongo": url} {
+		in.Must(os.WriteFile(filepath.Join(to, name+".backup.gz"), compress(t, writeWith(t, previous, store, database)), 0o644))
+	}
 	in.Must(os.WriteFile(filepath.Join(to, "sqlite.sql"), []byte(dumpSQLite(t, file)), 0o644))
 	in.Must(os.WriteFile(filepath.Join(to, "mongo.json"), dumpMongo(t, url, database), 0o644))
 }
 
-func writeWith(t *testing.T, previous, store, database string) {
+// writeWith fills a store, and returns its backup.
+func writeWith(t *testing.T, previous, store, database string) []byte {
 	t.Helper()
 	in := testenv.Start(t, cluster.Config{
 		Previous: previous, Store: store, Database: database, Agents: 2, LeaseTTL: lease,
@@ -98,7 +103,23 @@ func writeWith(t *testing.T, previous, store, database string) {
 		run := in.Run(runs[1])
 		return run.Waiting != nil && run.Waiting.For == record.WaitApproval
 	})
+	path := filepath.Join(t.TempDir(), "backup")
+	command := exec.CommandContext(t.Context(), filepath.Join(previous, "replicore"), "store", "backup", path, "--config", filepath.Join(in.Dir, in.Replicas[0].Name+".yaml"))
+	command.Stderr = t.Output()
+	in.Must(command.Run())
 	in.Must(in.Replicas[0].Terminate(stopTimeout))
+	backup, err := os.ReadFile(path)
+	in.Must(err)
+	return backup
+}
+
+func compress(t *testing.T, data []byte) []byte {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	if _, err := w.Write(data); err != nil || w.Close() != nil {
+		t.Fatalf("compress a backup: %v", err)
+	}
+	return packed.Bytes()
 }
 
 // dumpSQLite returns the SQL statements that recreate a database.

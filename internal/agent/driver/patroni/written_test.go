@@ -1,0 +1,13 @@
+package patroni
+
+import (
+	"testing"
+
+	"github.com/replicante-io/playbooks/tests/stored"
+)
+
+func TestWrittenByEachReleaseTheMemoryAndNotesAreRead(t *testing.T) {
+	stored.Values(t, map[string]any{
+		"memory": &memory{}, noteAsked: "", noteAccepted: "",
+	})
+}
