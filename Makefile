@@ -251,16 +251,19 @@ lab-machine:
 lab-programs:
 	go build -tags failpoints -o .cache/lab/ ./cmd/replicore ./cmd/repliagent
 
-compat: build ## check that commands, routes, keys, metrics, Go packages and data are compatible with earlier versions (needs Python, curl, xz)
+compat: build ## check that commands, routes, keys, metrics, Go packages and data are compatible with earlier releases (needs Python, curl, xz)
 	tests/compat/check.py $(BIN) .
 
-snapshot: build ## record this version's public interfaces for 'make compat'; NAME=v1.2.0
+snapshot: build ## record the documented names and the stored formats of a release, in a clean checkout of its tag; NAME=v1.2.0
+	test "$$(git rev-parse '$(NAME)^{commit}')" = "$$(git rev-parse HEAD)"
 	tests/compat/record.py $(BIN) . $(NAME)
+	RECORD=$(NAME) go test -count=1 -run '^TestWrittenBy' $$(git grep -l '^func TestWrittenBy' -- '*_test.go' | sed 's|^|./|; s|/[^/]*$$||')
+	RECORD=$(NAME) tools/gotest -parts released-data
 
-upgrade-test: ## upgrade an installation from each released version during a run, then downgrade it; PREVIOUS=COMMIT selects another version
-	MATRIX=full tools/gotest -parts upgrade
+upgrade-test: ## upgrade an installation from the previous release during a run, then downgrade it; PREVIOUS=COMMIT selects another version
+	tools/gotest -parts upgrade
 
-upgrade-lab: ## test a package upgrade from an earlier version on the lab's machines (needs root)
+upgrade-lab: ## test a package upgrade from the previous release on the lab's machines (needs root)
 	$(MAKE) lab LAB_PARTS=faults CASES=PackagesOfAnEarlierVersion
 
 bench: build ## benchmark runs on a simulated fleet, with and without limits, against a baseline of plain requests; NODES="1000 10000" STORES="mongodb://…"

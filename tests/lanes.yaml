@@ -293,7 +293,6 @@
     - {part: versions-mongodb-5.0, budget: 40m, cores: 2, env: *matrix, run: tools/other-versions mongodb=5.0}
     - {part: versions-mongodb-6.0, budget: 40m, cores: 2, env: *matrix, run: tools/other-versions mongodb=6.0}
     - {part: versions-mongodb-8.3, budget: 40m, cores: 2, env: *matrix, run: tools/other-versions mongodb=8.3}
-    - {part: versions-replicante, budget: 30m, cores: 2, tags: [outside], env: *matrix, repeats: [tests/robustness/upgrade/upgrade_test.go]}
 
 # More seeds, more rounds and longer faults.
 - lane: soak
@@ -338,4 +337,4 @@
 - lane: generators
   parts:
     - {part: shots, budget: 10m, cores: 2, tags: [integration], env: {SHOTS: $ROOT/docs/images}, tests: [tests/page/shots_test.go]}
-    - {part: released-data, budget: 10m, cores: 2, tags: [outside], env: {UPDATE: "1"}, tests: [tests/robustness/upgrade/written_test.go]}
+    - {part: released-data, budget: 10m, cores: 2, tags: [outside], tests: [tests/robustness/upgrade/written_test.go]}

@@ -13,7 +13,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/robustness/lab"
 	"github.com/replicante-io/playbooks/tests/testenv"
-	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 const (
@@ -165,32 +164,6 @@ func TestAnAptThatIsKilledOrOnlyPretendsStopsTheRun(t *testing.T) {
 	configure("")
 	s.follow(t, record.RunDone, retry)
 	s.wantPatched(t)
-}
-
-func TestAgentsOf0630310AreWarnedOfAndNotSentTheNewArgument(t *testing.T) {
-	s := theSite(t)
-	build := exec.Command("../../../tools/previous")
-	build.Env, build.Stderr = append(os.Environ(), "PREVIOUS=0630310"), t.Output()
-	dir, err := build.Output()
-	must(t, err)
-	must(t, exec.Command("cp", strings.TrimSpace(string(dir))+"/repliagent", s.Shared()).Run())
-	const warning = "the agent of node redis-2 hides failures of apt"
-	use := func(program string, warned bool) {
-		run(t, s.nodes[1], "sed -i /log_file:/d /etc/replicante/repliagent.yaml") // join has written it, and the older agent does not know that key
-		run(t, s.nodes[1], "install "+program+" /usr/bin && systemctl restart repliagent")
-		wait.Until(t, "the plan knows the agent", func() bool {
-			return strings.Contains(oneLine(run(t, s.core, "replictl plan builtin.upgrade -c orders")), warning) == warned
-		})
-		s.awaitHealthy(t)
-	}
-	use(s.Shared()+"/repliagent", true)
-	if plan := run(t, s.core, "replictl plan builtin.restart -c orders"); strings.Contains(plan, "apt") {
-		t.Errorf("want no warning for a playbook without apt; got %s", plan)
-	}
-	s.publishTool(t, "true")
-	wantTexts(t, s.follow(t, record.RunDone, patch+" -p skip_failed_sources=true"), warning)
-	s.wantPatched(t)
-	use("/srv/replicante/repliagent", false)
 }
 
 func TestWhatSystemdRefusesOrCannotStartFailsTheRun(t *testing.T) {

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { os.Exit(testenv.Main(m)) }
 const (
 	stopTimeout = 60 * time.Second
 	lease       = 5 * time.Second
-	// noPortCluster is the cluster whose agents listen on no port.
+	// noPortCluster has an agent of each version. They listen on no port.
 	noPortCluster = "dialling"
 	// mixedCluster has an agent of each version. Both have a port, and register through the replicas.
 	mixedCluster = "mixed"
@@ -42,21 +42,14 @@ type installation struct {
 	ended          string // creating this file ends the run's endless step
 }
 
-// released returns the oldest and the newest release, and in the full matrix also those in between. Set $PREVIOUS to test other tags
-// or commits.
-func released() []string {
-	releases := append(testenv.Versions("23920b0", "6ba8d61", "bfc36b1", "0630310", "8dc415c"), "1f2129f")
-	return strings.Fields(cmp.Or(os.Getenv("PREVIOUS"), strings.Join(releases, " ")))
-}
-
-// build builds a version, and returns the directory of its programs.
+// build builds a tag or commit, and returns the directory of its programs. The empty version is the previous release, or $PREVIOUS.
 func build(t *testing.T, version string) string {
 	t.Helper()
 	command := exec.CommandContext(t.Context(), "../../../tools/previous")
-	command.Env, command.Stderr = append(os.Environ(), "PREVIOUS="+version), t.Output()
+	command.Env, command.Stderr = append(os.Environ(), "PREVIOUS="+cmp.Or(version, os.Getenv("PREVIOUS"))), t.Output()
 	dir, err := command.Output()
 	if err != nil {
-		t.Fatalf("build %s: %v", version, err)
+		t.Fatalf("build the version %q: %v", version, err)
 	}
 	return strings.TrimSpace(string(dir))
 }

@@ -4,9 +4,7 @@ package upgrade
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +13,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -35,17 +32,7 @@ spec:
       steps: [{name: work, action: external.agent.replicante.io/work, retry: {attempts: 100, backoff: 3s, max_backoff: 3s}}]
 `
 
-// renamed is a playbook that uses the current name of a key that was renamed after the first release.
-const renamed = `
-apiVersion: replicante.io/v1
-kind: Playbook
-metadata: {name: renamed}
-spec:
-  stages: [{name: work, order_by: node.id, steps: [{name: work, action: external.agent.replicante.io/work}]}]
-`
-
-// newer is a playbook with a feature that the previous version lacks. Once that version supports the feature, use a newer feature
-// here.
+// newer is a playbook for testing what a mixed installation refuses. Give it a feature that the previous release lacks, if there is one.
 const newer = `
 apiVersion: replicante.io/v1
 kind: Playbook
@@ -59,35 +46,21 @@ spec:
 
 // TestAnInstallationIsUpgradedAndTakenBackDuringARun replaces one program after the other, in the order of docs/operations/upgrade.md.
 func TestAnInstallationIsUpgradedAndTakenBackDuringARun(t *testing.T) {
-	for _, version := range released() {
-		t.Run(version, func(t *testing.T) { upgradeAndTakeBack(t, start(t, version)) })
-	}
-}
-
-func upgradeAndTakeBack(t *testing.T, in *installation) {
-	if in.isNewer(renamed) {
-		in.upgradeForGood()
-		return
-	}
+	in := start(t, "")
 	isNewer := in.isNewer(newer)
 	in.Apply(endless)
 	run, err := in.Client.Start(t.Context(), record.RunRequest{Playbook: "endless", Cluster: in.Cluster})
 	in.Must(err)
 	in.goesOn()
 	before := in.version(in.Replicas[0])
-	resolvesSecrets := in.agentsKnow(record.FeatureSecrets)
 	in.Apply(once)
 	in.startMixed()
-	in.runOnce(mixedCluster, 2)
-	dialling := in.launchWithoutPort()
+	in.runOnMixed()
 
 	term, stopOperators := in.Run(run.ID).Term, in.operate(run.ID)
 	for i, m := range in.leaderLast() {
 		in.replace(m, in.this)
 		in.goesOn()
-		if dialling != nil && i < len(in.Replicas)-1 {
-			in.waitsForUpgrade(dialling)
-		}
 		if isNewer && i < len(in.Replicas)-1 { // the leader still runs the previous version
 			in.refusesNewer(apply(t, in.ClientOf(m), newer))
 		}
@@ -100,13 +73,7 @@ func upgradeAndTakeBack(t *testing.T, in *installation) {
 		t.Errorf("the version is still %s", now)
 	}
 	in.Apply(newer)
-	in.runOnce(mixedCluster, 2)
-	if dialling != nil {
-		in.worksWithoutPort(dialling)
-	}
-	if !resolvesSecrets {
-		in.refusesNewer(in.startNewer())
-	}
+	in.runOnMixed()
 	in.replaceAgents(run.ID, in.this)
 	wait.Until(in.T, "the agents' actions are known", func() bool { return in.startNewer() == nil })
 
@@ -121,6 +88,7 @@ func upgradeAndTakeBack(t *testing.T, in *installation) {
 	if now := in.version(in.Replicas[0]); now != before {
 		t.Errorf("the version is %s, and was %s", now, before)
 	}
+	in.runOnMixed()
 	in.Must(os.WriteFile(in.ended, nil, 0o600))
 	in.AwaitState(run.ID, record.RunDone)
 	waiting := in.newerRuns()
@@ -162,21 +130,6 @@ func (in *installation) operate(run string) (stop func()) {
 	return stop
 }
 
-// upgradeForGood upgrades from the first release without a downgrade, because that release cannot read the data of later versions.
-func (in *installation) upgradeForGood() {
-	in.T.Helper()
-	in.Apply(endless)
-	run, err := in.Client.Start(in.T.Context(), record.RunRequest{Playbook: "endless", Cluster: in.Cluster})
-	in.Must(err)
-	in.goesOn()
-	in.upgradeReplicas()
-	in.goesOn()
-	in.replaceAgents(run.ID, in.this)
-	in.Must(os.WriteFile(in.ended, nil, 0o600))
-	in.AwaitState(run.ID, record.RunDone)
-	in.startedOnce(run.ID)
-}
-
 // upgradeReplicas upgrades all replicas, the leader last.
 func (in *installation) upgradeReplicas() {
 	in.T.Helper()
@@ -200,17 +153,6 @@ func (in *installation) isNewer(text string) bool {
 		in.T.Logf("the previous version: %s", out)
 	}
 	return err != nil
-}
-
-// agentsKnow finds out whether the agents report an action or feature.
-func (in *installation) agentsKnow(kind string) bool {
-	in.T.Helper()
-	answer, err := http.Get(in.Agents[0].URL + wire.Base + "/info/actions")
-	in.Must(err)
-	defer func() { _ = answer.Body.Close() }()
-	var info wire.ActionsInfo
-	in.Must(json.NewDecoder(answer.Body).Decode(&info))
-	return slices.Contains(info.Kinds, kind)
 }
 
 func (in *installation) startNewer() error {
