@@ -42,31 +42,30 @@ func packages(t *testing.T) string {
 	return filepath.Join(temporary, "dist")
 }
 
-// This test installs the packages on a clean machine. It follows two guides from an earlier release: first the single-machine
-// guide, and then the multi-node guide, which enables TLS. Finally it reinstalls as docs/install/packages.md says.
+// This test installs the packages on a clean machine. It follows docs/install.md, upgrades, removes and purges the packages, and
+// installs them again as docs/install/packages.md says.
 func TestPackagesAreInstalledUpgradedRemovedAndPurged(t *testing.T) {
 	root := testenv.Machine(t, "../../tools/machine")
 	run(t, "cp", "-a", "testdata/root", root)
 	run(t, "cp", "-a", packages(t), filepath.Join(root, "srv/replicante"))
-	writeSteps(t, filepath.Join(root, "root/one-machine"), "released/one-machine.md")
-	writeSteps(t, filepath.Join(root, "root/many-nodes"), "released/many-nodes.md", "-        created", "- unchanged") // the playbook is already applied by then
+	writeSteps(t, filepath.Join(root, "root/install"), "install.md")
 	writeSteps(t, filepath.Join(root, "root/again"), "install/packages.md")
 	want := strings.TrimSpace(`
 packages=as shown
 installed=installed installed installed installed
 enabled=disabled disabled
 without_configuration=inactive inactive
-one_machine=as shown
+control_plane=as shown
+joined=node db-1 has joined cluster orders, and is HEALTHY
 configured=active active
-configuration=/etc/replicante:750:root:replicore /etc/replicante/actions.d:755:root:root /etc/replicante/repliagent.yaml:600:root:root /etc/replicante/replicore.yaml:640:root:replicore
+configuration=/etc/replicante:750:root:replicore /etc/replicante/actions.d:755:root:root /etc/replicante/ca:750:root:replicore /etc/replicante/repliagent.yaml:600:root:root /etc/replicante/replicore.yaml:640:root:replicore
 upgraded=99 99
 restarted=no
 running=/usr/bin/replicore (deleted) /usr/bin/repliagent (deleted)
 advice=systemctl restart replicore systemctl restart repliagent
 kept=# a comment of the operator
 running=/usr/bin/replicore /usr/bin/repliagent
-playbook=DONE
-many_nodes=as shown
+restart=as shown
 removed=inactive inactive
 data=/etc/replicante/repliagent.yaml /etc/replicante/replicore.yaml /var/lib/replicante-agent/journal.db /var/lib/replicante-agent/output /var/lib/replicante-agent/replicas.json /var/lib/replicante-agent/tls /var/lib/replicante-agent/was-healthy /var/lib/replicante/core.db
 agent_purged=/etc/replicante/ca /etc/replicante/replicore.yaml /var/lib/replicante

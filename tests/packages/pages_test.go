@@ -6,16 +6,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
 // writeSteps writes the steps of a guide into dir. For the first step, 01.sh has the commands, and 01.pattern the expected output.
-// 01.check exists if the step may be retried until its output matches. replacements has old/new pairs. Steps that call curl are
-// skipped, because the machine has no curl.
-func writeSteps(t *testing.T, dir, page string, replacements ...string) {
+// 01.check exists if the step may be retried until its output matches.
+func writeSteps(t *testing.T, dir, page string) {
 	t.Helper()
 	steps, err := walkthrough.Steps(page)
 	if err != nil {
@@ -25,11 +23,7 @@ func writeSteps(t *testing.T, dir, page string, replacements ...string) {
 		t.Fatal(err)
 	}
 	for i, step := range steps {
-		if strings.Contains(step.Text, "\ncurl ") {
-			continue
-		}
-		step = step.Replace(replacements...)
-		files := map[string]string{"sh": strings.ReplaceAll(step.Text, " curl\n", "\n"), "pattern": step.Pattern()}
+		files := map[string]string{"sh": step.Text, "pattern": step.Pattern()}
 		if step.IsCheck() {
 			files["check"] = ""
 		}

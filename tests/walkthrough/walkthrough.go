@@ -5,7 +5,6 @@
 package walkthrough
 
 import (
-	"embed"
 	"fmt"
 	"io/fs"
 	"regexp"
@@ -25,26 +24,16 @@ type Block struct {
 	Text     string
 }
 
-// released has the steps from earlier releases of the guides. Installations that followed those guides must keep working.
-//
-//go:embed released
-var released embed.FS
-
-// Blocks returns the fenced blocks of all pages that match the patterns. A pattern is relative to the folder "docs", unless it
-// begins with "released/".
+// Blocks returns the fenced blocks of all pages that match the patterns. A pattern is relative to the folder "docs".
 func Blocks(patterns ...string) ([]Block, error) {
 	var all []Block
 	for _, pattern := range patterns {
-		source, path := playbooks.Documents, "docs/"+pattern
-		if strings.HasPrefix(pattern, "released/") {
-			source, path = released, pattern
-		}
-		pages, err := fs.Glob(source, path)
+		pages, err := fs.Glob(playbooks.Documents, "docs/"+pattern)
 		if err != nil || len(pages) == 0 {
 			return nil, fmt.Errorf("no page matches docs/%s", pattern)
 		}
 		for _, page := range pages {
-			text, err := source.ReadFile(page)
+			text, err := playbooks.Documents.ReadFile(page)
 			if err != nil {
 				return nil, err
 			}

@@ -17,11 +17,11 @@ func TestAnOutputMayDifferFromThePageInIdsAndTimesOnly(t *testing.T) {
 	}{
 		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 1m2s: {a}\n", true},
 		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\none\ntwo\nDONE after 6s: {}\n", true},
-		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nFAILED after 6s: {}\n", false},
-		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\nmore\n", false},
-		{shown, "token none expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\n", false},
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nFAILED after 6s: {}\n"},
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\nmore\n"},
+		{shown, "token none expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\n"},
 		{"", "", true},
-		{"", "something\n", false},
+		{"", "something\n"},
 	} {
 		if same := regexp.MustCompile(Step{Shown: c.shown}.Pattern()).MatchString(c.printed); same != c.same {
 			t.Errorf("%q is taken for %q: %t", c.printed, c.shown, same)
@@ -33,19 +33,13 @@ func TestAnOutputMayDifferFromThePageInIdsAndTimesOnly(t *testing.T) {
 func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
 	for _, c := range []struct {
 		example, file, n string
-		hasMore          bool
 	}{
-		{"etcd-1.yaml", "/etc/etcd/etcd.yaml", "1", false},
-		{"core-1.yaml", "/etc/replicante/replicore.yaml", "1", false},
-		{"core-2.yaml", "/etc/replicante/replicore.yaml", "2", false},
-		{"core-3.yaml", "/etc/replicante/replicore.yaml", "3", false},
-		{"repliagent.yaml", "/etc/replicante/repliagent.yaml", "1", true},
+		{"etcd-1.yaml", "/etc/etcd/etcd.yaml", "1"},
+		{"core-1.yaml", "/etc/replicante/replicore.yaml", "1"},
+		{"core-2.yaml", "/etc/replicante/replicore.yaml", "2"},
+		{"core-3.yaml", "/etc/replicante/replicore.yaml", "3"},
 	} {
-		from := "install/by-hand.md"
-		if c.hasMore { // the current guide lets "repliagent join" write this file
-			from = "released/join.md"
-		}
-		written, err := File(from, c.file)
+		written, err := File("install/by-hand.md", c.file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -54,9 +48,6 @@ func TestTheExamplesHaveTheSettingsOfThePage(t *testing.T) {
 			t.Fatal(err)
 		}
 		page, example := Block{Text: strings.ReplaceAll(written, "$N", c.n)}.Commands(), Block{Text: string(text)}.Commands()
-		if c.hasMore {
-			example = slices.DeleteFunc(example, func(line string) bool { return !slices.Contains(page, line) })
-		}
 		if !slices.Equal(page, example) {
 			t.Errorf("%s has\n%q\nand the page\n%q", c.example, example, page)
 		}

@@ -20,8 +20,17 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
+// restart is a playbook for the action in the example of repliagent.yaml.
+const restart = `
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: restart}
+spec:
+  stages: [{name: restart, steps: [{name: restart, action: restart-redis, wait_for: restart}]}]
+`
+
 // This test follows the guide for an installation by hand from empty machines to a first run. It installs three etcd members, three replicas
-// and MongoDB, all with TLS and authentication. One node joins as the current guide says, and three join as the released guide said.
+// and MongoDB, all with TLS and authentication. One node joins with an invitation, and three have config files of their own.
 // The test then follows the security pages.
 func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	t.Parallel()
@@ -29,16 +38,18 @@ func TestTheDocumentedInstallationWithHighAvailability(t *testing.T) {
 	s.mongo()
 	s.follow(s.steps("install/by-hand.md")...)
 
-	nodes := []string{"redis-1", "redis-2", "redis-3"}
-	for _, step := range s.steps("released/join.md") {
-		if !strings.HasSuffix(step.Section, "Join the nodes") {
-			s.follow(step)
-			continue
-		}
-		for _, node := range nodes {
+	nodes, example := []string{"redis-1", "redis-2", "redis-3"}, s.read("../../../deploy/examples/repliagent.yaml")
+	for _, node := range nodes {
+		s.write(node, "/etc/replicante/repliagent.yaml", s.translate(node, strings.NewReplacer("redis-1", node, ", user: redis", "").Replace(example)))
+		s.write(node, "/etc/replicante/admin.pw", "secret")
+		for _, step := range s.steps("install/join.md") {
 			s.follow(step.Replace("redis-1", node))
 		}
 	}
+	s.shell(walkthrough.Admin, "test $(replictl node list | grep -cw HEALTHY) = 3")
+	s.write(walkthrough.Admin, "restart.yaml", restart)
+	s.run(walkthrough.Admin, walkthrough.Step{Block: walkthrough.Block{Text: "replictl apply -f restart.yaml; replictl run start restart --yes --wait"},
+		Shown: "…\nrun … DONE after …: 3 DONE\n"})
 	s.restartedOnce(nodes...)
 	s.join(walkthrough.Admin)
 	s.refusesStrangers()
@@ -140,15 +151,17 @@ func (s *site) try(machine, script string) (string, error) {
 	return printed, nil
 }
 
-// A second machine joins a replica that uses SQLite and its own etcd. The test then adds users to etcd.
-func TestTheReleasedInstallationWithManyNodes(t *testing.T) {
+// A node joins a replica that uses SQLite and an etcd without users. The test then follows the guide that adds users.
+func TestUsersAreAddedToTheEtcdOfARunningInstallation(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 10)
-	const probe = "/usr/share/doc/replicante/examples/probes/redis-probe" // the real probe reports a shard for a standalone Redis
-	s.write("redis-1", probe, strings.Replace(s.read(s.path("redis-1", probe)), `"role"`, `"shards": [{"id": "data", "role": "PRIMARY", "min_healthy_copies": 1}], "role"`, 1))
-	s.follow(s.steps("released/many-nodes.md")...)
-	s.restartedOnce("redis-1")
-	s.refusesStrangers()
+	s.launch("core-1", "etcd", "--data-dir /var/lib/etcd --listen-peer-urls http://127.0.0.1:2380 "+
+		"--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379")
+	s.shell("core-1", "replicore init --host core-1.example --dir /etc/replicante")
+	s.shell("core-1", `echo 'etcd: {endpoints: ["http://127.0.0.1:2379"]}' >> /etc/replicante/replicore.yaml`)
+	s.shell("core-1", "replicore store adopt-etcd --config /etc/replicante/replicore.yaml")
+	s.launch("core-1", "replicore", "server --config /etc/replicante/replicore.yaml")
+	s.join("core-1")
 
 	s.follow(s.steps("security/etcd-users.md")...)
 }
@@ -194,7 +207,7 @@ func (s *site) prepare(machine string) {
 	restarts := s.path(machine, "restarts")
 	s.write(machine, "restarts", "")
 	s.write(machine, "/usr/bin/systemctl", "#!/bin/sh\necho \"$*\" >>"+restarts+"\n")
-	s.write(machine, "/usr/share/doc/replicante/examples/probes/redis-probe", `#!/bin/sh
+	s.write(machine, "/usr/local/sbin/redis-probe", `#!/bin/sh
 echo '{"status": "HEALTHY", "role": "PRIMARY", "store_version": "7.0.15", "start_id": "start '$(wc -l <`+restarts+`)'"}'
 `)
 }
@@ -305,19 +318,15 @@ func (s *site) startUnits(machine string, step walkthrough.Step) {
 		s.launch(machine, "replicore", "server --config /etc/replicante/replicore.yaml")
 	case starts("repliagent"):
 		s.launch(machine, "repliagent", "--config /etc/replicante/repliagent.yaml --data-dir /var/lib/replicante-agent")
-	case starts("etcd") && strings.Contains(step.Text, "--config-file /etc/etcd/etcd.yaml"):
-		s.launch(machine, "etcd", "--config-file /etc/etcd/etcd.yaml")
 	case starts("etcd"):
-		s.launch(machine, "etcd", "--data-dir /var/lib/etcd --listen-peer-urls http://127.0.0.1:2380 "+
-			"--listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379",
-			strings.Fields(s.read(s.path(machine, "/etc/default/etcd")))...)
+		s.launch(machine, "etcd", "--config-file /etc/etcd/etcd.yaml")
 	}
 }
 
 // launch starts a program that runs until the test ends.
-func (s *site) launch(machine, program, args string, env ...string) *cluster.Process {
+func (s *site) launch(machine, program, args string) *cluster.Process {
 	s.t.Helper()
-	process, err := cluster.StartProcess(s.path(machine, program+".log"), append(env, "HOME="+s.path(machine, "")),
+	process, err := cluster.StartProcess(s.path(machine, program+".log"), []string{"HOME=" + s.path(machine, "")},
 		filepath.Join(s.programs, program), strings.Fields(s.translate(machine, args))...)
 	if err != nil {
 		s.t.Fatal(err)

@@ -15,8 +15,7 @@ type guide struct {
 	controlPlane []walkthrough.Step // installs the control plane, and logs in
 	token        walkthrough.Step   // creates a token for redis-1, and copies it to that machine
 	installAgent walkthrough.Step
-	enrol        []string           // the commands to run on redis-1 once its agent is configured; the last one starts the agent
-	run          []walkthrough.Step // runs a playbook
+	enrol        []string // the commands to run on redis-1 once its agent is configured; the last one starts the agent
 
 	upgrade       []string // upgrades one replica: install, restart, check
 	backup        []string
@@ -36,7 +35,7 @@ func (g *guide) readInstallation() error {
 	if err != nil {
 		return err
 	}
-	g.repository = first[0]
+	g.repository, g.installAgent = first[0], first[2]
 	steps, err := walkthrough.Steps("install/by-hand.md")
 	if err != nil {
 		return err
@@ -46,10 +45,10 @@ func (g *guide) readInstallation() error {
 		return errors.New("the manual does not join nodes")
 	}
 	g.controlPlane = steps[:join]
-	if steps, err = walkthrough.Steps("released/join.md"); err != nil { // the nodes in this guide have custom probes and actions
+	if steps, err = walkthrough.Steps("install/join.md"); err != nil { // the lab writes the agents' config files, to give them probes and actions
 		return err
 	}
-	g.token, g.installAgent, g.enrol, g.run = steps[0], steps[1], steps[2].Commands(), steps[3:]
+	g.token, g.enrol = steps[0], steps[1].Commands()
 	return nil
 }
 

@@ -22,10 +22,9 @@ func TestTheManualHasEveryBlockThatTheLabRuns(t *testing.T) {
 		}
 	}
 	begin(g.repository.Commands(), `echo "deb [trusted=yes] file:/srv/replicante`, "apt-get update")
-	begin(g.token.Commands(), "replictl node enroll-token --cluster orders --node redis-1", "scp ")
+	begin(g.token.Commands(), "install ", "replictl node enroll-token --cluster orders --node redis-1", "scp ")
 	begin(g.installAgent.Commands(), "apt-get install -y replicante-agent")
-	begin(g.enrol, "install ", "repliagent enroll", "systemctl enable --now repliagent")
-	begin(g.run[len(g.run)-1].Commands(), "replictl apply", "replictl run start")
+	begin(g.enrol, "repliagent enroll", "systemctl enable --now repliagent")
 	begin(g.upgrade, "apt-get install replicante-core", "systemctl restart replicore", "curl ")
 	begin(g.backup, "replicore store backup", "(umask 077; tar")
 	begin(g.restore, "systemctl stop", "replicore store restore", "systemctl start")
@@ -33,7 +32,7 @@ func TestTheManualHasEveryBlockThatTheLabRuns(t *testing.T) {
 	begin(g.adoptEtcd, "replicore etcd init-auth", "replicore store adopt-etcd")
 
 	s := &Site{Lab: &Lab{dir: "/lab"}, Cores: []*Machine{{Name: "core-1"}, {Name: "core-2"}, {Name: "core-3"}}}
-	for _, step := range append(g.controlPlane, g.run...) {
+	for _, step := range g.controlPlane {
 		for _, name := range step.Machines {
 			if _, err := s.shell(name); err != nil {
 				t.Errorf("%s: %v", step.Place, err)

@@ -94,13 +94,6 @@ func (m *Machine) ClosePorts(ctx context.Context) error {
 	return err
 }
 
-// OpenPorts removes the firewall that ClosePorts has set up.
-func (m *Machine) OpenPorts(ctx context.Context) error {
-	m.closed = false
-	_, err := m.nft(ctx, "delete table inet firewall")
-	return err
-}
-
 // nft runs nftables commands in the machine's network namespace.
 func (m *Machine) nft(ctx context.Context, commands string) (string, error) {
 	return output(exec.CommandContext(ctx, "nsenter", "--net=/run/netns/"+m.Name, "nft", commands))

@@ -38,7 +38,15 @@ func site(t *testing.T) *Site {
 
 func TestTheGuideInstallsAControlPlaneThatRestartsDatastores(t *testing.T) {
 	s := site(t)
-	if err := s.follow(t.Context(), s.guide.run...); err != nil { // replictl succeeds only if the run ends DONE
+	const restart = `replictl apply -f - <<EOF
+apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: restart}
+spec:
+  stages: [{name: restart, steps: [{name: restart, action: restart-redis, wait_for: restart}]}]
+EOF
+replictl run start restart --yes --wait`
+	if _, err := s.Admin(t.Context(), s.script(restart)); err != nil { // replictl succeeds only if the run ends DONE
 		t.Fatal(err)
 	}
 }

@@ -99,7 +99,7 @@ func (s *Site) enrol(ctx context.Context) error {
 
 // enrolNode gives a node its certificate, and returns the command that starts its agent.
 func (s *Site) enrolNode(ctx context.Context, m *Machine, d datastore) (start string, err error) {
-	names := strings.NewReplacer("--cluster orders", "--cluster "+d.cluster, "redis-1", m.Name, "redis-probe", d.server+"-probe")
+	names := strings.NewReplacer("--cluster orders", "--cluster "+d.cluster, "redis-1", m.Name)
 	if err := eventually(ctx, s.Admin, s.script(names.Replace(s.guide.token.Text)), ""); err != nil {
 		return "", err
 	}
@@ -142,6 +142,6 @@ func (s *Site) configureNode(ctx context.Context, m *Machine, d datastore) error
 		m.Write("/etc/replicante/admin.pw", "secret", 0o600)); err != nil {
 		return err
 	}
-	_, err = m.Run(ctx, "systemctl enable --now "+service)
+	_, err = m.Run(ctx, "install /usr/share/doc/replicante/examples/probes/"+d.server+"-probe /usr/local/sbin && systemctl enable --now "+service)
 	return err
 }

@@ -45,18 +45,6 @@ func (s *Site) replaceAgents(ctx context.Context, install func(name string) stri
 	return s.AwaitHealthy(ctx)
 }
 
-// giveAddress configures the agent to listen on a port after its next start. Earlier versions require a port.
-func (m *Machine) giveAddress(ctx context.Context) error {
-	_, err := m.Run(ctx, `sed -i.none 's|listen: none|listen: 0.0.0.0:16018\n  advertise: https://`+m.Name+`.example:16018|' /etc/replicante/repliagent.yaml`)
-	return errors.Join(err, m.OpenPorts(ctx))
-}
-
-// takeAddress undoes giveAddress, and restarts the agent.
-func (m *Machine) takeAddress(ctx context.Context) error {
-	_, err := m.Run(ctx, "mv /etc/replicante/repliagent.yaml.none /etc/replicante/repliagent.yaml && systemctl restart repliagent")
-	return errors.Join(err, m.ClosePorts(ctx))
-}
-
 // versions returns the versions of the running replicas.
 func (s *Site) versions(ctx context.Context) (map[string]bool, error) {
 	all := map[string]bool{}
@@ -88,9 +76,6 @@ func TestPackagesOfAnEarlierVersionAreInstalledAndUpgradedDuringRuns(t *testing.
 		back := func(name string) string {
 			return "apt-get install -y --allow-downgrades " + earlier + "/" + name + "_*.deb"
 		}
-		if err := each(s.Nodes, func(_ int, m *Machine) error { return m.giveAddress(ctx) }); err != nil {
-			return err
-		}
 		if err := errors.Join(s.replaceAgents(ctx, back), s.replaceReplicas(ctx, back)); err != nil {
 			return err
 		}
@@ -100,9 +85,6 @@ func TestPackagesOfAnEarlierVersionAreInstalledAndUpgradedDuringRuns(t *testing.
 		}
 		forward := func(name string) string { return "apt-get install " + name }
 		if err := errors.Join(s.replaceReplicas(ctx, forward), s.replaceAgents(ctx, forward)); err != nil {
-			return err
-		}
-		if err := errors.Join(each(s.Nodes, func(_ int, m *Machine) error { return m.takeAddress(ctx) }), s.AwaitHealthy(ctx)); err != nil {
 			return err
 		}
 		after, err := s.versions(ctx)

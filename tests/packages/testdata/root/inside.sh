@@ -9,14 +9,12 @@ wait_for() { for _ in $(seq 300); do "$@" >/dev/null 2>&1 && return; sleep 0.2; 
 say() { echo "$1=$(echo ${*:2})"; }
 pids() { systemctl show -p MainPID --value replicore repliagent; }
 programs() { for pid in $(pids); do readlink "/proc/$pid/exe"; done; }
-run_playbook() { replictl run start restart --cluster orders --yes --wait >/root/run 2>&1 && echo DONE || { echo FAILED; sed 's/^/# /' /root/run; }; }
 # prints runs a step, and compares its output with the guide. The guides omit the output of apt-get and systemctl. This machine
 # stands in for all machines of a guide.
 prints() (
   apt-get() { command apt-get "$@" >>/root/errors 2>&1; }
   systemctl() { command systemctl "$@" >>/root/errors 2>&1; }
-  scp() { :; }
-  export -f apt-get systemctl scp
+  export -f apt-get systemctl
   bash -e "$1.sh" >"$1.out" 2>&1 && printf '\0' | cat "$1.out" - | grep -Pzqf "$1.pattern"
 )
 # follow NAME STEP… reports whether the output of the steps matches the guide.
@@ -40,17 +38,17 @@ upgrade() {
 }
 
 rm /etc/apt/sources.list # the machine has no network
-echo 127.0.0.1 core-1.example redis-1.example >>/etc/hosts
+echo 127.0.0.1 core-1.example >>/etc/hosts
 echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/99yes
-follow packages one-machine/0[12].sh
+follow packages install/0[123].sh
 apt install replicante-bench
 say installed $(dpkg-query -W -f '${db:Status-Status} ' 'replicante-*')
 say enabled $(systemctl is-enabled replicore repliagent)
 systemctl start replicore repliagent
 say without_configuration $(systemctl is-active replicore repliagent)
 
-follow one_machine one-machine/0[3-9].sh
-cp /etc/replicante/replicore.yaml /root
+follow control_plane install/0[45].sh
+say joined "$($(tail -n 1 install/05.out) --node db-1 --allow restart 2>&1 </dev/null | tee -a /root/errors | tail -n 1)"
 say configured $(systemctl is-active replicore repliagent)
 systemd-tmpfiles --create --prefix=/etc/replicante
 say configuration $(stat -c '%n:%a:%U:%G' /etc/replicante /etc/replicante/*)
@@ -67,8 +65,16 @@ say kept $(tail -n 1 /etc/needrestart/conf.d/repliagent.conf)
 systemctl restart replicore repliagent
 say running $(programs)
 wait_for healthy
-say playbook "$(run_playbook)"
-follow many_nodes many-nodes/*.sh
+follow restart install/07.sh
+
+# The guide for installing again expects an external etcd that is bound to the former store.
+cat >/root/replicore.yaml <<EOF
+name: core-1
+api: {listen: "127.0.0.1:16016"}
+etcd: {endpoints: ["http://127.0.0.1:2379"]}
+store: {url: "sqlite:///var/lib/replicante/core.db"}
+EOF
+replicore store adopt-etcd --config /root/replicore.yaml >>/root/errors
 
 apt remove replicante-core replicante-agent
 say removed $(systemctl is-active replicore repliagent)
