@@ -14,7 +14,7 @@ import (
 // Path is the URL path at which the handler must be mounted.
 const Path = "/docs/"
 
-//go:embed page.html style.css moved.js keys.js
+//go:embed page.html style.css keys.js
 var files embed.FS
 
 var page = template.Must(template.ParseFS(files, "page.html"))
@@ -74,7 +74,6 @@ type view struct {
 	Found          []found       // the search results
 	Searched       bool          // true if the page shows search results
 	Outline        []heading     // the document's headings
-	Moved          []moved       // headings that have moved to other pages
 	Body           template.HTML // safe, because goldmark does not pass raw HTML through
 }
 
@@ -100,10 +99,6 @@ func (m *Manual) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	info, err := fs.Stat(m.documents, name)
 	switch {
-	case err != nil && len(moves()[name]) > 0:
-		v.Title, v.Moved = "This page has moved", movedFrom(name, nil)
-		v.Body = render("", []byte("# "+v.Title)).html
-		m.show(w, &v)
 	case err != nil:
 		http.NotFound(w, r)
 	case info.IsDir():
@@ -115,7 +110,7 @@ func (m *Manual) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		d := render(name, text)
-		v.Title, v.Outline, v.Body, v.Moved = d.title, d.outline, d.html, movedFrom(name, d.outline)
+		v.Title, v.Outline, v.Body = d.title, d.outline, d.html
 		m.show(w, &v)
 	default:
 		if ext := path.Ext(name); ext != ".png" && ext != ".svg" {
@@ -172,7 +167,7 @@ func urlOf(file string) string {
 
 // isOwnFile reports whether name is one of the manual's own stylesheets or scripts.
 func isOwnFile(name string) bool {
-	return name == "style.css" || name == "moved.js" || name == "keys.js"
+	return name == "style.css" || name == "keys.js"
 }
 
 // fileOf returns the repository file that is served at a URL.

@@ -4,7 +4,6 @@ import (
 	"html"
 	"net/http/httptest"
 	"net/url"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -94,36 +93,6 @@ func TestOnlyDocumentsAreServed(t *testing.T) {
 	for _, path := range []string{"/docs/nosuch", "/docs/files/../../go.mod", "/docs/files/go.mod", "/docs/files/", "/docs/../go.mod"} {
 		if status, body := get(t, m, path); status != 404 {
 			t.Errorf("%s: %d %.80s", path, status, body)
-		}
-	}
-}
-
-func TestLinksToMovedPagesAndHeadingsLeadToTheirNewPlaces(t *testing.T) {
-	m := manual.New(playbooks.Documents, "v1")
-	list, err := os.ReadFile("moved.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages := map[string]string{}
-	page := func(path string) string {
-		if pages[path] == "" {
-			status, body := get(t, m, manual.Path+path)
-			if pages[path] = body; status != 200 {
-				t.Errorf("%s: %d", path, status)
-			}
-		}
-		return pages[path]
-	}
-	for line := range strings.Lines(string(list)) {
-		from, to, _ := strings.Cut(strings.TrimSpace(line), " ")
-		oldPage, oldID, _ := strings.Cut(from, "#")
-		newPage, newID, _ := strings.Cut(to, "#")
-		lead := regexp.MustCompile(`<p (id="` + oldID + `"|class="page")>[^<]*<a href="` + regexp.QuoteMeta(manual.Path+to) + `"`)
-		if !lead.MatchString(page(oldPage)) {
-			t.Errorf("%s does not lead to %s", from, to)
-		}
-		if !strings.Contains(page(newPage), ` id="`+newID) {
-			t.Errorf("%s leads to %s, which has no such heading", from, to)
 		}
 	}
 }
