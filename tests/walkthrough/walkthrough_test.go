@@ -17,11 +17,11 @@ func TestAnOutputMayDifferFromThePageInIdsAndTimesOnly(t *testing.T) {
 	}{
 		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 1m2s: {a}\n", true},
 		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\none\ntwo\nDONE after 6s: {}\n", true},
-		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nFAILED after 6s: {}\n"},
-		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\nmore\n"},
-		{shown, "token none expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\n"},
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nFAILED after 6s: {}\n", false},
+		{shown, "token 0123456789abcdef expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\nmore\n", false},
+		{shown, "token none expires at 2031-02-03T04:05:06Z\nDONE after 6s: {}\n", false},
 		{"", "", true},
-		{"", "something\n"},
+		{"", "something\n", false},
 	} {
 		if same := regexp.MustCompile(Step{Shown: c.shown}.Pattern()).MatchString(c.printed); same != c.same {
 			t.Errorf("%q is taken for %q: %t", c.printed, c.shown, same)
