@@ -121,28 +121,89 @@ func (a *admission) add(id string, n *ledger.Node, stops bool) {
 //     With a stricter rule, no run could work on a cluster whose nodes are all unhealthy.
 //   - A node that is down, or was never HEALTHY, always fits.
 func (a *admission) lacks(n *ledger.Node, healthy bool, more int) *shortage {
+	if why := cmp.Or(a.view.shardBlocker(n), a.holdBlocker(n)); why != nil {
+		return why
+	}
+	if !defaultLimitApplies(a.view.Records) || a.alwaysFits(n, healthy) {
+		return nil
+	}
+	return cmp.Or(
+		a.clusterLimitShortage(n, healthy, more),
+		a.successorShortage(n),
+		a.groupLimitShortage(n, healthy, more),
+		a.spreadShortage(n, healthy),
+		a.copiesShortage(n, healthy, more),
+	)
+}
+
+// alwaysFits reports whether the work on a node takes nothing more from the cluster.
+func (a *admission) alwaysFits(n *ledger.Node, healthy bool) bool {
 	v := a.view
+	switch {
+	case n.Fact.NeverHealthy:
+		return true
+	case healthy:
+		return false
+	case v.Simulated:
+		return true
+	}
 	// A run cannot send actions to an unresponsive agent. An external tool can still stop that node's datastore, which may be serving
 	// clients.
 	stoppable := serves(n) || TraitsOf(v.Records).ExternalWork && !knownNotServing(n)
-	free := n.Fact.NeverHealthy || !healthy && (v.Simulated || !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact))
-	if why := cmp.Or(v.shardBlocker(n), a.holdBlocker(n)); why != nil || !defaultLimitApplies(v.Records) || free {
-		return why
+	return !stoppable || !stopsNode(v.StageSpec().Steps, &n.Fact)
+}
+
+// clusterLimitShortage applies the limit for the whole cluster. If the default limit does not apply, an unhealthy node must still fit
+// into max_unavailable.
+func (a *admission) clusterLimitShortage(n *ledger.Node, healthy bool, more int) *shortage {
+	limit, counted := a.perCluster, len(a.out)
+	if !healthy {
+		explicit, _ := a.view.lowestMaxUnavailable(len(a.view.Nodes))
+		limit, counted = cmp.Or(a.perCluster, explicit), len(a.stopped)
 	}
-	explicit, _ := v.lowestMaxUnavailable(len(v.Nodes))
-	switch most := cmp.Or(a.perCluster, explicit); {
-	case healthy && a.perCluster > 0 && len(a.out)+more > most, !healthy && most > 0 && len(a.stopped)+more > most:
-		return &shortage{node: n, rule: record.RuleLimit, limit: most}
-	case heldSuccessor(v.Records, n) && stopsNode(v.StageSpec().Steps, &n.Fact) && !v.Run.Overrides(record.RuleLimit):
+	if limit > 0 && counted+more > limit {
+		return &shortage{node: n, rule: record.RuleLimit, limit: limit}
+	}
+	return nil
+}
+
+// successorShortage keeps a primary from stopping while a node that could take over from it is held.
+func (a *admission) successorShortage(n *ledger.Node) *shortage {
+	v := a.view
+	if heldSuccessor(v.Records, n) && stopsNode(v.StageSpec().Steps, &n.Fact) && !v.Run.Overrides(record.RuleLimit) {
 		return &shortage{node: n, rule: record.RuleLimit, limit: 1}
-	case healthy && a.perGroup > 0 && a.outInGroup+more > a.perGroup && inGroup(v.Records, a.group, n):
+	}
+	return nil
+}
+
+// groupLimitShortage applies the default limit of a group to the group's healthy nodes.
+func (a *admission) groupLimitShortage(n *ledger.Node, healthy bool, more int) *shortage {
+	full := a.perGroup > 0 && a.outInGroup+more > a.perGroup
+	if healthy && full && inGroup(a.view.Records, a.group, n) {
 		return &shortage{node: n, rule: record.RuleLimit, limit: a.perGroup, ofGroup: true}
 	}
-	siblings := slices.DeleteFunc(a.outByShard.otherCopies(v, n), func(other *ledger.Node) bool { return !healthy && !a.stopped[other.ID()] })
-	if len(siblings) > 0 && !v.Simulated && !v.Run.Overrides(record.RuleLimit) {
+	return nil
+}
+
+// spreadShortage applies `spread`, which lets only one copy of a shard be out. For an unhealthy node, only stopped copies count.
+func (a *admission) spreadShortage(n *ledger.Node, healthy bool) *shortage {
+	v := a.view
+	if v.Simulated || v.Run.Overrides(record.RuleLimit) {
+		return nil
+	}
+	siblings := a.outByShard.otherCopies(v, n)
+	if !healthy {
+		siblings = slices.DeleteFunc(siblings, func(other *ledger.Node) bool { return !a.stopped[other.ID()] })
+	}
+	if len(siblings) > 0 {
 		return &shortage{node: n, rule: record.RuleLimit, limit: 1, siblings: siblings}
 	}
-	if shard, lacks := a.copies.lacking(n, healthy, more); lacks && !v.Run.Overrides(record.RuleCopies) {
+	return nil
+}
+
+// copiesShortage leaves each shard of a node the copies that it needs.
+func (a *admission) copiesShortage(n *ledger.Node, healthy bool, more int) *shortage {
+	if shard, lacks := a.copies.lacking(n, healthy, more); lacks && !a.view.Run.Overrides(record.RuleCopies) {
 		return &shortage{node: n, rule: record.RuleCopies, shard: shard}
 	}
 	return nil
