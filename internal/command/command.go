@@ -1,5 +1,5 @@
 // Package command decides which commands a run accepts. It is pure, and reads only records. The engines call it before they carry
-// out a command. The API and replictl call it before they offer a command.
+// out a command. The API and replictl call it before they offer a command. It also decides which next steps to suggest to an operator.
 package command
 
 import (

@@ -46,6 +46,9 @@ func TestARunThatNeedsAnOperatorIsFollowedByCommands(t *testing.T) {
 	unknown := func(name string) record.RunNode { return record.RunNode{Node: name, State: record.NodeUnknown} }
 	locked := record.RunNode{Node: "c", State: record.NodeFailed, Error: &record.Error{Code: record.CodeUnsettled,
 		Data: record.Document{"run": "r0", "node": "c"}}}
+	waiting := func(reason record.WaitReason, data record.Document) record.Run {
+		return record.Run{State: record.RunRunning, Cluster: "c", Activity: record.ActivityWaiting, Waiting: &record.Wait{For: reason, Node: "a", Data: data}}
+	}
 	limit := record.Document{"code": record.CauseMaxUnavailable, "default": true, "named": []any{
 		map[string]any{"node": "b", "run": "r0"}, map[string]any{"node": "a", "status": "UNREACHABLE"}}}
 	for name, c := range map[string]struct {
@@ -72,6 +75,17 @@ func TestARunThatNeedsAnOperatorIsFollowedByCommands(t *testing.T) {
 			Data: record.Document{"run": "r0"}}}, nil, "run resolve r0 c DONE|FAILED --reason WHY"},
 		"held by the default limit": {record.Run{State: record.RunRunning, Cluster: "c", Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time), Data: limit}}, nil,
 			"node disable a --cluster c --reason WHY; run resume r1 --override limit --reason WHY"},
+		"frozen":     {record.Run{State: record.RunPending, Waiting: &record.Wait{For: record.WaitFreeze, Data: record.Document{"freeze": "f"}}}, nil, "freeze get f"},
+		"cancelling": {record.Run{State: record.RunCancelling, Counts: map[record.NodeState]int{record.NodeRunning: 1}}, nil, "run cancel r1 --kill"},
+		"waits for a confirmation": {record.Run{State: record.RunPendingApprove, Waiting: &record.Wait{For: record.WaitApproval, Data: record.Document{"confirmation": true}}}, nil,
+			"run confirm r1; run cancel r1"},
+		"waits for a silent agent": {waiting(record.WaitAgent, record.Document{"status": "UNREACHABLE"}), nil, "node disable a --cluster c --reason WHY"},
+		"waits for a step":         {waiting(record.WaitStep, nil), nil, "run logs r1 a --follow"},
+		"waits for a hand-over":    {waiting(record.WaitNode, record.Document{"code": record.CauseHandOverBlocked}), nil, "node list --cluster c; run cancel r1"},
+		"waits for a node that needs a restart": {waiting(record.WaitHealth, record.Document{"named": []any{map[string]any{"node": "b", "restart_cures": true}}}), nil,
+			"run cancel r1; run start builtin.restart --cluster c --node b"},
+		"waits for its unknown node": {waiting(record.WaitUnsettled, nil), []record.RunNode{unknown("a")}, "run resolve r1 a DONE|FAILED --reason WHY"},
+		"a paused campaign":          {record.Run{State: record.RunPaused, Campaign: &record.Campaign{}}, nil, "run resume r1; run cancel r1; run nodes r1"},
 		"held by the playbook's limit": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time),
 			Data: record.Document{"code": record.CauseMaxUnavailable}}}, nil, ""},
 		"held by copies": {record.Run{State: record.RunRunning, Waiting: &record.Wait{For: record.WaitNode, Until: new(time.Time), Data: record.Document{"code": record.CauseCopies}}}, nil,
