@@ -42,10 +42,9 @@ type Application struct {
 	core      config.Core  // the new configuration; its paths are valid once it has been written
 	store     *mongo.Store
 
-	storeAnswers bool // false while our own MongoDB has no primary
-	uncopied     bool // MongoDB awaits the copy of the first machine's store, or a backup
-	leaves       bool // a restore replaces this machine's members
-	votes        bool // this machine's member of MongoDB votes
+	situation situation
+	leaves    bool // a restore replaces this machine's members
+	votes     bool // this machine's member of MongoDB votes
 }
 
 // Run sets the machine up, and starts its services.
@@ -57,8 +56,8 @@ func (a *Application) Run(ctx context.Context) error {
 	}()
 	for _, step := range []func(context.Context) error{
 		a.read, a.checkExisting, a.checkConfiguration, a.checkPorts, a.checkControlPlane,
-		a.createUsers, a.setFormerSetAside, a.startMongoDB, a.prepareStore, a.startEtcd, a.bindEtcd, a.moveStore, a.configure, a.startReplicore,
-		a.finishMongoDB, a.advise,
+		a.createUsers, a.setFormerSetAside, a.startMongoDB, a.checkAgainWithStore,
+		a.prepareStore, a.startEtcd, a.bindEtcd, a.moveStore, a.configure, a.startReplicore, a.finishMongoDB, a.advise,
 	} {
 		if err := step(ctx); err != nil && ctx.Err() != nil {
 			return errors.New("the command was interrupted\n  Run it again")
@@ -218,66 +217,17 @@ func (a *Application) checkPorts(ctx context.Context) error {
 	return nil
 }
 
-// checkControlPlane compares the file with MongoDB and with the other machines.
-func (a *Application) checkControlPlane(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*startTimeout)
-	defer cancel()
-	if a.mongod == nil || a.mongod.members == nil {
-		fmt.Fprintln(a.Out, "checking MongoDB and the other machines")
-	}
-	a.storeAnswers, a.uncopied = true, a.machines.GrowsFrom != "" || a.machines.Restores
-	if a.mongod != nil {
-		if err := a.mongod.plan(ctx); err != nil {
-			return err
-		}
-		a.storeAnswers = a.mongod.primary() != ""
-	}
-	switch {
-	case a.storeAnswers: // etcd is asked second: if the store has had a leader by now, etcd has had a majority
-		if err := a.checkStore(ctx); err != nil {
-			return err
-		}
-	case a.mongod.hasData() && !a.member.lostData() && (a.machines.hasRun() || a.mongod.members.Initiated()):
-		return nil // etcd is checked once this machine's member of MongoDB has started, and the store answers
-	}
-	ofMember := a.member.plan(ctx)
-	return cmp.Or(a.checkGrowing(ctx), ofMember) // a rebuild cannot help a machine that has yet to grow
-}
-
-func (a *Application) checkStore(ctx context.Context) error {
-	m := a.machines
-	if err := a.store.RequireServer(ctx); err != nil {
-		return fmt.Errorf("cannot use MongoDB at %s\n  %w\n  If the URL, the password or --store-database is wrong, prepare the file again", a.core.Store, err)
-	}
-	term, err := a.store.Term(ctx)
-	unused := errors.Is(err, store.ErrNotFound) || err == nil && term.Term == 0 && term.Installation != m.StoreID
-	a.uncopied = a.uncopied && (unused || errors.Is(err, mongo.ErrUnfinishedCopy))
-	switch {
-	case a.uncopied:
-		return nil
-	case err != nil && !unused:
-		return err
-	case m.StoreID != "" && term.Installation != m.StoreID:
-		return fmt.Errorf("%s does not hold the store of this control plane\n  To grow, prepare the file with an unused --store-database", a.storeName())
-	}
-	a.member.term = term.Term
-	if a.Rebuild { // the new etcd has to be bound to the store
-		m.StoreID = cmp.Or(m.StoreID, term.Installation)
-	}
-	return nil
-}
-
 func (a *Application) storeName() string {
 	return fmt.Sprintf("database %s of %s", a.core.Store.Database, a.core.Store)
 }
 
 // prepareStore creates a new store, or keeps every replicore process from leading until the copy is complete.
 func (a *Application) prepareStore(ctx context.Context) error {
-	if !a.storeAnswers {
+	if !a.storeAnswers() {
 		return nil
 	}
 	return a.do("create what is missing in "+a.storeName(), func() (err error) {
-		if a.uncopied {
+		if a.uncopied() {
 			err = a.store.ReserveCopy(ctx, a.machines.StoreID)
 		} else {
 			err = a.store.Init(ctx)

@@ -20,7 +20,7 @@ import (
 // checkGrowing makes sure that the first machine gives up its store only if the new control plane can take over.
 func (a *Application) checkGrowing(ctx context.Context) error {
 	if !a.grows() {
-		if a.uncopied && a.storeAnswers && a.Host == a.machines.GrowsFrom {
+		if a.uncopied() && a.storeAnswers() && a.Host == a.machines.GrowsFrom {
 			return fmt.Errorf("the store of %s has to be copied, but %s does not name a store in SQLite", a.Host, a.Place.File())
 		}
 		return nil
@@ -33,11 +33,11 @@ func (a *Application) checkGrowing(ctx context.Context) error {
 		return err
 	case id != a.machines.StoreID:
 		return fmt.Errorf("%s was prepared for another store than %s\n  Prepare it again", a.File, a.before.Store.File())
-	case !a.uncopied:
+	case !a.uncopied():
 		return fmt.Errorf("%s holds an earlier copy of this store\n  To grow again, prepare the file with an unused --store-database", a.storeName())
 	case !a.member.formed:
 		return fmt.Errorf("etcd has no majority on the other machines\n  %s", first)
-	case !a.storeAnswers && !a.mongod.othersWait():
+	case !a.storeAnswers() && !a.mongod.othersWait():
 		return fmt.Errorf("MongoDB does not run on both other machines\n  %s\n  %s", a.mongod.others(), first)
 	}
 	return nil
@@ -45,15 +45,15 @@ func (a *Application) checkGrowing(ctx context.Context) error {
 
 // postponed reports whether the first machine has to keep its store for now, because the user has yet to start its mongod.
 func (a *Application) postponed() bool {
-	return a.grows() && !a.storeAnswers && !a.service && !a.mongod.initiates
+	return a.grows() && !a.storeAnswers() && !a.service && !a.mongod.initiates
 }
 
 // moveStore stops the first machine's replicore, and copies its store. The other machines can lead from then on.
 func (a *Application) moveStore(ctx context.Context) error {
-	if !a.grows() || !a.uncopied || a.postponed() {
+	if !a.grows() || !a.uncopied() || a.postponed() {
 		return nil
 	}
-	if !a.storeAnswers && !a.dry {
+	if !a.storeAnswers() && !a.dry {
 		return fmt.Errorf("MongoDB no longer runs on all three machines\n  %s\n  This machine keeps its store. Repeat this command when they run", a.mongod.members)
 	}
 	path := a.before.Store.File()
@@ -76,7 +76,7 @@ func (a *Application) copyStore(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("%w\n  %s", err, advice)
 	}
-	a.uncopied = false
+	a.situation = storeReady
 	fmt.Fprintf(a.Out, "the store has moved to %s\n", a.storeName())
 	return nil
 }

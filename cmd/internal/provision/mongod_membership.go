@@ -231,9 +231,5 @@ func (a *Application) startMongoDB(ctx context.Context) error {
 			return err
 		}
 	}
-	if !a.storeAnswers && d.primary() != "" { // the checks have run without the store
-		a.member.stale = false
-		return a.checkControlPlane(ctx)
-	}
 	return nil
 }

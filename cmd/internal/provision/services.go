@@ -90,7 +90,7 @@ func (a *Application) runEtcd(ctx context.Context) error {
 
 // bindEtcd lets a new etcd elect leaders for a store that has had some: after growing, or after a rebuild.
 func (a *Application) bindEtcd(ctx context.Context) error {
-	if a.machines.StoreID == "" || !a.member.formed || !a.storeAnswers || a.dry {
+	if a.machines.StoreID == "" || !a.member.formed || !a.storeAnswers() || a.dry {
 		return nil
 	}
 	return await(ctx, func() error {
@@ -106,7 +106,7 @@ func (a *Application) startReplicore(ctx context.Context) error {
 	if a.postponed() {
 		return nil
 	}
-	usable := a.storeAnswers && !a.uncopied
+	usable := a.storeAnswers() && !a.uncopied()
 	if err := a.start(ctx, a.Place.Program, func() error {
 		if !usable { // the process may exit until the store is complete, and systemd starts it again
 			return setup.Enable(ctx, a.Place.Program, "start", "--no-block")
@@ -120,7 +120,7 @@ func (a *Application) startReplicore(ctx context.Context) error {
 
 // finishMongoDB lets a new member vote. That comes last, because its copy of the data can take long.
 func (a *Application) finishMongoDB(ctx context.Context) (err error) {
-	if a.mongod == nil || !a.storeAnswers {
+	if a.mongod == nil || !a.storeAnswers() {
 		return nil
 	}
 	if a.votes, err = a.mongod.promote(ctx, a.effects); err != nil || a.dry {
@@ -144,17 +144,17 @@ func (a *Application) advise(ctx context.Context) error {
 	switch {
 	case a.mongod != nil && !a.votes && !a.service:
 		fmt.Fprintln(a.Out, "Start mongod and etcd now. Repeat this command when they run on all three machines.")
-	case m.Restores && a.uncopied && a.storeAnswers:
+	case m.Restores && a.uncopied() && a.storeAnswers():
 		fmt.Fprintln(a.Out, "The new store is empty. Restore the backup on one of the machines:\n  replicore store restore FILE")
-	case a.uncopied && m.GrowsFrom != "" && !a.service:
+	case a.uncopied() && m.GrowsFrom != "" && !a.service:
 		fmt.Fprintf(a.Out, "Start etcd now. Start replicore once the store has been copied: apply the file on %s last.\n", m.GrowsFrom)
 	case a.grows() && !a.service:
 		fmt.Fprintln(a.Out, "Start replicore on the other machines too.")
-	case a.uncopied && m.GrowsFrom != "" && !a.storeAnswers:
+	case a.uncopied() && m.GrowsFrom != "" && !a.storeAnswers():
 		fmt.Fprintf(a.Out, "MongoDB waits for all three machines, and replicore for the copy of the store. Apply the file on %s last.\n"+login, m.GrowsFrom)
-	case a.uncopied && m.GrowsFrom != "":
+	case a.uncopied() && m.GrowsFrom != "":
 		fmt.Fprintf(a.Out, "The service replicore keeps restarting until the store has been copied. Apply the file on %s last.\n"+login, m.GrowsFrom)
-	case !a.storeAnswers:
+	case !a.storeAnswers():
 		silent := a.mongod.members.Where(func(m replicaset.Member) bool { return m.Err != nil })
 		fmt.Fprintf(a.Out, "MongoDB waits for all three machines. Apply the file on those that do not answer yet:\n  %s\n"+login, silent)
 	case a.Rebuild && !a.member.formed:
