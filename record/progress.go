@@ -164,7 +164,7 @@ func (r *Run) awaitsDeadAgent(now time.Time) bool {
 	if w == nil || r.State.Final() || now.Sub(w.Since) < agentRestart || w.Until == nil && now.Sub(w.Since) < RoutineFor {
 		return false
 	}
-	return w.For == WaitAgent || w.For == WaitNode && w.Cause() == CauseKeyGone || w.For == WaitFacts && keyStatus.Get(w.Data) == StatusUnreachable
+	return w.For == WaitAgent || w.For == WaitNode && w.Cause() == CauseKeyGone || w.For == WaitFacts && KeyStatus.Get(w.Data) == StatusUnreachable
 }
 
 // AwaitsPerson reports whether an operator has to make a decision, restore writes, repair a node, start an agent, or check a node whose

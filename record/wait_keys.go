@@ -30,7 +30,9 @@ var (
 	KeyOverdue    = plainKey[bool]("overdue")     // the wait has lasted long enough to notify a person
 	KeyUnsettled  = plainKey[bool]("unsettled")   // the split may still be a hand-over
 
-	keyStatus = textKey[Status]("status") // the status of the awaited node
+	KeyStatus = textKey[Status]("status") // the status of the awaited node
+	KeySilent = textKey[string]("silent") // a node that has stopped reporting during a split
+	KeyTie    = plainKey[bool]("tie")     // no side of the split is clearly the stray one
 
 	// KeyNeedsPerson lists the IDs of the awaited nodes that no waiting will make healthy.
 	KeyNeedsPerson = plainKey[[]any]("needs_person")

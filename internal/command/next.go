@@ -132,7 +132,7 @@ func (r Run) nextForAwaitedNode() []Next {
 	if w == nil || w.Node == "" {
 		return nil
 	}
-	silent := (w.For == record.WaitFacts || w.For == record.WaitAgent) && text(w.Data, "status") == string(record.StatusUnreachable)
+	silent := (w.For == record.WaitFacts || w.For == record.WaitAgent) && record.KeyStatus.Get(w.Data) == record.StatusUnreachable
 	if w.For == record.WaitMaintenance || silent && r.Hold == nil {
 		return []Next{{Move: DisableNode, Node: w.Node}}
 	}
@@ -178,18 +178,18 @@ func (r Run) nextToGoOn() (all []Next) {
 func (r Run) nextForHoldUp() []Next {
 	nodes := Next{Move: SeeNodes}
 	switch w := r.Waiting; {
-	case w.IsSplit() && text(w.Data, "silent") != "":
+	case w.IsSplit() && record.KeySilent.Get(w.Data) != "":
 		return []Next{nodes}
-	case w.IsSplit() && w.Data["hold"] == nil:
-		return []Next{nodes, {Move: HoldStrayNode, Node: w.Node, Several: w.Data["tie"] == true}}
-	case w != nil && w.Data["code"] == record.CauseWritesDown:
+	case w.IsSplit() && !record.KeyHold.In(w.Data):
+		return []Next{nodes, {Move: HoldStrayNode, Node: w.Node, Several: record.KeyTie.Get(w.Data)}}
+	case w.Cause() == record.CauseWritesDown:
 		return []Next{nodes, {Move: CancelForWrites}}
 	case r.Writes.Alarmed(), r.State.Final() && len(r.Writes.Down()) > 0:
 		return []Next{nodes}
 	case r.Activity != record.ActivityWaiting || w == nil:
 	case w.For == record.WaitStep:
 		return []Next{{Move: SeeOutput, Node: w.Node}}
-	case w.Data["code"] == record.CauseHandOverBlocked:
+	case w.Cause() == record.CauseHandOverBlocked:
 		return []Next{nodes, {Move: CancelHandOver}}
 	default:
 		if node := unlockedNode(w.Data, func(named record.Document) bool { return named["restart_cures"] == true }); node != "" {
@@ -205,8 +205,8 @@ func (r Run) nextForRule() (all []Next) {
 	if held == nil || r.Waiting.FollowsHandOver() && r.Activity != record.ActivityWaiting {
 		return nil
 	}
-	down := unlockedNode(held.Data, func(named record.Document) bool { return text(named, "status") != "" })
-	if down != "" && record.KeyDefaultLimit.Get(held.Data) && held.Data["hold"] == nil {
+	down := unlockedNode(held.Data, func(named record.Document) bool { return record.KeyStatus.Get(named) != "" })
+	if down != "" && record.KeyDefaultLimit.Get(held.Data) && !record.KeyHold.In(held.Data) {
 		all = append(all, Next{Move: DisableNode, Node: down})
 	}
 	switch override := []record.Rule{rule}; {
@@ -241,10 +241,10 @@ func (r Run) nextForQueue() []Next {
 	if !r.waitsFor(record.WaitQueue) {
 		return nil
 	}
-	switch other := text(r.Waiting.Data, "run"); {
+	switch other := record.KeyRun.Get(r.Waiting.Data); {
 	case other == "":
 		return nil
-	case record.WaitReason(text(r.Waiting.Data, "needs")) == record.WaitPause:
+	case record.KeyNeeds.Get(r.Waiting.Data) == record.WaitPause:
 		return []Next{{Move: SeeBlockingRun, Run: other}, {Move: ResumeBlockingRun, Run: other}, {Move: CancelBlockingRun, Run: other}}
 	default:
 		return []Next{{Move: SeeBlockingRun, Run: other}}
@@ -264,8 +264,8 @@ func (r Run) nextForUnsettled(problems []record.RunNode) (all []Next) {
 	stopped := (r.State.Final() || r.State == record.RunPaused) && !r.NeedsNewRun()
 	for i := range problems {
 		n := &problems[i]
-		if e := n.Error; e != nil && e.Code == record.CodeUnsettled && text(e.Data, "run") != "" {
-			all = append(all, Next{Move: ResolveLockedNode, Run: text(e.Data, "run"), Node: n.Node})
+		if e := n.Error; e != nil && e.Code == record.CodeUnsettled && record.KeyRun.Get(e.Data) != "" {
+			all = append(all, Next{Move: ResolveLockedNode, Run: record.KeyRun.Get(e.Data), Node: n.Node})
 		}
 		if n.State == record.NodeUnknown {
 			unknown = append(unknown, n.Node)
@@ -275,7 +275,7 @@ func (r Run) nextForUnsettled(problems []record.RunNode) (all []Next) {
 	}
 	all = slices.Concat(all, r.oneOf(AcceptFailedNode, failed), r.oneOf(ResolveUnknownNode, unknown))
 	if w := r.Waiting; r.waitsFor(record.WaitUnsettled) && w.Node != "" {
-		all = append(all, Next{Move: ResolveAwaitedNode, Run: cmp.Or(text(w.Data, "run"), r.ID), Node: w.Node})
+		all = append(all, Next{Move: ResolveAwaitedNode, Run: cmp.Or(record.KeyRun.Get(w.Data), r.ID), Node: w.Node})
 	}
 	return all
 }
@@ -338,14 +338,10 @@ func (r Run) nextForCampaign(problems []record.RunNode) (all []Next) {
 // unlockedNode returns the first node that a wait names, that matches, and that no run has locked. It returns "" if there is none.
 func unlockedNode(data record.Document, matches func(named record.Document) bool) string {
 	for _, item := range record.KeyNamed.Get(data) {
-		if named, ok := item.(map[string]any); ok && matches(named) && text(named, "run") == "" {
-			return text(named, "node")
+		if named, ok := item.(map[string]any); ok && matches(named) && record.KeyRun.Get(named) == "" {
+			node, _ := named["node"].(string)
+			return node
 		}
 	}
 	return ""
-}
-
-func text(data record.Document, key string) string {
-	value, _ := data[key].(string)
-	return value
 }
