@@ -31,41 +31,6 @@ func (h *installation) shownRun(id string) record.Run {
 	return text.ForRun(run)
 }
 
-func TestAnAgentThatHidesFailuresOfAptIsWarnedOfAndGetsNoNewArgument(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newInstallation(t, 2, restarts)
-		h.wrap = withBuiltins
-		old := []string{record.ActionHandOver, record.ActionPreparePatch, record.ActionPatch, record.ActionReboot, record.ActionRestart}
-		h.keys = map[string][]string{"node-1": old, "node-2": append([]string{record.FeatureAptFailures}, old...)}
-		h.lead()
-		defer h.kill()
-		start := func(playbook string, params record.Document) (id, warnings string) {
-			run, err := h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: playbook, Cluster: "c", Params: params})
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, w := range text.ForRun(run).Warnings {
-				warnings += w.Message
-			}
-			return run.ID, warnings
-		}
-		id, warnings := start("builtin.patch", record.Document{"skip_failed_sources": true})
-		if !strings.Contains(warnings, "the agent of node node-1 hides failures of apt") || strings.Contains(warnings, "node-2") {
-			t.Errorf("want a warning of node-1 only; got %q", warnings)
-		}
-		time.Sleep(10 * time.Second)
-		for node, want := range map[string]any{"node-1": nil, "node-2": true} {
-			n, err := h.store.RunNode(t.Context(), id, node)
-			if err != nil || len(n.Actions) == 0 || n.Actions[0].Args["skip_failed_sources"] != want {
-				t.Errorf("%s: want the argument %v; got %+v, %v", node, want, n.Actions, err)
-			}
-		}
-		if _, warnings := start("builtin.restart", nil); strings.Contains(warnings, "apt") {
-			t.Errorf("want no warning for a playbook without apt; got %q", warnings)
-		}
-	})
-}
-
 const twoSlowSteps = `  stages:
     - {name: s, batch: "100%", health: none, steps: [{name: a, action: x/a, args: {delay: 1m}}, {name: b, action: x/b, args: {delay: 1m}}]}
 `

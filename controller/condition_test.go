@@ -23,7 +23,7 @@ func reportsWrites(state record.WriteState, cause string) func(*membership.Node)
 }
 
 func (h *installation) storedCondition() *record.ConditionRecord {
-	stored, _, err := store.Conditions(h.t.Context(), h.store, "c")
+	stored, err := store.Conditions(h.t.Context(), h.store, "c")
 	if err != nil {
 		h.t.Fatal(err)
 	}

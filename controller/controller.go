@@ -63,14 +63,6 @@ type NoteStore interface {
 	Write(ctx context.Context, note []byte) error
 }
 
-// Witness is a NoteStore.
-//
-// Deprecated: use NoteStore.
-type Witness interface {
-	Read(ctx context.Context) ([]byte, error)
-	Write(ctx context.Context, note []byte) error
-}
-
 // Config holds the dependencies and settings of a Controller.
 type Config struct {
 	Store  store.Store
@@ -100,10 +92,6 @@ type Config struct {
 	// LastCommit lets a leader detect that the store has been restored from a backup. If it is nil, only the responses of agents reveal
 	// a restore.
 	LastCommit NoteStore
-	// Witness is used if LastCommit is nil.
-	//
-	// Deprecated: set LastCommit.
-	Witness Witness
 	// Concurrency limits the short requests to agents that are in flight. Zero selects the default.
 	Concurrency int
 	// Version is that of this replica. An agent with another version is a finding.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/replicante-io/playbooks/record"
@@ -18,7 +17,7 @@ func (c *Controller) Apply(ctx context.Context, documents record.Documents, writ
 	if err != nil {
 		return stored, err
 	}
-	if documents, err = c.knownToAll(ctx, documents); err != nil {
+	if err := c.config.KnownToOthers(ctx, documents); err != nil {
 		return stored, err
 	}
 	if written.Audit != nil && written.Audit.Caller.Program() != "" {
@@ -41,27 +40,6 @@ func (c *Controller) Apply(ctx context.Context, documents record.Documents, writ
 		return nil
 	})
 	return stored, err
-}
-
-// knownToAll returns the documents in a form that all replicas support. During an upgrade, older replicas may not support the
-// `defaults` version of new playbooks. The playbooks are then stored without that key, and get the older defaults.
-func (c *Controller) knownToAll(ctx context.Context, documents record.Documents) (record.Documents, error) {
-	err := c.config.KnownToOthers(ctx, documents)
-	if !errors.As(err, new(*record.RejectedError)) {
-		return documents, err
-	}
-	older := documents
-	older.Playbooks = slices.Clone(documents.Playbooks)
-	for i := range older.Playbooks {
-		p := &older.Playbooks[i]
-		p.Spec = maps.Clone(p.Spec)
-		delete(p.Spec, "defaults")
-		p.SetDigest()
-	}
-	if c.config.KnownToOthers(ctx, older) != nil {
-		return documents, err
-	}
-	return older, nil
 }
 
 // object returns the audit target of a request about one document.

@@ -51,7 +51,7 @@ func (h *installation) leaveRelay(expires bool) {
 func (h *installation) wantSecondNodeShown(want record.Status) record.Node {
 	h.t.Helper()
 	stored, _ := h.store.Node(h.t.Context(), record.NodeKey{Cluster: "c", Node: "node-2"})
-	conditions, _, _ := store.Conditions(h.t.Context(), h.store, "")
+	conditions, _ := store.Conditions(h.t.Context(), h.store, "")
 	found := slices.ContainsFunc(conditions["c"].Findings, func(f record.ClusterFinding) bool { return f.Code == record.FindingNodeUnreachable })
 	excused := slices.Contains(conditions["c"].Excused, "node-2")
 	nodes, _, _ := h.current.Glance(h.t.Context(), "c", "")

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -65,7 +64,7 @@ func newTerm(config Config, of record.Term) *term {
 	t := &term{
 		log:      config.Log.With("term", of.Term),
 		wall:     config.Wall,
-		restores: runners.NewRestoreDetector(cmp.Or(config.LastCommit, NoteStore(config.Witness)), of),
+		restores: runners.NewRestoreDetector(config.LastCommit, of),
 		changing: make(chan struct{}, 1),
 		work:     make(chan func(ctx context.Context) error),
 		over:     make(chan struct{}),

@@ -296,23 +296,3 @@ func isExampleOfKey(b block) bool {
 		return p.file == b.file && slices.ContainsFunc(p.described(), func(k describedKey) bool { return k.Example+"\n" == b.text })
 	})
 }
-
-// TestGeneratedDifferencesOfEarlierDefaults generates the list of changed defaults. Its sample playbook is affected by all of them.
-func TestGeneratedDifferencesOfEarlierDefaults(t *testing.T) {
-	parsed, err := playbook.Parse("earlier.yaml", []byte(`
-apiVersion: replicante.io/v1
-kind: Playbook
-metadata: {name: earlier}
-spec:
-  defaults: 1
-  stages: [{name: a, targets: 'node.role == "SECONDARY"', batch: 2, guard: 'nodes.size() > 2', steps: [{name: a, action: a}]}]
-`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	table := "| code | with version 1 |\n|---|---|\n"
-	for _, lack := range parsed[0].Spec.Lacks() {
-		table += "| `" + lack.Code + "` | " + strings.TrimPrefix(lack.Message, "stage a: ") + " |\n"
-	}
-	generated.Part(t, "reference/playbook.md", "earlier defaults", table)
-}

@@ -24,6 +24,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/version"
 )
 
 // Leader is the value of an election key. Term is 0 until the leader has announced it.
@@ -32,9 +33,10 @@ type Leader struct {
 	Advertise string `json:"advertise"` // the URL of the replica's API
 	Instance  string `json:"instance"`  // a unique ID for each process of the replica
 	Term      int64  `json:"term"`
-	Version   string `json:"version,omitempty"` // the program's version; older versions omit it
+	Version   string `json:"version,omitempty"` // the program's version
+	Release   int    `json:"release,omitempty"` // the number of the program's release; release 1 omits it
 	Schema    int    `json:"schema,omitempty"`  // the latest store schema that the replica supports
-	Tunnels   bool   `json:"tunnels,omitempty"` // whether the replica can reach agents that have no port
+	Tunnels   bool   `json:"tunnels,omitempty"` // always true; release 1 refuses agents without a port if a candidate omits it
 }
 
 // Config configures a Candidate.
@@ -46,7 +48,6 @@ type Config struct {
 	Instance  string
 	Version   string
 	Schema    int
-	Tunnels   bool
 	TTL       time.Duration          // the lease's TTL, in whole seconds
 	TLS       *transport.Credentials // the credentials for calling other replicas; nil disables TLS
 	Log       hclog.Logger
@@ -69,7 +70,7 @@ func New(c Config) *Candidate {
 	return &Candidate{
 		client:   c.Client,
 		prefix:   keysOf(c.Prefix),
-		self:     Leader{Name: c.Name, Advertise: c.Advertise, Instance: c.Instance, Version: c.Version, Schema: c.Schema, Tunnels: c.Tunnels},
+		self:     Leader{Name: c.Name, Advertise: c.Advertise, Instance: c.Instance, Version: c.Version, Release: version.Release, Schema: c.Schema, Tunnels: true},
 		ttl:      c.TTL,
 		log:      log,
 		queue:    newQueue(),

@@ -19,6 +19,7 @@ import (
 
 	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/etcd"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/tests/etcdtest"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
@@ -464,7 +465,7 @@ func confirm(t *testing.T, e *elections) {
 	if err := first.Announce(ctx, 7); err != nil {
 		t.Errorf("Announce: %v", err)
 	}
-	want := election.Leader{Name: "one", Advertise: "http://one", Instance: "one-1", Term: 7}
+	want := election.Leader{Name: "one", Advertise: "http://one", Instance: "one-1", Term: 7, Release: version.Release, Tunnels: true}
 	for _, c := range []*candidate{first.by, two} {
 		for {
 			changed := c.Changed()

@@ -26,7 +26,7 @@ const pulse = 500 * time.Millisecond
 // presence is the first line of a presence response.
 type presence struct {
 	Instance string `json:"instance"`
-	Pulses   bool   `json:"pulses,omitempty"` // whether heartbeats follow; older versions send none
+	Pulses   bool   `json:"pulses,omitempty"` // always true; release 1 ignores the heartbeats without it
 }
 
 // Presence returns a handler that responds with this process's instance ID, and then sends heartbeats until the request's context
@@ -108,10 +108,6 @@ func (c *caller) call(ctx context.Context) evidence {
 		return noEvidence
 	}
 	c.address = address
-	if !who.Pulses {
-		_, _ = io.Copy(io.Discard, answer.Body)
-		return peerAnswered
-	}
 	silent := time.AfterFunc(c.silence, cancel)
 	for buffer := make([]byte, 64); err == nil; {
 		if _, err = answer.Body.Read(buffer); err == nil {

@@ -36,6 +36,7 @@ type Node struct {
 	ProbeTimeout string         `json:"probe_timeout,omitempty"` // how long the agent's probe may take, such as 30s
 	Kinds        []string       `json:"kinds,omitempty"`         // the action kinds that the agent supports; nil if unknown
 	AgentVersion string         `json:"agent_version,omitempty"`
+	Release      int            `json:"release,omitempty"`  // the number of the agent's release; 0 for release 1 and third-party agents
 	StartTS      time.Time      `json:"start_ts,omitzero"`  // when the agent started
 	StartID      string         `json:"start_id,omitempty"` // changes with each start of the datastore; empty if unknown
 	BootID       string         `json:"boot_id,omitempty"`  // changes with each boot of the machine; empty if unknown
@@ -45,7 +46,7 @@ type Node struct {
 	Effects map[string]string `json:"effects,omitempty"`
 	// UnsafeToStop is the reason why the node must not be stopped now. It is empty if the probe has no objection.
 	UnsafeToStop string `json:"unsafe_to_stop,omitempty"`
-	// Reasons has the values from which StatusReason, UnsafeToStop and the messages in Upkeep are made. An older agent sends none.
+	// Reasons has the values from which StatusReason, UnsafeToStop and the messages in Upkeep are made. A third-party agent may send none.
 	Reasons []record.NodeReason `json:"reasons,omitempty"`
 	// MinHealthyCopies is how many healthy nodes the cluster needs, or 0 if unspecified. It applies to nodes without shards.
 	MinHealthyCopies int `json:"min_healthy_copies,omitempty"`

@@ -138,7 +138,7 @@ type remoteSession struct {
 	waiting  bool          // whether a response is outstanding
 }
 
-// newRemoteSession starts a session with frequent heartbeats, because an older relay may require them. The first timeout covers two
+// newRemoteSession starts a session with frequent heartbeats, because it is not known yet whether TCP keepalive can replace them. The first timeout covers two
 // intervals, because the relay may not respond until the second line.
 func newRemoteSession(conn io.ReadWriteCloser, ttl time.Duration) *remoteSession {
 	return &remoteSession{conn: conn, interval: ttl / 3, timeout: ttl / 3, waiting: true,

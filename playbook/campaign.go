@@ -74,14 +74,13 @@ func (w *walk) campaign(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 }
 
 func (w *walk) campaignSpec(v yamltree.Value) *Spec {
-	spec := &Spec{Defaults: DefaultsNow}
+	spec := &Spec{}
 	o, ok := w.Object(v, campaignSpecKeys)
 	if !ok {
 		return spec
 	}
 	defer o.End()
 	w.advise()
-	w.version = DefaultsNow
 	spec.Description, _ = o.Text("description")
 	names := map[string]int{}
 	o.List("params", func(_ int, v yamltree.Value) { spec.Params = append(spec.Params, w.param(v, names)) })

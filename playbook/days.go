@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Durations are stored in hours, so 7d becomes 168h. A replica of an earlier version may have to read the document, and cannot parse days.
+// Durations are stored in hours, so 7d becomes 168h. Storing days instead would change the digests of stored revisions.
 
 // noteDuration records that v is a duration. It records the path, because a YAML alias may reuse the same value in a place where it
 // is not a duration, such as an argument.

@@ -1,6 +1,9 @@
 package playbook_test
 
 import (
+	"errors"
+	"maps"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,50 +13,52 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// TestARevisionKeepsTheDefaultsWithWhichItWasApplied checks that revisions from before spec.defaults keep their behaviour.
-func TestARevisionKeepsTheDefaultsWithWhichItWasApplied(t *testing.T) {
-	const stage = "STAGE\n      guard: 'true'\n"
-	type defaults struct {
-		version   int
-		onTimeout playbook.OnTimeout
-		settle    time.Duration
-	}
-	of := func(s *playbook.Spec) defaults {
-		return defaults{s.Defaults, s.Stages[0].Guard.OnTimeout, s.Stages[0].Health.Settle}
-	}
-	now := parse(t, stage)[0]
-	if got, want := of(now.Spec), (defaults{2, playbook.TimeoutFail, 5 * time.Second}); got != want {
-		t.Errorf("applied now: %+v, want %+v", got, want)
-	}
+func TestAStoredRevisionWithTheFirstDefaultsGetsTodaysButItsGuardStillPauses(t *testing.T) {
+	now := parse(t, "STAGE\n      guard: 'true'\n")[0]
 	if now.Document["defaults"] != int64(2) {
-		t.Errorf("the document does not say which defaults it has: %v", now.Document)
+		t.Errorf("want the version of the defaults in the stored document; got %v", now.Document)
 	}
-	loaded, err := playbook.Load(now.Document)
-	if err != nil || of(loaded) != of(now.Spec) {
-		t.Errorf("loaded again: %+v, %v", of(loaded), err)
-	}
-
-	before := record.Document{"stages": now.Document["stages"]}
-	loaded, err = playbook.Load(before)
-	if want := (defaults{1, playbook.TimeoutPause, 0}); err != nil || of(loaded) != want {
-		t.Errorf("without a version: %+v, %v, want %+v", of(loaded), err, want)
-	}
-	if diff := cmp.Diff(record.Document{"stages": now.Document["stages"]}, before); diff != "" {
-		t.Errorf("loading changed the document: %s", diff)
-	}
-
-	asked := parse(t, stage+"  defaults: 1\n")[0]
-	if want := (defaults{1, playbook.TimeoutPause, 0}); of(asked.Spec) != want || asked.Document["defaults"] != int64(1) {
-		t.Errorf("defaults: 1 gives %+v and %v, want %+v", of(asked.Spec), asked.Document["defaults"], want)
+	for version, want := range map[any]playbook.OnTimeout{nil: playbook.TimeoutPause, int64(1): playbook.TimeoutPause, int64(2): playbook.TimeoutFail} {
+		stored := record.Document{"stages": now.Document["stages"]}
+		if version != nil {
+			stored["defaults"] = version
+		}
+		before := maps.Clone(stored)
+		loaded, err := playbook.Load(stored)
+		if err != nil {
+			t.Fatalf("defaults %v: %v", version, err)
+		}
+		if stage := loaded.Stages[0]; stage.Guard.OnTimeout != want || stage.Health.Settle != 5*time.Second {
+			t.Errorf("defaults %v: want on_timeout %s and settle 5s; got %+v, %+v", version, want, stage.Guard, stage.Health)
+		}
+		if diff := cmp.Diff(before, stored); diff != "" {
+			t.Errorf("defaults %v: loading changed the document: %s", version, diff)
+		}
 	}
 }
 
-func TestWhatIsWrittenIsNoDefault(t *testing.T) {
-	for _, version := range []string{"", "  defaults: 1\n"} {
-		s := parse(t, "STAGE\n      guard: {check: 'true', on_timeout: fail}\n      health: {settle: 7s}\n"+version)[0].Spec.Stages[0]
-		if s.Guard.OnTimeout != playbook.TimeoutFail || s.Health.Settle != 7*time.Second {
-			t.Errorf("%q: %+v %+v", version, s.Guard, s.Health)
+func TestEarlierRulesAreRefusedWithTheEdit(t *testing.T) {
+	const head = "apiVersion: replicante.io/v1\nmetadata: {name: a}\n"
+	for text, want := range map[string]string{
+		"kind: Playbook\nspec:\n  defaults: 1\n  stages: [{name: a, steps: [{name: a, action: a}]}]\n":           "version 1 no longer exists",
+		"kind: Schedule\nspec:\n  revision: 1\n  playbook: builtin.restart\n  cluster: c\n  cron: '0 3 * * *'\n": "revision 1 of builtin.restart no longer exists",
+	} {
+		_, err := playbook.ParseDocuments("a.yaml", []byte(head+text))
+		problems, _ := errors.AsType[record.Problems](err)
+		if len(problems) != 1 || problems[0].Line != 5 || !strings.Contains(problems[0].Message, want) || !strings.Contains(problems[0].Message, "remove this line") {
+			t.Errorf("want %q on line 5, with the edit; got %v", want, err)
 		}
+	}
+}
+
+func TestARunOfAWithdrawnRevisionGetsTheChecks(t *testing.T) {
+	run := record.Run{Playbook: record.PlaybookCopy{Name: "builtin.restart", Revision: 1, Spec: parse(t, "STAGE\n")[0].Document}}
+	if spec, err := playbook.LoadCopy(&run); err != nil || !spec.StartCheck || spec.FinalCheck == 0 {
+		t.Errorf("want start_check and final_check; got %+v, %v", spec, err)
+	}
+	run.Playbook.Name = "restart"
+	if spec, err := playbook.LoadCopy(&run); err != nil || spec.StartCheck || spec.FinalCheck != 0 {
+		t.Errorf("want revision 1 of a user's playbook as it is written; got %+v, %v", spec, err)
 	}
 }
 

@@ -196,12 +196,9 @@ var specKeys = &keys.Mapping{
 				"the run also picks up nodes that match `targets` only later, because their need for a restart or reboot arose during the run.",
 			Example: "final_check: 1m",
 			See:     "[The end of a run](builtin.md#the-end-of-a-run)"},
-		{Name: "defaults", Type: keys.Int{Least: defaultsFirst, Most: DefaultsNow}, Default: DefaultsNow,
-			About: "Selects the version of the default values, which apply to the keys that you omit. `apply` stores the version with the revision, so " +
-				"upgrading Replicante does not change how the revision behaves. " +
-				"If you omit this key, a new revision inherits the version from the previous revision. A stored revision without this key uses version 1.",
-			Example: "defaults: 2",
-			See:     "[Earlier defaults](playbook.md#earlier-defaults)"},
+		{Name: "defaults", Type: keys.Int{Least: DefaultsNow, Most: DefaultsNow}, Default: DefaultsNow,
+			About:   "The version of the default values. There is only one, so you can omit the key. `apply` stores it with the revision.",
+			Example: "defaults: 2"},
 	},
 }
 

@@ -152,7 +152,7 @@ var guardKeys = &keys.Mapping{
 		{Name: "timeout", Type: timeValue, Default: time.Hour,
 			About:   "How long the run waits for the guard, before each batch.",
 			Example: "guard: {check: 'nodes.size() >= 3', timeout: 30m}"},
-		{Name: "on_timeout", Type: keys.Choice{"pause", "fail"}, Default: string(TimeoutFail), Unset: "`fail`; `pause` with `defaults: 1`",
+		{Name: "on_timeout", Type: keys.Choice{"pause", "fail"}, Default: string(TimeoutFail),
 			About:   "Whether the run pauses or ends `FAILED` if the guard is not true in time (`guard_timeout`).",
 			Example: "guard: {check: 'nodes.size() >= 3', on_timeout: pause}"},
 	},
@@ -173,7 +173,7 @@ var healthKeys = &keys.Mapping{
 		{Name: "interval", Type: timeValue, Default: 2 * time.Second,
 			About:   "How often the run reads the facts of the nodes.",
 			Example: "health: {interval: 10s}"},
-		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pacedValue, Items: "durations", Most: maxBatch}, paramValue}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`; `0s` with `defaults: 1`",
+		{Name: "settle", Type: keys.OneOf{pauseValue, keys.List{Of: pacedValue, Items: "durations", Most: maxBatch}, paramValue}, Default: 5 * time.Second, Unset: "`5s`, but at most half of `timeout`",
 			About: "How long the check must stay true before a node passes. The timer restarts if the check turns false or the datastore " +
 				"restarts. For example, with `30s`, a server that crashes 20 seconds after each start never passes. The value must be shorter " +
 				"than `timeout`. " +
@@ -248,7 +248,7 @@ var stepKeys = &keys.Mapping{
 				"- An earlier action may still be running on the node, for example because the agent has died. Resolve the node, then retry the run.\n" +
 				"- The run is cancelled with `--kill`. A retry runs the step.",
 			Example: "always: true"},
-		{Name: "lost_after", Type: timeValue, Unset: "`5m`; with `wait_for: reboot`, `on_unknown: health` or `defaults: 1`, only `timeout` applies",
+		{Name: "lost_after", Type: timeValue, Unset: "`5m`; with `wait_for: reboot` or `on_unknown: health`, only `timeout` applies",
 			About: "How long the run waits for an agent that stops answering during the action. After that, the action's outcome counts as " +
 				"unknown (`agent_lost`). " +
 				"The limit also applies while `on_unknown: retry` waits for the agent.\n\n" +

@@ -88,7 +88,7 @@ func (w *walk) duration(v yamltree.Value, bounds keys.Duration, fallback time.Du
 	switch {
 	case !ok:
 		return fallback
-	case d < bounds.Least || d > bounds.Most && !w.beforeLimits():
+	case d < bounds.Least || d > bounds.Most && !w.firstDefaults:
 		w.Add(v, yamltree.CodeBadValue, "must be between %s and %s, not %s", yamltree.FormatDuration(bounds.Least), yamltree.FormatDuration(bounds.Most), v.Text())
 		return fallback
 	}

@@ -16,8 +16,7 @@ import (
 // The pace of a stage consists of the keys `batch`, `batch_pause` and `settle`. Each of these values may refer to a param that has
 // bounds. The parser validates the bounds, so any value that BindParams accepts later is a valid pace.
 //
-// A run's copy of the playbook keeps the reference to the param. A leader of an earlier version cannot parse the reference, and so
-// does not touch the run.
+// A run's copy of the playbook keeps the reference to the param.
 
 var (
 	paramReference = regexp.MustCompile(`^\$\{\s*params\.([a-z][a-z0-9_]*)\s*\}$`)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
@@ -132,18 +133,33 @@ func (w *walk) top(root yamltree.Value, table *keys.Mapping) *object {
 	return o
 }
 
-// Load compiles the stored Document of a playbook. Any record.Problems that it returns have no lines or columns.
+// Load compiles the stored Document of a playbook, with today's defaults. Any record.Problems that it returns have no lines or columns.
 func Load(spec record.Document) (*Spec, error) {
-	read := (*walk).spec
+	read, first := (*walk).spec, record.HasFirstDefaults(spec)
 	if record.IsCampaign(spec) {
 		read, spec = (*walk).campaignSpec, maps.Clone(spec)
 		delete(spec, "kind")
 	}
 	var loaded *Spec
-	if err := load(spec, func(w *walk, v yamltree.Value) { loaded = read(w, v) }); err != nil {
+	if err := load(spec, func(w *walk, v yamltree.Value) {
+		w.firstDefaults = first
+		loaded = read(w, v)
+	}); err != nil {
 		return nil, err
 	}
 	return loaded, nil
+}
+
+// LoadCopy compiles a run's copy of its playbook. A copy of a withdrawn revision gets the checks that the later revisions have.
+func LoadCopy(run *record.Run) (*Spec, error) {
+	spec, err := Load(run.Playbook.Spec)
+	if err == nil && !spec.IsCampaign() && record.Withdrawn(run.Playbook.Name, run.Playbook.Revision) {
+		spec.StartCheck = true
+		if run.Hold == nil {
+			spec.FinalCheck = time.Minute
+		}
+	}
+	return spec, err
 }
 
 // load passes a stored spec to the callback read(), and returns the problems that the callback reported.

@@ -61,7 +61,6 @@ func (w *walk) clusterSpec(v yamltree.Value, c *Cluster) {
 		return
 	}
 	defer o.End()
-	w.version = DefaultsNow
 	w.useScope(newScope(nil, nil))
 	w.exprs.Scope.Hide("the guard of a cluster applies to all playbooks", "params", "results")
 	c.Description, _ = o.Text("description")

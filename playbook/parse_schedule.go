@@ -62,6 +62,10 @@ func (w *walk) scheduleSpec(v yamltree.Value, s *Schedule) {
 	if v := o.Get("revision"); v.Given() {
 		spec.Revision = int64(o.Int("revision"))
 		s.place(w, "revision", v)
+		if record.Withdrawn(spec.Playbook, spec.Revision) {
+			w.Add(v, yamltree.CodeBadValue, "revision %d of %s no longer exists, because it checked nothing before a stop; remove this line, or write %d, and check the plan",
+				spec.Revision, spec.Playbook, record.OldestBuiltinRevision)
+		}
 	}
 	spec.Selector = w.selector(o.Get("selector"))
 	switch {

@@ -2,6 +2,7 @@ package playbook
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/keys"
@@ -29,8 +30,7 @@ func (w *walk) playbook(root yamltree.Value) (p *Playbook, name yamltree.Value) 
 		p.Spec = w.spec(v)
 		if v.IsMapping() {
 			p.Document = w.storedSpec(v)
-			_, p.namesDefaults = p.Document["defaults"]
-			p.Document["defaults"] = int64(p.Spec.Defaults)
+			p.Document["defaults"] = int64(DefaultsNow) // a stored spec without the key has the first defaults
 		}
 	}
 	o.End()
@@ -66,16 +66,11 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	}
 	defer o.End()
 	w.advise()
-	w.lacks = map[string][]int{}
 	// A stored document must still load, so the checks that later versions added produce only warnings.
 	if w.stored {
 		w.Newer = w.advice
 	}
-	spec.Defaults = o.Int("defaults")
-	if w.stored && !o.Given("defaults") {
-		spec.Defaults = defaultsFirst
-	}
-	w.version = spec.Defaults
+	w.defaultsVersion(o)
 	spec.Description, _ = o.Text("description")
 	names := map[string]int{}
 	o.List("params", func(_ int, v yamltree.Value) {
@@ -100,8 +95,21 @@ func (w *walk) spec(v yamltree.Value) *Spec {
 	spec.Together = w.together(o.Get("together"), spec.Stages)
 	w.someStage(o.Get("stages"), spec.Stages)
 	w.warnOfDividedStages(spec, targets)
-	spec.warnings, spec.roles, spec.lacks = w.advice.Problems(), w.exprs.Roles, w.lacksOf(spec)
+	spec.warnings, spec.roles = w.advice.Problems(), w.exprs.Roles
 	return spec
+}
+
+// defaultsVersion checks the key "defaults". Only a stored spec may have the first version.
+func (w *walk) defaultsVersion(spec *object) {
+	switch v := spec.Get("defaults"); {
+	case w.firstDefaults:
+	case v.Given() && v.Text() == "1":
+		w.Add(v, yamltree.CodeBadValue, "version 1 no longer exists, because its batches could take every healthy copy of a shard; remove this line, and check the plan")
+	case v.Given() && v.Text() != strconv.Itoa(DefaultsNow):
+		w.Add(v, yamltree.CodeBadValue, "must be %d; you can also remove this line", DefaultsNow)
+	default:
+		spec.Int("defaults") // refuses a quoted number
+	}
 }
 
 func (w *walk) membership(v yamltree.Value) MembershipPolicy {

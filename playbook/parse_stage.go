@@ -152,9 +152,8 @@ func (w *walk) guard(v yamltree.Value, index int) *Guard {
 		check = o.Get("check")
 	}
 	g := &Guard{Check: w.check(check, expr.ForGuard, index), Timeout: o.Duration("timeout"), OnTimeout: choice[OnTimeout](o, "on_timeout")}
-	if w.version == defaultsFirst && !o.Given("on_timeout") {
+	if w.firstDefaults && !o.Given("on_timeout") {
 		g.OnTimeout = TimeoutPause
-		w.lacking(LacksEnd, index)
 	}
 	return g
 }
@@ -188,12 +187,7 @@ func (w *walk) health(v yamltree.Value, index int) *Health {
 	} else {
 		h.Settle = o.Duration("settle")
 	}
-	switch {
-	case o.Given("settle"):
-	case w.version == defaultsFirst:
-		h.Settle = 0
-		w.lacking(LacksSettle, index)
-	default:
+	if !o.Given("settle") {
 		h.Settle = min(h.Settle, (h.Timeout / 2).Truncate(minDuration))
 	}
 	if h.LongestSettle() >= h.Timeout {

@@ -98,7 +98,6 @@ func TestDefaultsAreThoseOfTheReference(t *testing.T) {
 	want := &playbook.Spec{
 		Concurrency: record.Exclusive,
 		Membership:  playbook.MembershipPolicy{Added: playbook.AddedInclude, Removed: playbook.RemovedPause},
-		Defaults:    playbook.DefaultsNow,
 		Stages: []playbook.Stage{{
 			Name: "a", Batch: []playbook.Amount{{Count: 1}}, OnFailure: playbook.FailureAbort,
 			Health: &playbook.Health{Timeout: 2 * time.Minute, Interval: 2 * time.Second, Settle: 5 * time.Second},

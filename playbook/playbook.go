@@ -26,8 +26,6 @@ type Playbook struct {
 	Spec     *Spec
 	// Text is the document as written, including comments. It is empty if that text is not valid without the rest of the file.
 	Text string
-
-	namesDefaults bool // true if the text sets spec.defaults
 }
 
 // Spec is what a playbook does.
@@ -44,13 +42,9 @@ type Spec struct {
 	Maintenance *Maintenance  // nil if the playbook has no maintenance steps
 	StartCheck  bool          // true if the built-in actions check what a restart does to the server
 	FinalCheck  time.Duration // how long the check at the end of the run may take; 0 means no check
-	// Defaults is the version of the default values. Applying a playbook stores DefaultsNow in the revision. Revisions that predate
-	// this field have version 1.
-	Defaults int
 
 	warnings record.Problems
 	roles    []ComparedRole
-	lacks    []record.Error
 }
 
 // MembershipPolicy says what happens when nodes appear or disappear during a run.
@@ -71,7 +65,7 @@ type Stage struct {
 	AllowEmpty     bool
 	Batch          []Amount // the batch sizes; never empty, and the last size repeats
 	MaxFailures    Amount
-	MaxUnavailable *Amount // if nil, the default limit applies (no limit if Spec.Defaults is 1)
+	MaxUnavailable *Amount // if nil, the default limit applies
 	// MinHealthyCopies is how many healthy copies each shard must keep. If it is 0, the number reported by the probe applies.
 	MinHealthyCopies int
 	Spread           bool          // true if a batch takes at most one copy of each data shard
@@ -183,9 +177,6 @@ const (
 // DefaultsNow is the version of the defaults that is stored in a revision when a playbook is applied.
 const DefaultsNow = 2
 
-// defaultsFirst is the version of the defaults for revisions that predate spec.defaults.
-const defaultsFirst = 1
-
 // Retry says how often a step is tried. Attempts includes the first: 1 means no retry.
 type Retry struct {
 	Attempts   int
@@ -200,8 +191,7 @@ type Guard struct {
 	OnTimeout OnTimeout
 }
 
-// Health is the check that the nodes of a batch must pass after their steps. Without a Check, the nodes must be HEALTHY. If
-// Spec.Defaults is 1, this is required only of nodes that were HEALTHY before the batch.
+// Health is the check that the nodes of a batch must pass after their steps. Without a Check, the nodes must be HEALTHY.
 type Health struct {
 	Check    *Check // evaluated for each node
 	Timeout  time.Duration

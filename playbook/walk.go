@@ -16,7 +16,9 @@ type walk struct {
 	exprs    *expr.Reader // compiles the expressions of the current document
 	rollback bool         // true if one of the stages read so far has rollback steps
 	stored   bool         // true if the document was applied before
-	version  int          // the version of the defaults that the current document uses
+	// firstDefaults is true for a playbook that was stored with the first defaults. Its durations may exceed today's limits, and its
+	// guards pause by default, because failing instead could start a rollback that its author never expected.
+	firstDefaults bool
 
 	params []Param // the current playbook's params
 	paces  []pace  // the current stage's references to params
@@ -25,7 +27,6 @@ type walk struct {
 
 	fresh  yamltree.Reader  // a copy of the reader from before anything was read
 	advice *yamltree.Reader // collects the warnings about the current document; starts as a copy of w.fresh
-	lacks  map[string][]int // maps each Lacks code to the indexes of the affected stages
 }
 
 func newWalk(reader *yamltree.Reader) *walk {
@@ -41,9 +42,6 @@ func (w *walk) advise() {
 	advice := w.fresh
 	w.advice = &advice
 }
-
-// beforeLimits reports whether the document was stored before durations had upper limits. Such a document must still load.
-func (w *walk) beforeLimits() bool { return w.stored && w.version == defaultsFirst }
 
 // reservedWords lists the CEL keywords that cannot be field names. For example, results.true is a syntax error.
 var reservedWords = []string{"true", "false", "null", "in"}

@@ -19,7 +19,6 @@ type Checkup struct {
 	Conditions []Condition `json:"conditions,omitempty"`
 	// Incomplete has up to 10 clusters without findings about which something is excused or unknown, those with excuses first.
 	Incomplete []Condition `json:"incomplete,omitempty"`
-	// Redundancy is nil in the report of an older version.
 	Redundancy *Redundancy `json:"redundancy,omitempty"`
 }
 
@@ -183,6 +182,7 @@ const (
 	FindingNodeCertEnds       FindingCode = "node_certificate_expires"
 	FindingNodeCertEnded      FindingCode = "node_certificate_expired"
 	FindingAgentVersion       FindingCode = "agent_version"
+	FindingAgentTooOld        FindingCode = "agent_too_old"
 	FindingNodeUnreachable    FindingCode = "node_unreachable"
 	FindingNodeUnhealthy      FindingCode = "node_unhealthy"
 	FindingNodeWithoutHealth  FindingCode = "node_without_health"

@@ -126,5 +126,5 @@ type Failover struct {
 // AboutSetup reports whether a finding only accompanies the installation, the upgrade or the disabling of nodes. The history leaves
 // such findings out.
 func (c FindingCode) AboutSetup() bool {
-	return c == FindingAgentVersion || c == FindingNodeWithoutHealth || c == FindingMemberWithoutAgent || c == FindingNodeDisabled
+	return c == FindingAgentVersion || c == FindingAgentTooOld || c == FindingNodeWithoutHealth || c == FindingMemberWithoutAgent || c == FindingNodeDisabled
 }

@@ -95,7 +95,6 @@ const (
 const (
 	CodeNoTargets        = "no_targets"        // A stage selects no nodes.
 	CodeGuardTimeout     = "guard_timeout"     // A stage's guard did not become true in time. Data: why (the guard's last result).
-	CodeNoCopies         = "no_copies"         // A stage sets `min_healthy_copies`, but no node reports shards. Only earlier versions produce this error. Data: stage.
 	CodeRestored         = "restored"          // The primary store was restored from a backup. The run pauses.
 	CodeMaxFailures      = "max_failures"      // More nodes failed than a stage allows.
 	CodeNodesFailed      = "nodes_failed"      // The run reached its end with failed nodes that `pick` did not replace.
@@ -190,18 +189,16 @@ const (
 	// The attempts of one step ran different programs or configurations. This warning is added during the run.
 	// Data: stage, step, part, node, digest, other_node, other_digest.
 	CodeRanDifferently = "ran_differently"
-	// An agent is outdated: its built-in actions report success even if apt fails.
-	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
-	CodeHidesAptFailures = "hides_apt_failures"
 	// The run uses an earlier revision of a built-in playbook, because some replicore processes are too old for the latest revision.
 	// Data: playbook, revision (the latest revision), used (the revision that the run uses), replicas.
 	CodeEarlierRevision = "earlier_revision"
 	// An action succeeded, but skipped part of its work or could not verify it. This warning is added during the run.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeActionWarns = "action_warns"
-	// The playbook revision was applied with an earlier version of Replicante, and still uses that version's defaults.
-	// Data: playbook, revision, lacks (each with `message`, `code`, `stages`), pinned (if a schedule names the revision).
-	CodeOldDefaults = "old_defaults"
+	// The playbook revision was stored with `defaults: 1`, or is revision 1 of a built-in playbook. It now runs with today's rules.
+	// A run that began under the earlier rules pauses once with this code.
+	// Data: playbook, revision, used (the built-in revision whose rules apply), pauses (until the run has paused for the change).
+	CodeRulesChanged = "rules_changed"
 )
 
 // Why a node is in its state.
@@ -354,6 +351,9 @@ const (
 	// created. This refusal cannot be overridden. Data: node, why (the reason), others (a sample of other affected nodes), count (the
 	// number of affected nodes), cluster (in a campaign).
 	CodeNoUpgrade = "no_upgrade"
+	// An agent is more than one release older than the leader, and gets no new work. No override skips this. A run that is already open
+	// pauses when the node's turn comes. Data: node, version, others (a sample of other such nodes), count.
+	CodeAgentTooOld = "agent_too_old"
 	// The document or run needs a feature that some replicore processes or agents lack. The message says which of them to upgrade.
 	// Data: run, playbook, revision, replicas, feature and unknown (if agents lack the feature).
 	CodeUnknownFeature = "unknown_feature"

@@ -68,7 +68,7 @@ func (r Rank) Compare(other Rank) int { return slices.Index(Ranks, r) - slices.I
 type ClusterFinding struct {
 	Code     FindingCode `json:"code"`
 	Severity Severity    `json:"severity"`
-	// Rank is the worst rank of this finding and of those that it explains. It is empty if an older leader has judged the cluster.
+	// Rank is the worst rank of this finding and of those that it explains.
 	Rank Rank `json:"rank,omitempty"`
 	// ID tells the findings of one condition apart. ExplainedBy is the ID of the finding whose repair would end this one.
 	ID          string `json:"id,omitempty"`

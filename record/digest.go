@@ -8,9 +8,9 @@ type Digest struct {
 	Action string `json:"action,omitempty"`
 	// Program is the hash of the files that the command runs. For a built-in action, it also covers the agent's version.
 	Program string `json:"program,omitempty"`
-	// Shape is a hash of the command and its settings that ignores all paths in the command. Older agents do not report it.
+	// Shape is a hash of the command and its settings that ignores all paths in the command. A third-party agent may omit it.
 	Shape string `json:"shape,omitempty"`
-	// Files is a hash of the base names of the files that the command runs. Older agents do not report it.
+	// Files is a hash of the base names of the files that the command runs. A third-party agent may omit it.
 	Files string `json:"files,omitempty"`
 }
 

@@ -47,8 +47,8 @@ const (
 	ExecDone        ExecResult = "DONE"
 	ExecFailed      ExecResult = "FAILED"
 	ExecTimeout     ExecResult = "TIMEOUT"
-	ExecRefused     ExecResult = "REFUSED"     // the agent refused the action
-	ExecUnsupported ExecResult = "UNSUPPORTED" // an older or third-party agent that does not support exec
+	ExecRefused     ExecResult = "REFUSED"     // the agent refused the action, or is too old
+	ExecUnsupported ExecResult = "UNSUPPORTED" // a third-party agent that does not support exec
 	ExecUnreachable ExecResult = "UNREACHABLE"
 	ExecNotAsked    ExecResult = "NOT_ASKED" // the request timed out before the node's turn
 )

@@ -37,7 +37,7 @@ func (e *Explanation) String() string {
 func (e *Explanation) Line() string {
 	parts := append(append([]string{}, e.Cause...), e.Advice)
 	if e.Command != "" {
-		parts = append(parts, "To do that, run: "+e.Command) // the released Ansible role looks for "run: replictl"
+		parts = append(parts, "To do that, run: "+e.Command) // the Ansible role looks for "run: replictl"
 	}
 	line, separator := e.Headline, ". "
 	for _, part := range parts {
@@ -61,7 +61,7 @@ func (e *Explanation) Summary() string {
 	return strings.TrimSuffix((&Explanation{Headline: e.Headline, Cause: e.Cause}).Line(), ".")
 }
 
-// Explained returns the error's explanation. Older replicas send none; the message then serves as the headline.
+// Explained returns the error's explanation. If it has none, the message serves as the headline.
 func (e *Error) Explained() *Explanation {
 	switch {
 	case e.Explanation != nil:
@@ -72,7 +72,7 @@ func (e *Error) Explained() *Explanation {
 	return &Explanation{Headline: e.Code}
 }
 
-// Explained returns the wait's explanation. Older replicas send none; the message then serves as the headline.
+// Explained returns the wait's explanation. If it has none, the message serves as the headline.
 func (w *Wait) Explained() *Explanation {
 	if w.Explanation != nil {
 		return w.Explanation

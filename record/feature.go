@@ -13,8 +13,6 @@ const (
 	FeaturePrefix = "feature.agent.replicante.io/"
 	// FeatureSecrets means that the agent resolves references to secrets in arguments.
 	FeatureSecrets = FeaturePrefix + "secrets"
-	// FeatureAptFailures means that the agent's built-in actions fail if apt fails, and accept the argument skip_failed_sources.
-	FeatureAptFailures = FeaturePrefix + "apt_failures"
 	// FeatureStartCheck means that the agent predicts restarts, and that its built-in actions accept the arguments start_check and
 	// in_place.
 	FeatureStartCheck = FeaturePrefix + "start_check"
@@ -35,32 +33,39 @@ const (
 // AptActions are the built-in actions that use apt.
 var AptActions = []string{ActionPrepareUpgrade, ActionUpgrade, ActionPreparePatch, ActionPatch, ActionPrepareSeries, ActionUpgradeSeries}
 
-// FeatureOf returns the feature that an up-to-date agent reports together with the given built-in action, or "" if there is none.
-func FeatureOf(kind string) string {
-	if slices.Contains(AptActions, kind) {
-		return FeatureAptFailures
-	}
-	return ""
-}
-
-// HidesAptFailures reports whether the node's agent has an old version of the action, which succeeds even if apt fails.
-func (n *Node) HidesAptFailures(kind string) bool {
-	return slices.Contains(AptActions, kind) && slices.Contains(n.Kinds, kind) && !slices.Contains(n.Kinds, FeatureAptFailures)
-}
-
-// KnownArgs filters out the arguments that the node's agent is too old to accept. It does not modify its input.
+// KnownArgs filters out the arguments that the node's agent lacks the feature for. It does not modify its input.
 func (n *Node) KnownArgs(kind string, args Document) Document {
-	if AllowedBy[kind] == "" {
+	if AllowedBy[kind] == "" || n.ChecksStarts() {
 		return args
 	}
 	known := maps.Clone(args)
-	if n.HidesAptFailures(kind) {
-		delete(known, "skip_failed_sources")
-	}
-	if !n.ChecksStarts() {
-		delete(known, "in_place")
-	}
+	delete(known, "in_place")
 	return known
+}
+
+// AgentsTooOld returns the error CodeAgentTooOld if any of the nodes has a registered agent that is too old, and otherwise nil.
+func AgentsTooOld(nodes ...Node) *Error {
+	const maxOthers = 10
+	var data Document
+	var others []any
+	count := int64(0)
+	for i := range nodes {
+		switch n := &nodes[i]; {
+		case !n.AgentTooOld || !n.Present:
+			continue
+		case data == nil:
+			data = Document{"node": n.NodeID, "version": n.AgentVersion}
+		case len(others) < maxOthers:
+			others = append(others, n.NodeID)
+			data["others"] = others
+		}
+		count++
+	}
+	if data == nil {
+		return nil
+	}
+	data["count"] = count
+	return &Error{Code: CodeAgentTooOld, Data: data}
 }
 
 // ChecksStarts reports whether the node's agent has FeatureStartCheck.

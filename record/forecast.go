@@ -27,7 +27,7 @@ type ForecastChange struct {
 // ForecastGap says why some nodes were not checked, or only partly. It is a reason of the kind ReasonNotChecked.
 type ForecastGap struct {
 	Why string `json:"why"`
-	// Key is empty if an older leader has made the forecast. See StartReport.NotCheckedKey.
+	// Key may be empty in a stored forecast. See StartReport.NotCheckedKey.
 	Key       ReasonKey `json:"key,omitempty"`
 	SomeNodes `bson:",inline"`
 }

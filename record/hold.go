@@ -59,7 +59,7 @@ type Hold struct {
 	// PID is the process ID of the command that the hold wraps, or 0 if the holder has not reported one.
 	PID int `json:"pid,omitempty"`
 	// ReleasedBy is who has released the hold: the holder's name, or another caller. It is empty if a reboot has released the hold,
-	// or an older version has recorded the release.
+	// and may be absent in a stored run.
 	ReleasedBy string `json:"released_by,omitempty"`
 
 	// Explanation and OnRelease are not stored. The API adds them to nodes and runs. OnRelease says what to check before a release.

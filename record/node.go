@@ -123,7 +123,7 @@ type Node struct {
 	ProbeTimeout string   `json:"probe_timeout,omitempty"` // how long the agent's probe may take, such as 30s
 	Kinds        []string `json:"kinds,omitempty"`         // the action kinds that the agent supports; nil when unknown
 	// Reasons has the values from which StatusReason, UnsafeToStop and the messages in Upkeep are made. Read them with AllReasons or its
-	// siblings, because the record of an older version has none.
+	// siblings, because a third-party agent or a stored record may have only the sentences.
 	Reasons []NodeReason `json:"reasons,omitempty"`
 	// Effects maps action kinds to the effects that the agent declares for them.
 	Effects map[string]Effect `json:"effects,omitempty"`
@@ -153,8 +153,10 @@ type Node struct {
 	NoLease      bool       `json:"no_lease,omitempty"`      // the node's etcd key has no lease, so the node stays present after its agent exits
 	NeverHealthy bool       `json:"never_healthy,omitempty"` // neither the control plane nor its agent has ever seen the node HEALTHY
 	AgentVersion string     `json:"agent_version,omitempty"`
-	StartTS      *time.Time `json:"start_ts,omitempty"`    // when the agent started
-	ObservedTS   *time.Time `json:"observed_ts,omitempty"` // when the facts were observed
+	AgentRelease int        `json:"agent_release,omitempty"` // the number of the agent's release, or 0 if it announces none
+	AgentTooOld  bool       `json:"agent_too_old,omitempty"` // the agent is more than one release older than the leader, and gets no new work
+	StartTS      *time.Time `json:"start_ts,omitempty"`      // when the agent started
+	ObservedTS   *time.Time `json:"observed_ts,omitempty"`   // when the facts were observed
 	// KnownServers has the HOST:PORT of each replica or etcd endpoint that the agent would try after a restart. It is nil if unknown.
 	KnownServers []string `json:"known_servers,omitempty"`
 	// Present is true while the node has a live key in etcd. GoneTS is when the key disappeared.

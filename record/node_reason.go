@@ -179,7 +179,7 @@ const (
 )
 
 // StorableReasons returns a copy of an agent's reasons that is truncated to the store's limits. It returns nil if there are too many, or
-// if one has an unknown kind. The released fields then count, so that no reason to wait gets lost.
+// if one has an unknown kind. The sentences then count, so that no reason to wait gets lost.
 func StorableReasons(all []NodeReason) []NodeReason {
 	if len(all) > maxNodeReasons || slices.ContainsFunc(all, func(r NodeReason) bool { return r.field() == noField }) {
 		return nil

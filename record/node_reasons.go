@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// A node has its reasons twice: as values in Node.Reasons, and as sentences in the released fields. SetReasons makes the sentences from
-// the values. If a field has a sentence and no value, as from a released agent, released.go makes the values.
+// A node has its reasons twice: as values in Node.Reasons, and as sentences in fields of their own. SetReasons makes the sentences from
+// the values. If a field has a sentence and no value, as from a probe or a third-party agent, sentences.go makes the values.
 
-// reasonField is the released field that carries a reason.
+// reasonField is the field that carries a reason as a sentence.
 type reasonField int
 
 const (
@@ -57,13 +57,13 @@ func (n *Node) reasonsIn(fields ...reasonField) (found []NodeReason) {
 		if values := inField(n.Reasons, field); values != nil {
 			found = append(found, values...)
 		} else {
-			found = append(found, n.releasedReasons(field)...)
+			found = append(found, n.sentenceReasons(field)...)
 		}
 	}
 	return found
 }
 
-// AllReasons returns the reasons of a node with an agent of any version. So do the following methods, for a part of the reasons.
+// AllReasons returns the reasons of a node, whether its agent sends values or sentences. So do the following methods, for a part of the reasons.
 func (n *Node) AllReasons() []NodeReason {
 	return n.reasonsIn(statusField, objectionField, handOverField, workField, caveatField, lastingField, writesField)
 }
@@ -121,7 +121,7 @@ func (n *Node) drop(field reasonField) {
 	n.Reasons = kept
 }
 
-// SetReasons replaces the node's reasons, and makes the released fields from them. It is the only place that does. It replaces Upkeep
+// SetReasons replaces the node's reasons, and makes the sentences from them. It is the only place that does. It replaces Upkeep
 // instead of changing it. Without an Upkeep, only StatusReason and UnsafeToStop are made.
 func (n *Node) SetReasons(all []NodeReason) {
 	n.Reasons = storableList(all, len(all), NodeReason.Storable)
@@ -147,7 +147,7 @@ func (n *Node) SetReasons(all []NodeReason) {
 		switch r.field() {
 		case workField:
 			u.OtherWork = append(u.OtherWork, OtherWork{Kind: r.Work, What: r.Cause, Since: r.Since, Advice: r.Advice})
-			n.UnsafeToStop = cmp.Or(n.UnsafeToStop, r.Cause) // for control planes and programs that do not know OtherWork
+			n.UnsafeToStop = cmp.Or(n.UnsafeToStop, r.Cause) // for programs that read only UnsafeToStop
 		case caveatField:
 			u.Caveats = append(u.Caveats, r.Caveat())
 		case lastingField:

@@ -20,8 +20,8 @@ func (n *Node) DataShards() []Shard {
 		return shards
 	}
 	for i, s := range shards {
-		// MongoDB's agents, and older agents of Redis, add a shard for votes without naming it in VotingShard.
-		unnamed := i > 0 && (n.Upkeep.Driver == "redis" && s.ID == "votes" || n.Upkeep.Driver == "mongodb" && strings.HasSuffix(s.ID, "-votes"))
+		// MongoDB's agents add a shard for votes without naming it in VotingShard.
+		unnamed := i > 0 && n.Upkeep.Driver == "mongodb" && strings.HasSuffix(s.ID, "-votes")
 		if unnamed || s.ID != "" && s.ID == n.Upkeep.VotingShard {
 			return slices.Concat(shards[:i], shards[i+1:])
 		}

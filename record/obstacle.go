@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Obstacle is the released form of a NodeReason of the kind ReasonMustNotStop.
+// Obstacle is a NodeReason of the kind ReasonMustNotStop in the form that Upkeep.Lasting has.
 type Obstacle struct {
 	Kind ObstacleKind `json:"kind"`
 	// Cause is a clause, such as "it is the only copy".
@@ -42,14 +42,6 @@ const (
 	ObstacleRisk          ObstacleKind = CodeRisk
 	ObstacleBadBoot       ObstacleKind = CodeBadBoot
 )
-
-// Obstacles returns the result of StopReasons in its released form.
-func (n *Node) Obstacles() (all []Obstacle) {
-	for _, r := range n.StopReasons() {
-		all = append(all, r.obstacle())
-	}
-	return all
-}
 
 // Concerns reports whether the obstacle applies to an action that takes the node out of service.
 func (o *Obstacle) Concerns(action string) bool {

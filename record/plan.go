@@ -9,7 +9,7 @@ import (
 // health check passes and every approval is given.
 type Plan struct {
 	// Verdict is the planner's decision. It is empty in the plan of an existing run, unless that run would fail or the plan is
-	// incomplete. Older leaders leave it out, so scripts should read it from Summary.
+	// incomplete.
 	Verdict Verdict `json:"verdict,omitempty"`
 	// Summary has the verdict and its reasons. The API adds it.
 	Summary *PlanSummary `json:"summary,omitempty"`

@@ -64,15 +64,3 @@ func (d Document) WithReason(key, message string, parts *Reason) Document {
 	}
 	return d
 }
-
-// ShortReason returns the node's StatusReason, with its cause cut to the given number of bytes. The parts may be nil.
-//
-// Deprecated: Use StatusReasons.
-func (n *Node) ShortReason(most int) (message string, parts *Reason) {
-	r := JoinReasons(n.StatusReasons()...)
-	parts = &Reason{CleanText(r.Parts().Cause, most), r.Advice}
-	if r.Key == ReasonOlderAgentMessage || r.Cause == "" {
-		return parts.String(), nil
-	}
-	return parts.String(), parts
-}

@@ -120,6 +120,6 @@ const (
 	ReasonAgentUnreachable   ReasonKey = "agent_unreachable"   // The agent does not report.
 	ReasonBadReport          ReasonKey = "bad_report"          // The agent's report is incomplete, or cannot be used.
 	ReasonDisabled           ReasonKey = "disabled"            // A person has disabled the node.
-	ReasonOlderAgent         ReasonKey = "older_agent"         // An older agent gives a cause and advice, but no key.
-	ReasonOlderAgentMessage  ReasonKey = "older_agent_message" // A still older agent gives only a message.
+	ReasonOlderAgent         ReasonKey = "older_agent"         // A third-party agent or a stored record gives a cause and advice, but no key.
+	ReasonOlderAgentMessage  ReasonKey = "older_agent_message" // A third-party agent or a stored record gives only a message.
 )

@@ -5,7 +5,7 @@ import "cmp"
 // The data of an error, a wait or a finding has a reason as a message under a key such as "why". These suffixes make the keys of its parts.
 const (
 	AdviceSuffix = "_advice"
-	// PartsSuffix makes the key of an object with "key", "subject", "cause" and "logged". Records of released agents lack it.
+	// PartsSuffix makes the key of an object with "key", "subject", "cause" and "logged". It is absent if the agent has sent only a sentence.
 	PartsSuffix = "_parts"
 )
 
@@ -36,7 +36,7 @@ func (d Document) NodeReason(key string) NodeReason {
 	parts, stored := d[key+PartsSuffix].(map[string]any)
 	if !stored {
 		advice, sent := d[key+AdviceSuffix].(string)
-		return releasedMessage(text(d, key), advice, sent)
+		return messageReason(text(d, key), advice, sent)
 	}
 	return NodeReason{Key: ReasonKey(text(parts, "key")), Subject: text(parts, "subject"), Cause: text(parts, "cause"), Logged: text(parts, "logged"),
 		Advice: text(d, key+AdviceSuffix)}
@@ -44,7 +44,7 @@ func (d Document) NodeReason(key string) NodeReason {
 
 // AsReason returns the reason that a caveat was made from, without its members.
 func (c *Caveat) AsReason() NodeReason {
-	r := releasedReason(ReasonMustNotStop, c.Message, c.Reason)
+	r := sentenceReason(ReasonMustNotStop, c.Message, c.Reason)
 	if c.Key != "" && c.Reason != nil {
 		r.Key, r.Subject, r.Cause, r.Advice = c.Key, c.Subject, c.Reason.Cause, c.Reason.Advice
 	}

@@ -192,8 +192,8 @@ type Run struct {
 	Progress    *Progress `json:"progress,omitempty"`
 	NeedsPerson bool      `json:"needs_person,omitempty"`
 
-	// Warnings are for the operator who started the run. They are collected when the run is created, except for CodeRanDifferently
-	// and CodeActionWarns, which are added later. The API builds their messages.
+	// Warnings are for the operator who started the run. They are collected when the run is created, except for CodeRanDifferently,
+	// CodeActionWarns and CodeRulesChanged, which can be added later. The API builds their messages.
 	Warnings []Error `json:"warnings,omitempty"`
 	// Forecast is the prediction from when the run was created. It is set if the playbook has start_check, and restarts any node.
 	Forecast *Forecast `json:"forecast,omitempty"`

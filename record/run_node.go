@@ -129,7 +129,7 @@ type NodeStage struct {
 	Postponed int `json:"postponed,omitempty"`
 	// Waiting says what the node waits for before its next step: a backoff, an unsettled action, its health, or facts.
 	Waiting *Wait `json:"waiting,omitempty"`
-	// WasHealthy is true if the node was HEALTHY before its first step. The default health check then requires it to be HEALTHY again.
+	// WasHealthy is true if the node was HEALTHY before its first step.
 	WasHealthy *bool `json:"was_healthy,omitempty"`
 	// HealthyTS is when the health check last became true. The check has been true ever since.
 	HealthyTS *time.Time `json:"healthy_ts,omitempty"`

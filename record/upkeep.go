@@ -224,7 +224,7 @@ type Caveat struct {
 	Message string `json:"message"`
 	// Reason has the parts of Message. It is nil if the agent sends none.
 	Reason *Reason `json:"reason,omitempty"`
-	// Key and Subject are those of the NodeReason. They are empty if the agent is older.
+	// Key and Subject are those of the NodeReason. They are empty if the agent has sent only a sentence.
 	Key     ReasonKey `json:"key,omitempty"`
 	Subject string    `json:"subject,omitempty"`
 	// Actions lists the action kinds that the caveat applies to. If it is empty, the caveat applies to every step that takes the

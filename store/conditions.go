@@ -8,25 +8,18 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Conditions reads the stored condition of one cluster, or of all clusters if the name is empty. The result is keyed by cluster. The term
-// is that of the last leader that has kept the conditions. It is 0 if none has.
-func Conditions(ctx context.Context, s Store, cluster string) (found map[string]*record.ConditionRecord, term int64, err error) {
-	names := []string{""}
-	if cluster != "" {
-		names = []string{record.AllClusters, cluster}
+// Conditions reads the stored condition of one cluster, or of all clusters if the name is empty. The result is keyed by cluster.
+func Conditions(ctx context.Context, s Store, cluster string) (map[string]*record.ConditionRecord, error) {
+	read, err := list[*record.ConditionRecord](ctx, s, Query{Call: "Conditions", Table: TableConditions, Name: cluster})
+	if err != nil {
+		return nil, err
 	}
-	found = map[string]*record.ConditionRecord{}
-	for _, name := range names {
-		read, err := list[*record.ConditionRecord](ctx, s, Query{Call: "Conditions", Table: TableConditions, Name: name})
-		if err != nil {
-			return nil, 0, err
-		}
-		for _, c := range read {
-			found[c.Cluster], term = c, max(term, c.Term)
-		}
+	found := map[string]*record.ConditionRecord{}
+	for _, c := range read {
+		found[c.Cluster] = c
 	}
-	delete(found, record.AllClusters)
-	return found, term, nil
+	delete(found, record.AllClusters) // the mark of the leader's term, which only release 1 reads
+	return found, nil
 }
 
 // SaveConditions replaces the conditions of clusters in one transaction, and deletes those that are nil. It is idempotent.

@@ -148,7 +148,7 @@ func (c *Client) Cancel(ctx context.Context, agent wire.Agent, id string, reques
 	return answer, err
 }
 
-// Exec runs a read-only command on the node. It returns wire.ErrCannotExec for older and third-party agents.
+// Exec runs a read-only command on the node. It returns wire.ErrCannotExec for third-party agents that lack it.
 func (c *Client) Exec(ctx context.Context, agent wire.Agent, request wire.ExecRequest) (wire.ExecAnswer, error) {
 	var answer wire.ExecAnswer
 	err := c.do(ctx, agent, http.MethodPost, []string{"exec"}, "", request, &answer)
@@ -173,20 +173,15 @@ func (c *Client) ActionsInfo(ctx context.Context, agent wire.Agent) (wire.Action
 	return info, err
 }
 
-// DigestsInfo reads the digests of the given action kinds. Older and third-party agents respond with 404.
+// DigestsInfo reads the digests of the given action kinds. Third-party agents may respond with 404.
 func (c *Client) DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error) {
 	var info wire.DigestsInfo
 	err := c.do(ctx, agent, http.MethodGet, []string{"info", "digests"}, url.Values{"kind": kinds}.Encode(), nil, &info)
 	return info, err
 }
 
-// RestartInfo asks what a restart would do to the node's datastore. Agents without record.FeatureStartCheck respond with 404.
-func (c *Client) RestartInfo(ctx context.Context, agent wire.Agent) (record.StartReport, error) {
-	return c.RestartInfoAfter(ctx, agent, nil)
-}
-
-// RestartInfoAfter is RestartInfo for a server that may get the same unpredicted changes as other nodes had after their restarts.
-// Agents without record.FeatureUnpredicted ignore those changes.
+// RestartInfoAfter asks what a restart would do to the node's datastore. The argument shown, which may be nil, has the unpredicted changes
+// that other nodes had after their restarts. Agents without record.FeatureStartCheck respond with 404.
 func (c *Client) RestartInfoAfter(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error) {
 	query := url.Values{}
 	if len(shown) > 0 {

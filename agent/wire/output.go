@@ -6,7 +6,7 @@ import (
 )
 
 var (
-	// ErrNoOutput means that the agent has no output endpoint, because it is an older or a third-party agent.
+	// ErrNoOutput means that the agent has no output endpoint, because it is a third-party agent.
 	ErrNoOutput = errors.New("the agent does not serve output")
 	// ErrOutputGone means that the agent knows the action but does not have its output.
 	ErrOutputGone = errors.New("the agent no longer keeps this output")

@@ -59,8 +59,8 @@ func MaxAge(ctx context.Context) time.Duration {
 // NoPort is the URL of an agent that listens on no port. The leader reaches such an agent through the connection that the agent
 // keeps open to a replica.
 //
-// The host name never resolves (RFC 6761), but the URL is valid. An older leader therefore treats the agent as unreachable. With an
-// invalid URL, that leader would conclude that an action was never sent.
+// The host name never resolves (RFC 6761), but the URL is valid. A caller without a tunnel therefore treats the agent as
+// unreachable. With an invalid URL, it would conclude that an action was never sent.
 const NoPort = "http://dials-out.invalid"
 
 // Base is the path of the API under an agent's URL.
@@ -192,7 +192,7 @@ type State struct {
 	// WaitingReason and WarningReason have the parts of Waiting and Warning.
 	WaitingReason Reason `json:"waiting_reason,omitzero"`
 	WarningReason Reason `json:"warning_reason,omitzero"`
-	// Details is nil if the agent is older.
+	// A third-party agent may send no Details.
 	Details *Details `json:"details,omitempty"`
 	// StartReport is a record.StartReport. It says what a restart has changed, or why the action has refused to restart.
 	StartReport json.RawMessage `json:"start_report,omitempty"`

@@ -3,13 +3,11 @@ package client
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"mime/multipart"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -38,8 +36,6 @@ type Applied struct {
 	TextChanged bool `json:"text_changed,omitempty"`
 	// Warnings lists probable mistakes in a playbook that was accepted.
 	Warnings []Problem `json:"warnings,omitempty"`
-	// Gained lists the protections that this revision gains by moving from older defaults to the current defaults.
-	Gained []record.Error `json:"gained,omitempty"`
 }
 
 // WarnedPlaybook is a playbook revision, with the warnings to show before a user starts a run of it.
@@ -59,18 +55,17 @@ type Cluster struct {
 	ClusterID string `json:"cluster_id"`
 	Nodes     int    `json:"nodes"`
 	Present   int    `json:"present"` // the nodes whose agent has a live key in etcd
-	// Unhealthy counts the nodes that are neither HEALTHY nor disabled, and FirstUnhealthy names one of them. Older replicas do not
-	// send Unhealthy, FirstUnhealthy or Disabled.
+	// Unhealthy counts the nodes that are neither HEALTHY nor disabled, and FirstUnhealthy names one of them.
 	Unhealthy      int    `json:"unhealthy,omitempty"`
 	FirstUnhealthy string `json:"first_unhealthy,omitempty"`
 	Disabled       int    `json:"disabled,omitempty"`
-	// Condition has only the summaries of its findings. It is nil if the cluster has no nodes, or the replica is older.
+	// Condition has only the summaries of its findings. It is nil if the cluster has no nodes.
 	Condition *record.Condition `json:"condition,omitempty"`
 	// Labels, Description and Revision come from the cluster's document. Revision is 0 if there is no document.
 	Labels      map[string]string `json:"labels,omitempty"`
 	Description string            `json:"description,omitempty"`
 	Revision    int64             `json:"revision,omitempty"`
-	// Servers is set only by ClustersWithServers, and is nil if the cluster has no enabled node, or the replica is older.
+	// Servers is set only by ClustersWithServers, and is nil if the cluster has no enabled node.
 	Servers *record.Servers `json:"servers,omitempty"`
 }
 
@@ -143,11 +138,9 @@ func (c *Client) Playbooks(ctx context.Context) ([]record.Playbook, error) {
 	return all[record.Playbook](ctx, c, "/playbooks", nil, 0)
 }
 
-// BuiltinPlaybooks lists the latest revision of every built-in playbook. An old server without built-in playbooks returns its stored
-// playbooks instead, and these are filtered out.
+// BuiltinPlaybooks lists the latest revision of every built-in playbook.
 func (c *Client) BuiltinPlaybooks(ctx context.Context) ([]record.Playbook, error) {
-	items, err := all[record.Playbook](ctx, c, "/playbooks", url.Values{"builtin": {"true"}}, 0)
-	return slices.DeleteFunc(items, func(p record.Playbook) bool { return !record.IsBuiltin(p.Name) }), err
+	return all[record.Playbook](ctx, c, "/playbooks", url.Values{"builtin": {"true"}}, 0)
 }
 
 // Playbook reads a revision of a playbook. Revision 0 means the latest.
@@ -285,11 +278,7 @@ func (c *Client) SelectClusters(ctx context.Context, selector string) ([]Cluster
 
 // ClustersWithServers is like SelectClusters, and also asks for the datastores and primaries.
 func (c *Client) ClustersWithServers(ctx context.Context, selector string) ([]Cluster, error) {
-	found, err := all[Cluster](ctx, c, "/clusters", queryOf(map[string]string{"selector": selector, "servers": "true"}), 0)
-	if answer, ok := errors.AsType[*Error](err); ok && answer.Status == http.StatusBadRequest { // an older replica rejects the parameter
-		return c.SelectClusters(ctx, selector)
-	}
-	return found, err
+	return all[Cluster](ctx, c, "/clusters", queryOf(map[string]string{"selector": selector, "servers": "true"}), 0)
 }
 
 // ClusterDocument reads the document of a cluster.

@@ -16,7 +16,9 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -26,6 +28,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -63,7 +66,8 @@ type Config struct {
 	// TLS holds the root certificates for verifying the servers. If it is nil, the system roots are used.
 	TLS     *transport.Credentials
 	Token   string // bearer token, if any
-	Version string // the calling program's version, for the servers' logs
+	// Version is the calling program's version. If it is set, the client refuses servers that are too old.
+	Version string
 	// Direct ignores the proxy settings in the environment.
 	Direct bool
 	// Patience is the total time for which a call is retried. The default is 45s. If every server refuses the connection, the client
@@ -95,8 +99,9 @@ const maxAnswer = 256 << 20
 // Client calls a control plane. It is safe for concurrent use.
 type Client struct {
 	Config
-	http    *http.Client
-	current atomic.Int64 // the index of the server that responded last
+	http      *http.Client
+	current   atomic.Int64 // the index of the server that responded last
+	supported sync.Map     // the servers that are known not to be too old
 }
 
 // New validates the server addresses and returns a client. It does not connect yet.
@@ -175,7 +180,7 @@ func ask[T any](ctx context.Context, c *Client, r request, path string, body any
 	return answer, err
 }
 
-func (c *Client) open(ctx context.Context, server string, r request, headers http.Header) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, server string, r request, headers http.Header) (*http.Response, error) {
 	target := server + basePath + r.path
 	if r.outside {
 		target = server + r.path
@@ -191,6 +196,7 @@ func (c *Client) open(ctx context.Context, server string, r request, headers htt
 		call.Header[name] = values
 	}
 	call.Header.Set("User-Agent", "replictl/"+c.Version)
+	call.Header.Set(version.Header, strconv.Itoa(version.Release))
 	for name, value := range map[string]string{"Content-Type": r.contentType, "Idempotency-Key": r.key, "Prefer": r.prefer} {
 		if value != "" {
 			call.Header.Set(name, value)
@@ -271,6 +277,9 @@ func (e retryableError) Unwrap() error { return e.error }
 // failedCall returns the error for a request that got no response. The error is retryable, unless the server redirected the request
 // to an address that failed.
 func failedCall(server string, err error) error {
+	if errors.As(err, new(*Error)) { // the server is too old
+		return err
+	}
 	var failed *url.Error
 	if errors.As(err, &failed) {
 		if to, parseErr := url.Parse(failed.URL); parseErr == nil && !strings.HasPrefix(server+"/", to.Scheme+"://"+to.Host+"/") {
@@ -313,12 +322,10 @@ func errorOf(answer *http.Response, body []byte) error {
 	return e
 }
 
-// lacksCall reports whether an error means that the server is too old to know a call or one of its fields. A server that demands a
-// login for a join is also too old, because newer versions let nodes join without a login.
+// lacksCall reports whether an error means that the server is too old to know a call or one of its fields.
 func lacksCall(path string, e *Error) bool {
 	return strings.HasPrefix(path, basePath+"/") && (e.Code == "no_such_path" || e.Code == "method_not_allowed" ||
-		strings.HasSuffix(e.Message, ": unknown query parameter") || strings.HasSuffix(e.Message, ": unexpected property") ||
-		strings.HasPrefix(path, basePath+"/join") && strings.HasPrefix(e.Message, "log in first"))
+		strings.HasSuffix(e.Message, ": unknown query parameter") || strings.HasSuffix(e.Message, ": unexpected property"))
 }
 
 // repeat tries the servers in turn until one responds or the timeout expires. It starts with the server that responded last. If no

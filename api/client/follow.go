@@ -17,8 +17,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// silenceTimeout is how long a stream may go without data or heartbeats before it counts as interrupted. Older servers send a
-// heartbeat only every 15 seconds.
+// silenceTimeout is how long a stream may go without data or heartbeats before it counts as interrupted. That is more than three
+// intervals between heartbeats.
 const silenceTimeout = 17 * time.Second
 
 var (
@@ -124,8 +124,7 @@ func (c *Client) stream(ctx context.Context, server, runID string, after *int64,
 	answer, err := c.open(ctx, server, request{method: http.MethodGet, path: join("runs", runID, "events")}, http.Header{
 		"Accept": {"text/event-stream"}, "Last-Event-Id": {strconv.FormatInt(*after, 10)}})
 	if err != nil {
-		c.interrupted(err)
-		return retryableError{err}
+		return c.failedStream(err)
 	}
 	defer func() { _ = answer.Body.Close() }()
 	if answer.StatusCode != http.StatusOK {
@@ -193,4 +192,13 @@ func (c *Client) stream(ctx context.Context, server, runID string, after *int64,
 		}
 		*after = event.Seq
 	}
+}
+
+// failedStream returns the error for a stream that could not be opened. It is retryable, unless the server is too old.
+func (c *Client) failedStream(err error) error {
+	if errors.As(err, new(*Error)) {
+		return err
+	}
+	c.interrupted(err)
+	return retryableError{err}
 }

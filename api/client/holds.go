@@ -21,7 +21,7 @@ func (c *Client) RenewHold(ctx context.Context, cluster, node, runID string) (re
 	return ask[record.HoldStatus](ctx, c, holdKeys, join("clusters", cluster, "nodes", node, "hold", runID), nil)
 }
 
-// NoteHeldCommand renews a hold, and reports the process ID of its command. Older replicas refuse the request.
+// NoteHeldCommand renews a hold, and reports the process ID of its command.
 func (c *Client) NoteHeldCommand(ctx context.Context, cluster, node, runID string, pid int) (record.HoldStatus, error) {
 	r := holdKeys
 	r.query = url.Values{"pid": {strconv.Itoa(pid)}}

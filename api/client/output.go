@@ -43,21 +43,13 @@ func (c *Client) Output(ctx context.Context, runID string, asked OutputRequest, 
 	cursors := map[string]string{} // by node
 	backoff := newBackoff()
 	for {
-		old := 0
 		err := c.repeat(ctx, 4*c.Patience, 4*c.Patience, func(server string) error {
 			query := url.Values{"node": asked.Nodes, "follow": {strconv.FormatBool(asked.Follow)}, "cursor": slices.Collect(maps.Values(cursors))}
-			err := c.streamOutput(ctx, server, request{method: http.MethodGet, path: join("runs", runID, "output"), query: query}, func(m record.Output) error {
+			return c.streamOutput(ctx, server, request{method: http.MethodGet, path: join("runs", runID, "output"), query: query}, func(m record.Output) error {
 				cursors[m.Node] = m.Cursor
 				backoff.Reset()
 				return deliver(m)
 			})
-			if answer := new(Error); errors.As(err, &answer) && answer.Code == "no_such_path" {
-				old++
-				if old < len(c.Servers) { // during an upgrade, another server may already have the route
-					return retryableError{err}
-				}
-			}
-			return err
 		})
 		var failed deliverError
 		switch {
@@ -84,8 +76,7 @@ func (c *Client) streamOutput(ctx context.Context, server string, r request, del
 	defer silent.Stop()
 	answer, err := c.open(ctx, server, r, http.Header{"Accept": {"text/event-stream"}})
 	if err != nil {
-		c.interrupted(err)
-		return retryableError{err}
+		return c.failedStream(err)
 	}
 	defer func() { _ = answer.Body.Close() }()
 	if answer.StatusCode != http.StatusOK {

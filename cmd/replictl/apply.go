@@ -125,12 +125,6 @@ func (t *tool) printWarnings(items []client.Applied) {
 		if item.TextChanged {
 			t.NoteWrapped(fmt.Sprintf("%s %s: only comments or layout differ; revision %d has the new text", strings.ToLower(item.Kind), item.Name, item.Revision))
 		}
-		if len(item.Gained) > 0 {
-			t.NoteWrapped(fmt.Sprintf("playbook %s revision %d has the current defaults, which fix these problems:", item.Name, item.Revision))
-		}
-		for _, was := range item.Gained {
-			t.NoteWrapped("  " + was.Message)
-		}
 	}
 }
 

@@ -1,9 +1,6 @@
 package main
 
 import (
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 
@@ -126,18 +123,6 @@ func TestAClusterShowsItsServersWithOrWithoutADocument(t *testing.T) {
 	if got := read[record.Cluster](t, d.ok("cluster", "get", "orders", "-o", "json")); got.Name != "orders" || got.Revision != 1 || len(got.Spec) != 1 {
 		t.Errorf("want the document; got %+v", got)
 	}
-}
-
-func TestClustersAreListedByAReplicaThatKnowsNoServers(t *testing.T) {
-	d := newOperator(t)
-	server, _ := url.Parse(d.url)
-	older := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
-		r.SetURL(server)
-		r.Out.URL.RawQuery = strings.Replace(r.In.URL.RawQuery, "servers=", "unknown=", 1)
-	}})
-	defer older.Close()
-	t.Setenv("RCTL_SERVER", older.URL)
-	d.matches(`\ndemo .* - +-\n`, "cluster list")
 }
 
 func TestALongReasonDoesNotWidenTheListOfNodes(t *testing.T) {

@@ -114,13 +114,11 @@ With -o wide, json, yaml or name, the command lists each single change instead, 
 		}
 		if asLines {
 			lines, err := c.ClusterHistoryLines(cmd.Context(), cluster, period.Since, period.Until, oneMore(limit))
-			if err == nil {
-				lines = cutList(t, lines, limit, "entries")
-				return t.List(lines, render.HistoryLines(lines))
-			}
-			if answer, _ := errors.AsType[*client.Error](err); answer == nil || answer.Code != "no_such_path" { // an older replicore has only the entries
+			if err != nil {
 				return err
 			}
+			lines = cutList(t, lines, limit, "entries")
+			return t.List(lines, render.HistoryLines(lines))
 		}
 		entries, err := c.ClusterHistory(cmd.Context(), cluster, period.Since, period.Until, oneMore(limit))
 		if err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/usage"
 	"github.com/replicante-io/playbooks/playbook"
 )
 
@@ -36,9 +35,6 @@ The exit code is 0 if nothing would change, 1 if something would, and above 1 af
 				return err
 			}
 			items, err := c.Diff(cmd.Context(), found.Files)
-			if answer := new(client.Error); errors.As(err, &answer) && (answer.Code == "no_such_path" || answer.Code == "unsupported_media_type") {
-				return usage.WithAdvice(errors.New("the control plane does not support diff"), "Upgrade it.")
-			}
 			if err == nil && flags.prune {
 				items, err = withPruned(cmd.Context(), t, c, items, flags.labels, found.InHidden())
 			}

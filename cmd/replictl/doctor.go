@@ -103,8 +103,6 @@ func examine(ctx context.Context, c *client.Client, cluster string) record.Check
 	case err == nil:
 	case answer.Status == http.StatusUnauthorized, answer.Status == http.StatusTooManyRequests:
 		checkup.Findings.Add(record.FindingLoginRefused, record.Case{Detail: answer.Message})
-	case answer.Status == http.StatusNotFound && cluster == "":
-		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: "the replicore process is too old to check its installation; upgrade it"})
 	default:
 		checkup.Findings.Add(record.FindingIncomplete, record.Case{Detail: err.Error()})
 	}

@@ -199,9 +199,10 @@ func (t *tool) cluster() *cobra.Command {
 // confirmClusterDelete prints the consequences of deleting a cluster's document. On a terminal, it then asks for confirmation,
 // unless --yes was given.
 func confirmClusterDelete(ctx context.Context, t *tool, c *client.Client, name string, yes bool) error {
-	if consequence, err := c.IfClusterDeleted(ctx, name); err == nil {
+	consequence, err := c.IfClusterDeleted(ctx, name)
+	if err == nil {
 		t.NoteWrapped("if you delete the document of cluster " + name + ", " + consequence)
-	} else if _, err := c.ClusterDocument(ctx, name); err != nil && t.Asks && !yes { // older replicas cannot report the consequences
+	} else if t.Asks && !yes { // without a question, the deletion itself reports the error
 		return err
 	}
 	if !t.Asks || yes {

@@ -98,7 +98,7 @@ func TestLogsSayWhenOnlyTheStoredEndIsThere(t *testing.T) {
 	d.Move(run, apitest.Change{State: record.RunDone, Event: record.EventRunFinished, Nodes: []record.RunNode{{Node: "node-1", State: record.NodeDone,
 		Actions: []record.Action{{ID: run, AgentURL: old.URL, State: record.ActionDone, StdoutTail: "out", StderrTail: "err\n"}}}}})
 	if got := d.run("run", "logs", run, "node-1", "--follow", "--server", replica.URL); got.code != 0 || got.out != "out\nerr\n" ||
-		!strings.Contains(got.err, "of an earlier version") || !strings.Contains(got.err, "the last 4 KiB") {
+		!strings.Contains(got.err, "of a third party") || !strings.Contains(got.err, "the last 4 KiB") {
 		t.Errorf("want the stored end of the output, and why there is no more; got %+v", got)
 	}
 	d.fails(exit.Usage, "for one node", "run", "logs", run, "--follow")

@@ -12,15 +12,15 @@ func TestStartingAPlaybookWithEarlierDefaultsPrintsTheFix(t *testing.T) {
 	d.StoreOld(apitest.Playbook)
 	d.write(d.file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\nspec: {playbook: restart, cluster: demo, cron: '0 2 * * *'}\n")
 	d.ok("apply", "-f", d.file)
-	const warning = "warning: playbook restart revision 1 has older, less safe defaults\n  In stage restart: batches open however many nodes are down."
+	const warning = "warning: playbook restart revision 1 now runs with today's defaults\n  It was stored with defaults: 1"
 	for _, args := range [][]string{{"run", "start", "restart", "--cluster", "demo"}, {"schedule", "list"}} {
-		if s := d.run(args...); s.code != 0 || !strings.HasPrefix(s.err, warning) || strings.Count(s.err, "warning: ") != 1 || !strings.Contains(s.err, "To get the current defaults") {
+		if s := d.run(args...); s.code != 0 || !strings.HasPrefix(s.err, warning) || strings.Count(s.err, "warning: ") != 1 || !strings.Contains(s.err, "apply the playbook again") {
 			t.Errorf("%v: exit %d, beside the output %q", args, s.code, s.err)
 		}
 	}
-	d.write(d.file, d.ok("playbook", "get", "restart")+"  defaults: 2\n") // the fix that the warning recommends
+	d.write(d.file, d.ok("playbook", "get", "restart")) // the fix that the warning recommends
 	s := d.run("apply", "-f", d.file)
-	if s.code != 0 || !strings.HasPrefix(s.err, "playbook restart revision 2 has the current defaults, which fix these problems:\n  stage restart: batches open however") {
+	if s.code != 0 || !strings.HasPrefix(s.err, "warning: playbook restart has today's defaults, unlike its revision 1") {
 		t.Errorf("exit %d, beside the output %q", s.code, s.err)
 	}
 	if s := d.run("schedule", "list"); s.code != 0 || s.err != "" {

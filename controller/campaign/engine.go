@@ -1,6 +1,7 @@
 package campaign
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -134,6 +135,19 @@ func (e *Engine) Resume(now time.Time, claimed bool, children []record.Run) {
 		if child := n.Child(); child.State != "" && e.children[child.RunID] == nil {
 			e.observe(new(Gone(record.Run{ID: child.RunID, Cluster: n.ID()})))
 		}
+	}
+}
+
+// AdoptRules is called after Resume, with the warnings about the campaign's playbooks that were stored with earlier rules. The campaign
+// shows them, and starts no withdrawn revision. It need not pause, because each child that is under way pauses by itself.
+func (e *Engine) AdoptRules(changed []record.Error) {
+	e.ledger.WarnOfRules(changed, false)
+	revisions := maps.Clone(e.ledger.Run.Campaign.Revisions)
+	for name, number := range revisions {
+		revisions[name] = record.RevisionToStart(name, number)
+	}
+	if !maps.Equal(revisions, e.ledger.Run.Campaign.Revisions) {
+		e.changeCampaign(func(c *record.Campaign) { c.Revisions = revisions })
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/outage"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -116,6 +117,7 @@ func (v *Inventory) Load(ctx context.Context) error {
 	defer v.mu.Unlock()
 	for i := range known {
 		known[i].Effects = v.sharedEffects(known[i].Effects)
+		known[i].AgentTooOld = version.TooOld(known[i].AgentRelease, known[i].AgentVersion) // a run may continue before the keys arrive
 		v.cluster(known[i].ClusterID)[known[i].NodeID] = &known[i]
 		v.History.Know(&known[i])
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -23,6 +24,7 @@ func nodeOf(n *membership.Node) record.Node {
 		StartID: record.CleanText(n.StartID, record.MaxName), BootID: record.CleanText(n.BootID, record.MaxName), NoProbe: n.NoProbe,
 		MachineID: record.CleanText(n.MachineID, record.MaxName), Machine: record.CleanText(n.Machine, record.MaxName),
 	}
+	node.AgentRelease, node.AgentTooOld = n.Release, version.TooOld(n.Release, n.AgentVersion)
 	node.Effects, node.Upkeep, node.NeverHealthy = effectsOf(n), n.Upkeep.Storable(), !n.WasHealthy
 	setSafetyFacts(&node, n.UnsafeToStop, n.MinHealthyCopies, n.Hangs)
 	takeReasons(&node, n.Reasons)

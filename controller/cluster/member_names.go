@@ -91,7 +91,7 @@ func (names *memberNames) node(name string) (found string) {
 	return found
 }
 
-// hasAliases is false for a node whose texts come from a user's probe, or from an older agent. The node may be nil.
+// hasAliases is false for a node whose texts come from a user's probe, or from an agent that sends no aliases. The node may be nil.
 func hasAliases(n *record.Node) bool { return n != nil && n.Upkeep != nil && len(n.Upkeep.Aliases) > 0 }
 
 // namesIn returns the names of a cluster. It builds them on first use, because a healthy cluster names no member. The caller holds mu.
@@ -145,7 +145,7 @@ func (v *Inventory) NameMembersIn(node record.NodeKey, cause string, members []s
 	return r.Cause
 }
 
-// NameMembers is like NameMembersIn for a released agent, which does not say which members it names.
+// NameMembers is like NameMembersIn for a third-party agent that does not say which members it names.
 func (v *Inventory) NameMembers(node record.NodeKey, cause string) string {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -54,7 +54,7 @@ type sharedRound struct {
 // Share is one user's handle on the shared status check of a cluster. It is not safe for concurrent use.
 type Share struct {
 	inventory *Inventory
-	*sharedLook
+	*sharedCheck
 	since time.Time // when this user first called Round
 }
 
@@ -73,7 +73,7 @@ func (v *Inventory) Share(cluster string) *Share {
 		s.byCluster[cluster] = c
 	}
 	c.users++
-	return &Share{inventory: v, sharedLook: c}
+	return &Share{inventory: v, sharedCheck: c}
 }
 
 // Leave releases the handle. When the last user leaves, the queries in flight are cancelled.

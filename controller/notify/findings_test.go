@@ -64,7 +64,7 @@ func TestARejectedOutageHoldsUpNoLaterOne(t *testing.T) {
 		w := newWorld(t, notify.Hook{Name: "hook", Format: c.format})
 		w.at("hook").answers(func(*http.Request, []byte) (int, http.Header, string, error) { return c.status, nil, "", nil })
 		w.lead()
-		got := w.notifier.TellQueuedOutage(t.Context(), "hook", "c", record.Event{Type: record.EventClusterWritesDown, TS: time.Now()}, c.holdsUp)
+		got := w.notifier.TellOutage(t.Context(), "hook", "c", record.Event{Type: record.EventClusterWritesDown, TS: time.Now()}, c.holdsUp)
 		w.kill()
 		if got != c.done {
 			t.Errorf("want %+v; got %t", c, got)

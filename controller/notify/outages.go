@@ -27,13 +27,9 @@ func (h *hook) isForCluster(cluster string) bool {
 	return cluster == record.AllClusters || record.MatchesCluster(h.Clusters, cluster)
 }
 
-// TellOutage makes one attempt to send the beginning or the end of an outage to a hook. It returns true if no retry is needed.
-func (n *Notifier) TellOutage(ctx context.Context, name, cluster string, e record.Event) bool {
-	return n.TellQueuedOutage(ctx, name, cluster, e, false)
-}
-
-// TellQueuedOutage is like TellOutage. If later events wait for this one, it also gives up after a rejection that might pass.
-func (n *Notifier) TellQueuedOutage(ctx context.Context, name, cluster string, e record.Event, holdsUp bool) bool {
+// TellOutage makes one attempt to send the beginning or the end of an outage to a hook. It returns true if no retry is needed. If later
+// events wait for this one, it also gives up after a rejection that might pass.
+func (n *Notifier) TellOutage(ctx context.Context, name, cluster string, e record.Event, holdsUp bool) bool {
 	return n.sendStandalone(ctx, name, standalone{"cluster", cluster, e.TS, holdsUp}, func(h *hook, to *receiver) (message, error) {
 		return h.outageMessage(to, cluster, text.ForOutageEvent(e), n.term.Installation, n.config.URL)
 	}).Done

@@ -100,6 +100,8 @@ func (e *stager) tryBatch(g *group) bool {
 		return e.awaitGuard(g, key, &b)
 	case choose.NodesReady:
 		return e.awaitNodes(g, key, &b)
+	case choose.AgentsSupported:
+		return e.stopForAgent(b.Err)
 	case choose.Spared:
 		e.ledger.SetGroupWait(g.Group, b.Wait)
 		if b.Seen == nil && !choose.Guarded(e.view) {
@@ -181,6 +183,20 @@ func (e *stager) awaitNodes(g *group, key FactKey, b *choose.BatchVerdict) bool 
 	for _, f := range b.Failed {
 		e.ledger.SetGroupWait(g.Group, nil)
 		e.failNode(f.Node, f.Err)
+	}
+	return true
+}
+
+// stopForAgent pauses a run whose next node has an agent that is too old, once the batches of the other groups have ended. A hold fails
+// instead, because its holder cannot resume it.
+func (e *stager) stopForAgent(err *record.Error) bool {
+	switch {
+	case e.ledger.BatchOpen():
+		return false
+	case choose.TraitsOf(e.Records()).ExternalWork:
+		e.failStage(err)
+	default:
+		e.pauseNow(err)
 	}
 	return true
 }

@@ -69,27 +69,6 @@ func (c Command) Chooses() func(*ledger.Node) bool {
 	return func(n *ledger.Node) bool { return chosen(&n.RunNode) }
 }
 
-// Answers returns the stage that the command would approve or reject, or why the command is refused. An empty name means the whole run.
-func (c Command) Answers(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
-	stage, _ = command.With(&l.Run).Approval()
-	return stage, c.Refusal(l)
-}
-
-// Approves is the same as Answers. Answers, Approves, Rejection and WrongState are unused, and remain because a release exported them.
-func (c Command) Approves(l *ledger.Ledger) (stage string, rejected *record.RejectedError) {
-	return c.Answers(l)
-}
-
-// Rejection returns a refusal that names the run.
-func (Command) Rejection(l *ledger.Ledger, code string, data record.Document) *record.RejectedError {
-	return command.With(&l.Run).Rejection(code, data)
-}
-
-// WrongState rejects a command that the run's state does not allow.
-func (c Command) WrongState(l *ledger.Ledger, allowed ...record.RunState) *record.RejectedError {
-	return command.With(&l.Run).WrongState(c.Verb, allowed...)
-}
-
 // Report adds the event of a command, with its actor and reason.
 func (c Command) Report(l *ledger.Ledger, event record.Event) {
 	if event.Node == "" {

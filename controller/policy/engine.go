@@ -152,6 +152,7 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 		if e.config.Restored {
 			e.restored()
 		}
+		e.adoptRules()
 		e.endRefused()
 		e.advance()
 	}

@@ -281,7 +281,7 @@ func (e *core) clusterWaits() []*record.Wait {
 func (e *core) askBlockers() {
 	var ids []string
 	every, due := slowFactsEvery, false
-	if r := e.Records(); r.SafeDefaults() && choose.MayWork(r) {
+	if r := e.Records(); choose.MayWork(r) {
 		for _, n := range choose.Recovering(r) {
 			ids, due = append(ids, n.ID()), due || r.Due(choose.RecoveryEnd(r, n))
 		}

@@ -40,7 +40,7 @@ func newFailingSite(t tb, fault startFault) *failingSite {
 			if fault.onlyReboot {
 				delete(n.Effects, record.ActionRestart)
 			}
-			n.Kinds = append(sorted(n.Effects), record.FeatureStartCheck, record.FeatureAptFailures, record.FeaturePostpone)
+			n.Kinds = append(sorted(n.Effects), record.FeatureStartCheck, record.FeaturePostpone)
 		}, map[string]func(*record.Node){"restart": needsRestart, "reboot": needsReboot, "upgrade": recovers}[fault.step])
 	}
 	s.load(false)

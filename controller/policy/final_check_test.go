@@ -57,7 +57,7 @@ func (w *builtinWorld) withDriver(name string) record.Node {
 	for _, kind := range []string{record.ActionHandOver, record.ActionCheckStart, record.ActionPreparePatch, record.ActionPatch} {
 		n.Effects[kind] = record.EffectNone
 	}
-	n.Kinds = append(sorted(n.Effects), record.FeatureStartCheck, record.FeatureAptFailures)
+	n.Kinds = append(sorted(n.Effects), record.FeatureStartCheck)
 	return n
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// This file handles failures of the control plane itself: the leader stalls, the replica of an agent is lost, or
-// the store is restored from a backup.
+// This file handles what happens to the control plane itself: the leader stalls, the replica of an agent is lost, the store is
+// restored from a backup, or an upgrade changes the rules.
 
 // staleAfter is how long the leader must stall before earlier agent responses count as stale. With a lower value, a consistently
 // slow store would make every response stale.
@@ -66,6 +66,19 @@ func (e *stepper) restored() {
 		e.ledger.SetError(err)
 	}
 	e.markMaintenanceUncertain()
+}
+
+// adoptRules says that a run which began under earlier rules now follows today's. The run pauses before its next batch. If it is paused
+// already, and for no other cause, that pause counts.
+func (e *stepper) adoptRules() {
+	e.ledger.WarnOfRules(rulesChanged(&e.ledger.Run), !choose.TraitsOf(e.Records()).ExternalWork)
+	if run := &e.ledger.Run; e.ledger.OwesPause() && run.State == record.RunPaused && run.Error == nil {
+		e.ledger.SetError(e.ledger.SettlePause())
+	}
+}
+
+func rulesChanged(run *record.Run) []record.Error {
+	return record.RulesChanged(run.Playbook.Name, run.Playbook.Revision, run.Playbook.Spec)
 }
 
 // markMaintenanceUncertain records that the run may have left maintenance on, on any node. A resume or a retry makes the run responsible for

@@ -108,7 +108,7 @@ func (e *core) dismiss(n *ledger.Node) {
 		e.ledger.SetNode(n, record.NodeWaiting, cause)
 	default:
 		e.ledger.SetNode(n, record.NodePending, cause)
-		if stage.Pick == nil && e.ledger.SafeDefaults() {
+		if stage.Pick == nil {
 			e.ledger.SetMeantFor(n, stage.Name)
 		}
 	}

@@ -20,6 +20,7 @@ func (e *Engine) retry(c Command) {
 	data := record.Document{"nodes": int64(len(ids)), "named": ledger.ListData(ids[:min(len(ids), ledger.MaxEventNames)])}
 	if e.ledger.Ended() {
 		e.ledger.Reopen(e.lastPlace(), e.stagesToRetry(nodes))
+		e.ledger.WarnOfRules(rulesChanged(&e.ledger.Run), false)
 		for _, n := range e.ledger.Nodes { // Resume watches no node of an ended run
 			e.ledger.EndRecovery(n)
 			e.watchNode(n)

@@ -25,6 +25,8 @@ func (e *Engine) advanceStage() bool {
 		e.failStage(err)
 	case choose.ClosePick:
 		return e.closePick()
+	case choose.PauseForRules:
+		e.pauseNow(e.ledger.SettlePause())
 	case choose.WorkOnGroups:
 		return e.advanceGroups()
 	}

@@ -188,7 +188,7 @@ func (e *stepper) when(n *ledger.Node, step *playbook.Step, vars playbook.Vars) 
 		return false, err
 	}
 	runs, err := e.cycle.steps.Bool(step.When, vars)
-	if errors.Is(err, playbook.ErrAbsent) && e.ledger.SafeDefaults() && choose.HasNoRole(n) { // a node that is down gets a placeholder role
+	if errors.Is(err, playbook.ErrAbsent) && choose.HasNoRole(n) { // a node that is down gets a placeholder role
 		down, vars := maps.Clone(vars["node"].(map[string]any)), maps.Clone(vars)
 		down["role"], vars["node"] = string(record.StatusUnavailable), down
 		return e.cycle.steps.Bool(step.When, vars)

@@ -30,7 +30,7 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 			return matches || err != nil
 		})
 		stops = stops || len(nodes) > 0
-		if !l.SafeDefaults() || stage.Health == nil || l.Run.Overrides(record.RuleCopies) || slices.Index(spec.TogetherWith(stage.Name), stage.Name) > 0 {
+		if stage.Health == nil || l.Run.Overrides(record.RuleCopies) || slices.Index(spec.TogetherWith(stage.Name), stage.Name) > 0 {
 			continue
 		}
 		warnings = append(warnings, noSpareCopies(stage.Name, choose.TightShards(v, stage, nodes))...)

@@ -137,7 +137,7 @@ func (e *stepper) judgeWrites() {
 		}
 	}
 	alarms := e.ledger.Run.Writes.Alarms()
-	e.ledger.SetWritesWithEnds(states, ends)
+	e.ledger.SetWrites(states, ends)
 	if e.ledger.Run.Writes.Alarms() < alarms { // a batch may have been waiting for the alarm to end
 		e.retryRefused()
 		e.cycle.effects.Continue = true

@@ -56,10 +56,10 @@ func continuedSpec(spec *playbook.Spec, run *record.Run, cluster *playbook.Clust
 	if err != nil {
 		return nil, err
 	}
-	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together, FinalCheck: spec.FinalCheck}
+	assumed := &playbook.Spec{Membership: spec.Membership, Together: spec.Together, FinalCheck: spec.FinalCheck}
 	for i := range spec.Stages {
 		written := &spec.Stages[i]
-		stage := assumedStage(written, spec.Defaults, limits(cluster, run) && choose.Ruled(written), h)
+		stage := assumedStage(written, limits(cluster, run) && choose.Ruled(written), h)
 		if len(h.hiddenTargets(written)) > 0 {
 			stage.Targets, stage.Groups, stage.AllowEmpty = none, nil, true // keep Pick, which excludes the stage from newcomer passes
 		}

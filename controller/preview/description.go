@@ -64,7 +64,7 @@ func describeStage(v *choose.View, stage *playbook.Stage, pass record.PassKind, 
 		Steps: describeSteps(stage.Steps, h), Rollback: describeSteps(stage.Rollback, h),
 		Guard:          describeGuard(v, stage.Guard, seen),
 		MaxUnavailable: choose.MaxUnavailable(stage, len(seen.Nodes)),
-		KeepsCopies:    v.SafeDefaults() && choose.Ruled(stage) && (stage.MinHealthyCopies > 0 || sharded(seen)),
+		KeepsCopies:    choose.Ruled(stage) && (stage.MinHealthyCopies > 0 || sharded(seen)),
 	}
 	for i := range d.Steps {
 		d.Steps[i].Effect, d.Steps[i].Guessed = describeEffect(&stage.Steps[i], seen)

@@ -125,7 +125,7 @@ func (d *draft) addStage(r *ledger.Records, id stageID) {
 	stage, rec := &d.Stages[d.stages[id]], r.StageRecord(id.name, id.pass, id.number)
 	spec := &d.spec.Stages[slices.IndexFunc(d.spec.Stages, func(s playbook.Stage) bool { return s.Name == id.name })]
 	stage.Total, stage.MaxFailures = rec.Total, spec.MaxFailures.Of(rec.Total)
-	if r.SafeDefaults() && !spec.Always {
+	if !spec.Always {
 		stage.DefaultLimit = choose.DefaultLimit(spec, ledger.Budget{Total: stage.Total, Allowed: stage.MaxFailures})
 	}
 	if spec.Groups != nil {

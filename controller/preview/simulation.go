@@ -86,17 +86,17 @@ func assumedCluster(cluster *playbook.Cluster) *playbook.Cluster {
 // assumedSpec returns the playbook for a simulation. It omits the stages whose targets are known only at run time. The argument
 // limited is true if the cluster's max_unavailable applies to the run.
 func assumedSpec(spec *playbook.Spec, limited bool) *playbook.Spec {
-	assumed := &playbook.Spec{Defaults: spec.Defaults, Membership: spec.Membership, Together: spec.Together, FinalCheck: spec.FinalCheck}
+	assumed := &playbook.Spec{Membership: spec.Membership, Together: spec.Together, FinalCheck: spec.FinalCheck}
 	for i := range spec.Stages {
 		if stage := &spec.Stages[i]; len(horizon{}.hiddenTargets(stage)) == 0 {
-			assumed.Stages = append(assumed.Stages, assumedStage(stage, spec.Defaults, limited && choose.Ruled(stage), horizon{}))
+			assumed.Stages = append(assumed.Stages, assumedStage(stage, limited && choose.Ruled(stage), horizon{}))
 		}
 	}
 	return assumed
 }
 
 // assumedStage returns a stage for a simulation. It keeps the keys that affect batches, and drops those that can block or fail a run.
-func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) playbook.Stage {
+func assumedStage(s *playbook.Stage, limited bool, h horizon) playbook.Stage {
 	stage := playbook.Stage{
 		Name: s.Name, Always: s.Always, Targets: s.Targets, AllowEmpty: s.AllowEmpty, Groups: s.Groups, Pick: s.Pick, OrderBy: h.known(s.OrderBy),
 		Batch: s.Batch, Spread: s.Spread, MinHealthyCopies: s.MinHealthyCopies, MaxFailures: s.MaxFailures, OnFailure: playbook.FailureContinue,
@@ -109,11 +109,8 @@ func assumedStage(s *playbook.Stage, defaults int, limited bool, h horizon) play
 	if limited { // the lower of the two limits determines the batch size
 		stage.MaxUnavailable = s.MaxUnavailable
 	}
-	switch health := s.Health; {
-	case health != nil && (defaults >= 2 || limited || s.Spread):
-		stage.Health = &playbook.Health{Timeout: health.Timeout, Interval: health.Interval}
-	case health != nil && health.Check == nil:
-		stage.Health = health
+	if s.Health != nil {
+		stage.Health = &playbook.Health{Timeout: s.Health.Timeout, Interval: s.Health.Interval}
 	}
 	return stage
 }

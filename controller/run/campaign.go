@@ -17,7 +17,7 @@ import (
 type children interface {
 	campaign.Fleet
 	// Prepare loads the playbook revisions that Hold needs.
-	Prepare(ctx context.Context, revisions map[string]int64) error
+	Prepare(ctx context.Context, revisions map[string]int64) (changed []record.Error, err error)
 	// Read returns the committed state of the given runs, and skips runs that do not exist.
 	Read(ctx context.Context, ids []string) ([]record.Run, error)
 	// Carry carries out an order for a child run, such as a start or a pause.
@@ -61,13 +61,15 @@ func (r *Runner) runCampaign(ctx context.Context, run record.Run, clusters []rec
 		return err
 	}
 	var stored []record.Run
-	if err = r.Children.Prepare(ctx, run.Campaign.Revisions); err == nil {
+	changed, err := r.Children.Prepare(ctx, run.Campaign.Revisions)
+	if err == nil {
 		stored, err = r.Children.Read(ctx, engine.Children())
 	}
 	if err != nil {
 		return fmt.Errorf("read the children of run %s: %w", r.id, err)
 	}
 	engine.Resume(r.Clock.Now(), r.policy.Claimed, stored)
+	engine.AdoptRules(changed)
 	if r.policy.Restored {
 		engine.Restored()
 	}

@@ -83,7 +83,7 @@ type dispatcher struct {
 	identified bool                    // true once the agent has confirmed that it belongs to the node
 	report     func(policy.Input) bool // sends an input to the run; returns false if the dispatcher should stop
 	higherTerm func(term int64) bool   // reports that the agent has seen a higher term; returns false if the leader ignores it
-	// nameMembers puts node names into a cause. The details are nil if the agent is older.
+	// nameMembers puts node names into a cause. A third-party agent may send no details.
 	nameMembers func(cause string, details *wire.Details) string
 
 	asked   time.Time     // when the last request was sent

@@ -126,7 +126,7 @@ func (r *Runner) Run(ctx context.Context) error {
 	run, nodes := r.committed.whole()
 	var err error
 	if r.spec == nil {
-		if r.spec, err = playbook.Load(run.Playbook.Spec); err != nil {
+		if r.spec, err = playbook.LoadCopy(&run); err != nil {
 			return fmt.Errorf("load the playbook of run %s: %w", run.ID, err)
 		}
 	}

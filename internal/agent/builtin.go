@@ -23,8 +23,6 @@ type Builtin struct {
 	// Commands names the configured actions that Run may call. Each position in the list has a fixed purpose, such as before_stop,
 	// and holds "" if that action is not configured. The commands are part of the built-in action's digest.
 	Commands []string
-	// Feature, if not empty, is added to the list of action kinds that the agent reports. See record.FeaturePrefix.
-	Feature string
 	// Run does the work. The action does not end until Run returns, even if ctx has ended.
 	Run func(ctx context.Context, call *Call) error
 }
@@ -41,7 +39,6 @@ type Call struct {
 
 	mu      sync.Mutex     // guards the fields below; take it before the agent's locks
 	waiting *reason.Reason // nil unless the action waits
-	clauses []string       // see Advise
 }
 
 // CodedError makes a built-in action fail with a specific error code.
@@ -93,10 +90,10 @@ func (a *Agent) prepareBuiltin(builtin Builtin, request wire.ActionRequest, limi
 func (c *Call) result(ctx context.Context, err error) wire.State {
 	state := wire.State{Phase: wire.PhaseDone, StartReport: c.startReport}
 	if err == nil {
-		state.Warning, state.WarningReason, state.Details = actionReason(c.advised(reason.Join(c.warnings, "; ")))
+		state.Warning, state.WarningReason, state.Details = actionReason(reason.Join(c.warnings, "; "))
 		return state
 	}
-	code, why := wire.CodeFailed, c.advised(reason.Of(err))
+	code, why := wire.CodeFailed, reason.Of(err)
 	state.Phase, state.Details = wire.PhaseFailed, detailsOf(why)
 	switch coded, hasCode := errors.AsType[*CodedError](err); {
 	case ctx.Err() != nil:
@@ -108,9 +105,6 @@ func (c *Call) result(ctx context.Context, err error) wire.State {
 		proof := why.Value().Storable()
 		state.Details.Logged, state.Details.Proof, state.Details.LogCommand = proof.Logged, record.Reason{Cause: proof.Cause, Advice: proof.Advice}.String(), coded.LogCommand
 		state.Details.LogPlace, state.Details.LogEntry, state.Details.Instead = coded.LogPlace, coded.LogEntry, coded.Instead
-		if coded.LogCommand != "" {
-			why = why.Advise("see %s", coded.LogCommand) // released control planes look for "; see "
-		}
 	}
 	state.Error = failureOf(code, why)
 	return state
@@ -181,7 +175,7 @@ func (c *Call) Wait(why string) { c.WaitFor(reason.Text(why)) }
 
 // WaitFor works like Wait, and keeps the advice and the members of a reason.
 func (c *Call) WaitFor(cause error) {
-	why := c.advised(reason.Of(cause))
+	why := reason.Of(cause)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before, _, _ := actionReason(c.waiting)
@@ -198,27 +192,6 @@ func (c *Call) WaitFor(cause error) {
 		}
 	})
 	c.waiting = why
-}
-
-// Advise declares clauses that tell the operator what to do. If the action's error, warning or wait has one of them after "; ", that clause
-// is sent as advice. Any goroutine may call Advise until Builtin.Run returns.
-//
-// Deprecated: The agent's own actions keep their advice in their errors.
-func (c *Call) Advise(clauses ...string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.clauses = append(c.clauses, clauses...)
-}
-
-// advised applies the clauses of Advise to a reason.
-func (c *Call) advised(why *reason.Reason) *reason.Reason {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if len(c.clauses) == 0 {
-		return why
-	}
-	parts := record.SplitAdvice(why.Error(), c.clauses)
-	return reason.Text(parts.Cause).Advise("%s", parts.Advice)
 }
 
 // Hide masks the agent's secrets and the datastore's passwords in a text.

@@ -70,7 +70,7 @@ func (a *Agent) digest(setup *Setup, kind string) wire.Digest {
 		shapes, files = append(shapes, part.Shape), append(files, part.Files)
 	}
 	digest := wire.Digest{Action: sumOf(actions), Program: sumOf(programs), Shape: sumOf(shapes)}
-	// If there are no file hashes, leave Files empty, so that the digest is comparable with the digests of older agents.
+	// If there are no file hashes, leave Files empty, as agents do that do not report it.
 	if strings.Join(files, "") != "" {
 		digest.Files = sumOf(files)
 	}

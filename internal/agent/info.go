@@ -42,10 +42,6 @@ type Info struct {
 	Warnings []string
 	// Reasons has the values from which SetReasons has made the messages above. A message without a value is the text of a user's probe.
 	Reasons []record.NodeReason
-	// Advice lists the clauses of the messages above that tell the operator what to do.
-	//
-	// Deprecated: Use SetReasons.
-	Advice []string
 }
 
 // Shard is one shard of a node.

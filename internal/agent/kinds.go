@@ -99,10 +99,10 @@ func (a *Agent) Kinds() []string {
 	if a.cfg.Settings != nil {
 		kinds = append(kinds, record.FeatureSettings)
 	}
-	for kind, builtin := range a.cfg.Builtins {
+	for kind := range a.cfg.Builtins {
 		kinds = append(kinds, kind)
-		if builtin.Feature != "" {
-			kinds = append(kinds, builtin.Feature)
+		if slices.Contains(record.AptActions, kind) { // a leader of release 1 withholds skip_failed_sources from an agent without this feature
+			kinds = append(kinds, record.FeaturePrefix+"apt_failures")
 		}
 	}
 	slices.Sort(kinds)

@@ -18,10 +18,6 @@ func (i Info) AllReasons() []record.NodeReason {
 	for at := range all {
 		if r := &all[at]; r.Key == record.ReasonOlderAgent || r.Key == record.ReasonOlderAgentMessage {
 			r.Key, r.Subject = record.ReasonProbe, record.SubjectOf(r.Cause)
-			if len(i.Advice) > 0 && r.Advice == "" {
-				parts := record.SplitAdvice(r.Cause, i.Advice)
-				r.Cause, r.Advice = parts.Cause, parts.Advice
-			}
 		}
 	}
 	return all

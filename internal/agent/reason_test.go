@@ -26,11 +26,11 @@ func TestTheAdviceOfADriverSurvivesEveryLimit(t *testing.T) {
 			UnsafeToStop: record.CleanText(info.UnsafeToStop, record.MaxName), Upkeep: info.Upkeep.Storable()}
 		for _, whole := range []string{n.StatusReason, n.UnsafeToStop, n.Upkeep.HandOverBlocked, n.Upkeep.Caveats[0].Message} {
 			if !strings.HasSuffix(whole, "; "+forget) {
-				t.Errorf("want the advice at the end, for older control planes; got %q", whole)
+				t.Errorf("want the advice at the end, for programs that read the sentence; got %q", whole)
 			}
 		}
-		for _, o := range n.Obstacles() {
-			if o.Advice != "R"+forget[1:]+"." || strings.Contains(o.Cause, "FORGET") {
+		for _, o := range n.StopReasons() {
+			if o.Parts().AdviceSentence() != "R"+forget[1:]+"." || strings.Contains(o.Cause, "FORGET") {
 				t.Errorf("want the advice apart from the cause; got %+v", o)
 			}
 		}
@@ -41,16 +41,9 @@ func TestTheReasonOfAProbeIsAllCause(t *testing.T) {
 	const printed = "run 3 has failed; run 4 follows"
 	n := Info{Status: "UNHEALTHY", Reason: printed, Upkeep: &record.Upkeep{}}.Report()
 	if got := n.Upkeep.Parts(n.StatusReason); got == nil || *got != (record.Reason{Cause: printed}) {
-		t.Errorf("want the cause %q for older control planes; got %#v", printed, got)
+		t.Errorf("want the cause %q for programs that read the sentence; got %#v", printed, got)
 	}
 	if got := n.Reasons; len(got) != 1 || got[0].Key != record.ReasonProbe || got[0].Cause != printed || got[0].Advice != "" {
 		t.Errorf("want a probe's reason with the cause %q; got %#v", printed, got)
-	}
-}
-
-func TestAdviceThatIsGivenInTheReleasedWayStaysApart(t *testing.T) {
-	n := Info{Status: "UNHEALTHY", Reason: "it is full; make room; it is slow", Advice: []string{"make room"}}.Report()
-	if got := n.Reasons[0]; got.Cause != "it is full; it is slow" || got.Advice != "make room" {
-		t.Errorf("want the advice apart from the cause; got %#v", got)
 	}
 }

@@ -254,7 +254,7 @@ func newServer(config Config, controller func() controller) *server {
 	s.streams = stream.New(stream.Config{Store: s.Store, Runs: s.runs, Rights: s.rights, Reads: s.reads, Leader: s.Leader, Agents: s.Agents, Log: s.Log}, headOfRun)
 	s.leader = &leadership{Config: &s.Config, controller: controller, client: newLeaderClient(s.TLS), rights: s.rights}
 	s.clusters = &view.Clusters{Store: s.Store, Rights: s.rights,
-		Conditions: &view.Conditions{Store: s.Store, Rights: s.rights, Leader: s.leader.known, Version: s.Version}}
+		Conditions: &view.Conditions{Store: s.Store, Rights: s.rights, Version: s.Version}}
 	s.leader.uploads = upload.NewChecker(s.Store, s.rights, s.clusters)
 	return s
 }

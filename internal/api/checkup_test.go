@@ -30,7 +30,7 @@ func TestACheckupTellsNothingOfClustersThatTheCallerMayNotRead(t *testing.T) {
 	}
 }
 
-func TestTheConditionsOfAnEarlierTermCountOnlyUnderALeaderThatKeepsThem(t *testing.T) {
+func TestAClusterWithoutAStoredConditionIsJudgedFromItsNodes(t *testing.T) {
 	p := apitest.New(t)
 	term := must(p.Term(t.Context())).Term
 	var nodes []record.Node
@@ -40,9 +40,11 @@ func TestTheConditionsOfAnEarlierTermCountOnlyUnderALeaderThatKeepsThem(t *testi
 		nodes = append(nodes, record.Node{ClusterID: id, NodeID: fmt.Sprint(i), Status: record.StatusUnavailable})
 		stored[id] = &record.ConditionRecord{Condition: record.Condition{Cluster: id}}
 	}
-	for keptIn, want := range map[int64]string{term - 1: "[1200 1200] 50", term: "[] 0"} {
-		stored[record.AllClusters] = &record.ConditionRecord{Condition: record.Condition{Cluster: record.AllClusters}, Term: keptIn}
-		if err := errors.Join(p.SaveNodes(t.Context(), term, nodes), store.SaveConditions(t.Context(), p.Memory, term, stored)); err != nil {
+	for _, c := range []struct {
+		stored map[string]*record.ConditionRecord
+		want   string
+	}{{nil, "[1200 1200] 50"}, {stored, "[] 0"}} {
+		if err := errors.Join(p.SaveNodes(t.Context(), term, nodes), store.SaveConditions(t.Context(), p.Memory, term, c.stored)); err != nil {
 			t.Fatal(err)
 		}
 		p.Elect("core-1", "")
@@ -52,8 +54,8 @@ func TestTheConditionsOfAnEarlierTermCountOnlyUnderALeaderThatKeepsThem(t *testi
 		for _, f := range checkup.Findings {
 			counts = append(counts, f.Count)
 		}
-		if got := fmt.Sprint(counts, len(checkup.Conditions)); got != want {
-			t.Errorf("kept in term %d of %d: want the cases and listed clusters %s; got %s", keptIn, term, want, got)
+		if got := fmt.Sprint(counts, len(checkup.Conditions)); got != c.want {
+			t.Errorf("with %d stored conditions: want the cases and listed clusters %s; got %s", len(c.stored), c.want, got)
 		}
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/api/problem"
 	"github.com/replicante-io/playbooks/internal/api/upload"
 	"github.com/replicante-io/playbooks/internal/text"
-	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
@@ -94,15 +93,6 @@ func (r *documentRoutes) ifApplied(ctx context.Context, in *upload.Input) (strin
 	}{{"new: ", created}, {"changed: ", replaced}, {"only comments or layout change: ", reworded}, {"as before: ", same}} {
 		if len(part.of) > 0 {
 			parts = append(parts, part.message+firstOf(part.of))
-		}
-	}
-	for _, p := range up.Playbooks {
-		if was := before[playbook.DocumentName{Kind: upload.KindPlaybook, Name: p.Name}]; len(was.Lacks) > 0 && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
-			gained := make([]string, len(was.Lacks))
-			for i := range gained {
-				gained[i] = was.Lacks[i].Message
-			}
-			parts = append(parts, p.Name+" gets the current defaults, so this no longer applies: "+strings.Join(gained, "; "))
 		}
 	}
 	for _, of := range up.Order {

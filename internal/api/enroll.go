@@ -175,9 +175,7 @@ func (r *accessRoutes) issueForEnrolled(ctx context.Context, authority *ca.Autho
 	switch {
 	case err != nil:
 		return nil, err
-	case enrolment == nil: // an earlier version executed this request, and stored no enrolment
-		return issueForNode(authority, node, time.Now(), der)
-	case enrolment.TokenID != tokenID:
+	case enrolment == nil || enrolment.TokenID != tokenID:
 		return nil, errNotEnrolled
 	}
 	return issueForNode(authority, node, enrolment.EnrolledTS, der)

@@ -3,7 +3,9 @@ package api
 import (
 	"context"
 	"net/http"
+	"regexp"
 	"runtime/debug"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/api/limit"
 	"github.com/replicante-io/playbooks/internal/api/problem"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/internal/web"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -79,6 +82,7 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
+		w.Header().Set(version.Header, strconv.Itoa(version.Release))
 		handler, pattern := mux.Handler(r)
 		if isPage(r, pattern != "") {
 			s.files.ServeHTTP(out, r)
@@ -92,6 +96,10 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 		if caller := auth.CallerOf(r.Context()); caller.Kind == "" || caller.Kind == record.CallerNode {
 			r.Body = http.MaxBytesReader(w, r.Body, maxSmallBody)
 		}
+		if failure := refuseTooOld(r); failure != nil {
+			failure.Write(w)
+			return
+		}
 		if pattern == "" {
 			notServed(handler, out, r)
 			return
@@ -99,6 +107,19 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 		mux.ServeHTTP(out, r)
 	})
 }
+
+// refuseTooOld refuses a request of one of our programs that is too old. Such a program may still renew and release its hold, and a node
+// may renew its certificate, so that it stays visible.
+func refuseTooOld(r *http.Request) *problem.Failure {
+	text, ours := strings.CutPrefix(r.UserAgent(), "replictl/")
+	announced, _ := strconv.Atoi(r.Header.Get(version.Header))
+	if !ours || !version.TooOld(announced, text) || auth.CallerOf(r.Context()).Kind == record.CallerNode || openHoldPath.MatchString(r.URL.Path) {
+		return nil
+	}
+	return problem.New(http.StatusBadRequest, problem.CodeTooOld, "this program ("+record.CleanText(text, 64)+") is too old for the control plane: upgrade it")
+}
+
+var openHoldPath = regexp.MustCompile(`/nodes/[^/]+/(release|hold/[^/]+)$`)
 
 // notServed answers a request that matches no pattern. The given handler is the mux's fallback, which would answer in plain text.
 func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {

@@ -130,5 +130,5 @@ func (o *Others) ask(ctx context.Context, other election.Leader, text []byte) (r
 
 // versioned formats a replica as "name (version)".
 func versioned(r election.Leader) string {
-	return r.Name + " (" + cmp.Or(r.Version, "an older version") + ")"
+	return r.Name + " (" + r.Version + ")"
 }

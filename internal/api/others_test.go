@@ -43,7 +43,7 @@ func others(replicas ...election.Leader) *api.Others {
 func TestDocumentsThatAnotherReplicaCannotReadAreRejected(t *testing.T) {
 	older := olderReplica(t)
 	newer := record.Documents{Playbooks: []record.Playbook{{Name: "restart", Revision: 3, Spec: record.Document{"newer": true}}}}
-	all := others(election.Leader{Name: "core-3", Advertise: older.URL, Version: "1.0"}, election.Leader{Name: "core-2", Advertise: older.URL + "/"},
+	all := others(election.Leader{Name: "core-3", Advertise: older.URL, Version: "1.0"}, election.Leader{Name: "core-2", Advertise: older.URL + "/", Version: "1.1"},
 		election.Leader{Name: "core-4", Advertise: older.URL, Version: "2.0"})
 	var rejected *record.RejectedError
 	err := all.Know(t.Context(), newer)
@@ -51,7 +51,7 @@ func TestDocumentsThatAnotherReplicaCannotReadAreRejected(t *testing.T) {
 		rejected.Data["playbook"] != "restart" || rejected.Data["revision"] != int64(3) {
 		t.Fatalf("want unknown_feature with the key, the playbook and its revision; got %+v", err)
 	}
-	if named, _ := rejected.Data["replicas"].([]any); len(named) != 2 || named[0] != "core-2 (an older version)" || named[1] != "core-3 (1.0)" {
+	if named, _ := rejected.Data["replicas"].([]any); len(named) != 2 || named[0] != "core-2 (1.1)" || named[1] != "core-3 (1.0)" {
 		t.Errorf("to upgrade: %v", named)
 	}
 	newer.Playbooks[0].Spec = record.Document{"known": true}
@@ -114,7 +114,7 @@ func TestALeaderThatIsOlderThanAFollowerIsNamed(t *testing.T) {
 	p.Elect("core-1", olderReplica(t).URL)
 	follower := p.Replica("core-2")
 	newer := strings.Replace(apitest.Playbook, "name: restart", "name: newer", 1)
-	rejected(t, call(t, follower, "POST", "/api/v1/apply", newer), 409, "unknown_feature", "Upgrade core-1 (an older version) first", "unknown key")
+	rejected(t, call(t, follower, "POST", "/api/v1/apply", newer), 409, "unknown_feature", "Upgrade core-1 (", "unknown key")
 	rejected(t, call(t, follower, "POST", "/api/v1/apply", newer+"\n  typo: 1\n"), 422, "invalid_playbook")
 }
 

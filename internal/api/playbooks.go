@@ -186,7 +186,8 @@ func (r *documentRoutes) playbook(ctx context.Context, in *playbookInput) (*oneO
 	if err != nil {
 		return nil, err
 	}
-	return &oneOutput[warnedPlaybook]{Body: warnedPlaybook{Playbook{found, upload.KindOf(found.Spec)}, r.uploads.WarningsOf(&found)}}, nil
+	warnings := append(upload.RulesChanged(found.Name, found.Revision, found.Spec), r.uploads.WarningsOf(&found)...)
+	return &oneOutput[warnedPlaybook]{Body: warnedPlaybook{Playbook{found, upload.KindOf(found.Spec)}, warnings}}, nil
 }
 
 type revisionsInput struct {

@@ -224,7 +224,7 @@ func TestAPlanIsAnsweredWithItsTextsAndWithoutARun(t *testing.T) {
 	p, h := leading(t)
 	p.Planned(record.Plan{Cluster: "demo", Stages: []record.PlanStage{{Name: "s", Steps: []record.PlanStep{}, Batches: []record.PlanBatch{},
 		Health: &record.PlanHealth{Error: &record.Error{Code: record.CauseStatus, Data: record.Document{"node": "node-3", "status": "UNHEALTHY"}}}}},
-		Warnings:  []record.Error{{Code: record.CodeNoCopies, Data: record.Document{"stage": "s"}}},
+		Warnings:  []record.Error{{Code: record.CodeNoTargets, Data: record.Document{"stage": "s"}}},
 		Undecided: []record.PlanUndecided{{Node: "node-2", Stage: "s", Error: &record.Error{Code: record.CodeUnreachable, Data: record.Document{"status_reason": "refused"}}}},
 		Error:     &record.Error{Code: record.CodePlanEndless, Data: record.Document{"steps": int64(7), "stage": "s", "wait": map[string]any{"for": "node", "node": "node-1", "data": map[string]any{"code": "locked", "run": "run-2"}}}}})
 	plan := into[record.Plan](t, ok(t, call(t, h, "POST", "/api/v1/plan", `{"playbook":"restart","cluster":"demo","nodes":["node-10","node-2"]}`), 200))

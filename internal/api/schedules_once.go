@@ -66,7 +66,7 @@ func (r *documentRoutes) storeLater(ctx context.Context, later *LaterRun, writte
 	}
 	for name, given := range later.Params {
 		if written, isText := given.(string); isText && duration.Long.MatchString(written) && plan.Params[name] != nil {
-			// Use the plan's value, in which days are converted to hours, because a leader of an earlier version cannot parse days.
+			// Use the plan's value, in which days are converted to hours, as they are in every stored schedule.
 			later.Params[name] = plan.Params[name]
 		}
 	}

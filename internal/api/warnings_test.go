@@ -9,86 +9,38 @@ import (
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
 
-func TestARevisionWithEarlierDefaultsWarnsAboutWhatItLacks(t *testing.T) {
+func TestARevisionWithTheFirstDefaultsSaysSoUntilItIsAppliedAgain(t *testing.T) {
 	p, h := leading(t)
 	p.StoreOld(apitest.Playbook)
-	p.Planned(record.Plan{Cluster: "demo", Playbook: record.PlanPlaybook{Name: "restart", Revision: 1}})
 	ok(t, call(t, h, "POST", "/api/v1/apply", schedule+strings.NewReplacer("name: nightly", "name: pinned", "0 2 ", "0 3 ").Replace(schedule)+"  revision: 1\n"), 200)
-	const cure = "playbook restart revision 1 has older, less safe defaults. In stage restart: batches open however many nodes are down. "
-	told := func(when string, warnings []record.Error, want string) {
+	told := func(when string, warnings []record.Error) {
 		t.Helper()
-		if len(warnings) != 1 || warnings[0].Code != record.CodeOldDefaults || !strings.HasPrefix(warnings[0].Message, cure) ||
-			!strings.HasSuffix(warnings[0].Message, want) {
-			t.Errorf("%s: %+v", when, warnings)
+		if len(warnings) != 1 || warnings[0].Code != record.CodeRulesChanged ||
+			!strings.HasPrefix(warnings[0].Message, "playbook restart revision 1 now runs with today's defaults") {
+			t.Errorf("%s: want one warning about the rules; got %+v", when, warnings)
 		}
 	}
 	read := func() client.WarnedPlaybook {
 		return into[client.WarnedPlaybook](t, ok(t, call(t, h, "GET", "/api/v1/playbooks/restart", ""), 200))
 	}
-	plan := func() []record.Error {
-		return into[record.Plan](t, ok(t, call(t, h, "POST", "/api/v1/plan", `{"playbook":"restart","cluster":"demo"}`), 200)).Warnings
-	}
 	schedules := func() []client.WarnedSchedule {
 		return into[items[client.WarnedSchedule]](t, ok(t, call(t, h, "GET", "/api/v1/schedules", ""), 200)).Items
 	}
-	const latest = `. To get the current defaults, write "defaults: 2" into the playbook's spec and apply it.`
-	const pinned, current = latest + " Then name the new revision in the schedule.", apitest.Playbook + "  defaults: 2\n"
-	told("the playbook", read().Warnings, latest)
-	told("the plan", plan(), latest)
-	told("the schedule", schedules()[0].Warnings, latest)
-	told("the pinned schedule", schedules()[1].Warnings, pinned)
+	told("the playbook", read().Warnings)
+	told("the schedule", schedules()[0].Warnings)
+	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook+"  defaults: 1\n"), 422)
 
-	consequence := into[struct{ Consequence string }](t, ok(t, call(t, h, "POST", "/api/v1/apply/consequence", current), 200)).Consequence
-	if !strings.Contains(consequence, "restart gets the current defaults, so this no longer applies: stage restart: batches open however") {
-		t.Errorf("the page says %q", consequence)
+	again := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook))
+	if again.Revision != 2 || len(again.Warnings) != 1 || !strings.Contains(again.Warnings[0].Message, "has today's defaults, unlike its revision 1") {
+		t.Errorf("want the same text to become revision 2, with a warning; got %+v", again)
 	}
-	again := applied(t, call(t, h, "POST", "/api/v1/apply", current))
-	if again.Revision != 2 || len(again.Gained) == 0 || again.Gained[0].Message != "stage restart: batches open however many nodes are down" {
-		t.Errorf("applied again, it is %+v", again)
+	if again := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook)); again.Created || len(again.Warnings) > 0 {
+		t.Errorf("want no change and no warning the second time; got %+v", again)
 	}
-	if again := applied(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook)); again.Created || len(again.Gained) > 0 {
-		t.Errorf("applied once more, it is %+v", again)
+	if got := read(); got.Spec["defaults"] != int64(2) || len(got.Warnings) > 0 || len(schedules()[0].Warnings) > 0 {
+		t.Errorf("want today's defaults, and no warning; got %+v", got)
 	}
-	if got := read(); len(got.Warnings) > 0 || len(schedules()[0].Warnings) > 0 {
-		t.Errorf("with the defaults of today, its warnings are %+v", got.Warnings)
-	}
-	told("the pinned schedule", schedules()[1].Warnings, pinned)
-
-	ok(t, call(t, h, "POST", "/api/v1/apply", apitest.Playbook+"  defaults: 1\n"), 200)
-	if got := read(); got.Revision != 3 || len(got.Warnings) > 0 {
-		t.Errorf("with defaults that its author has chosen, its warnings are %+v", got.Warnings)
-	}
-}
-
-func TestApplyingChangesTheDefaultsOnlyIfTheTextNamesThem(t *testing.T) {
-	p, h := leading(t)
-	p.StoreOld(apitest.Playbook)
-	changed := strings.Replace(apitest.Playbook, "default: 1", "default: 2", 1)
-	for _, step := range []struct {
-		name, text string
-		revision   int64
-		defaults   any // the defaults in their stored form
-		warned     bool
-	}{
-		{"the same text", apitest.Playbook, 1, nil, true},
-		{"another text", changed, 2, nil, true},
-		{"the earlier ones are chosen", changed + "  defaults: 1\n", 3, int64(1), false},
-		{"that line is removed", changed, 4, nil, true},
-		{"the current ones are chosen", changed + "  defaults: 2\n", 5, int64(2), false},
-		{"that line is removed too", changed, 5, int64(2), false},
-	} {
-		for _, path := range []string{"/api/v1/validate", "/api/v1/apply"} {
-			got := applied(t, call(t, h, "POST", path, step.text))
-			warned := len(got.Warnings) == 1 && strings.Contains(got.Warnings[0].Message, `write "defaults: 2"`)
-			if warned != step.warned || len(got.Gained) > 0 && step.defaults != int64(2) {
-				t.Errorf("%s: %s answers %+v; want a warning: %t", step.name, path, got, step.warned)
-			}
-		}
-		stored := into[record.Playbook](t, ok(t, call(t, h, "GET", "/api/v1/playbooks/restart", ""), 200))
-		if stored.Revision != step.revision || stored.Spec["defaults"] != step.defaults {
-			t.Errorf("%s: revision %d has defaults %v, want revision %d with %v", step.name, stored.Revision, stored.Spec["defaults"], step.revision, step.defaults)
-		}
-	}
+	told("the pinned schedule", schedules()[1].Warnings)
 }
 
 func TestPlaybookWarningsHaveTheirPosition(t *testing.T) {

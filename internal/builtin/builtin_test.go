@@ -12,8 +12,8 @@ import (
 
 func TestAReleasedRevisionNeverChanges(t *testing.T) {
 	for revision, want := range map[int64]string{
-		1: "7eb2fafec00e0721961273d710e1f58bb00aa2493848a25d3de368894da82179",
 		2: "13ae244f858e010ab828c1abc5af2944265e9b9fcbdb8d05ec847be5c43edda2",
+		3: "5dadc2d9a9ba3477b6e4b5f86451cd8aa01808a582d320734675c16b7a4c1b6c",
 	} {
 		digest := sha256.New()
 		for _, p := range builtin.All() {

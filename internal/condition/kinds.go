@@ -59,6 +59,7 @@ var kinds = []kind{
 		record.FindingRestartWaits: sameCause | byKey | byMember, record.FindingRestartRisky: sameCause | byMember, record.FindingRestartRefused: sameCause}},
 
 	{record.FindingBadStart, anError, restart, nil},
+	{record.FindingAgentTooOld, anError, restart, nil},
 	{record.FindingDatastoreCertEnds, aWarning, restart, nil},
 	{record.FindingRestartRefused, aWarning, restart, nil},
 	{record.FindingRestartWaits, aWarning, restart, nil},

@@ -67,7 +67,9 @@ func (j *judge) judgeNode(n *record.Node) {
 	if n.NoProbe {
 		add(record.FindingNodeWithoutHealth, nil)
 	}
-	if n.AgentVersion != "" && n.AgentVersion != j.Version {
+	if n.AgentTooOld {
+		add(record.FindingAgentTooOld, record.Document{"version": n.AgentVersion})
+	} else if n.AgentVersion != "" && n.AgentVersion != j.Version {
 		add(record.FindingAgentVersion, record.Document{"version": n.AgentVersion, "replica_version": j.Version})
 	}
 	if len(n.Refused) > 0 {

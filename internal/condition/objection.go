@@ -51,7 +51,7 @@ func CausesOf(objections []Objection, nodes []*record.Node, at time.Time) [][]Ca
 }
 
 // ownServerDown returns the problem that the objecting node's server is down, or nil. The start of that server ends what the driver
-// objects to, but not what the agent, a probe or a released agent may object to.
+// objects to, but not what the agent, a probe or a third-party agent may object to.
 func (j *judge) ownServerDown(o Objection) []*problem {
 	outlasting := []record.ReasonKey{record.ReasonHeld, record.ReasonStopOrdered, record.ReasonUnfinished, record.ReasonNoHandOver, record.ReasonUnit,
 		record.ReasonSettingInTheWay, record.ReasonProbe, record.ReasonOlderAgent, record.ReasonOlderAgentMessage}

@@ -187,6 +187,3 @@ func (e *Expr) changingFact(part ast.Expr) string {
 	}))
 	return fact
 }
-
-// ReadsChangingFact reports whether the expression reads a fact of a node that may change during a run.
-func ReadsChangingFact(e *Expr) bool { return e.changingFact(e.ast.Expr()) != "" }

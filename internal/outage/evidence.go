@@ -22,7 +22,7 @@ type Evidence struct {
 	Report    *record.WritesReport // nil if the node cannot tell
 	At        time.Time            // when the node was asked
 	DownSince time.Time            // when the node's unbroken series of "down" began
-	// Leads is true for a healthy primary that cannot report on writes, because it has an old agent or only a probe. Such a node still
+	// Leads is true for a healthy primary that cannot report on writes, because it has only a probe. Such a node still
 	// refutes a report, or else a failover to it would never end the outage.
 	Leads bool
 }

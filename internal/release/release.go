@@ -29,11 +29,8 @@ func Reported(driver string, attributes map[string]any, version string) Release 
 // Of returns the release that a node's server runs, or has last run.
 func Of(n *record.Node) Release {
 	version := cmp.Or(n.StoreVersion, n.LastVersion)
-	switch {
-	case n.Upkeep == nil:
+	if n.Upkeep == nil {
 		return Release{Version: version}
-	case n.Upkeep.ReleasedIsValkey():
-		return Release{Valkey, version}
 	}
 	return Reported(n.Upkeep.Driver, n.Attributes, version)
 }

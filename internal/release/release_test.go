@@ -40,14 +40,10 @@ func TestEachProductHasItsOwnIdeaOfASeries(t *testing.T) {
 	}
 }
 
-func TestValkeyIsNotRedisEvenWithAReleasedAgent(t *testing.T) {
-	for _, n := range []record.Node{
-		{Upkeep: &record.Upkeep{Driver: "redis"}, Attributes: record.Document{"flavor": "valkey"}, StoreVersion: "8.1.0"},
-		{Upkeep: &record.Upkeep{Driver: "redis", Product: "Valkey 8.1 Cluster"}, LastVersion: "8.1.0"},
-	} {
-		if got := Of(&n); got != parse("valkey 8.1.0") {
-			t.Errorf("want Valkey 8.1.0; got %v", got)
-		}
+func TestValkeyIsNotRedis(t *testing.T) {
+	n := record.Node{Upkeep: &record.Upkeep{Driver: "redis"}, Attributes: record.Document{"flavor": "valkey"}, LastVersion: "8.1.0"}
+	if got := Of(&n); got != parse("valkey 8.1.0") {
+		t.Errorf("want Valkey 8.1.0; got %v", got)
 	}
 }
 

@@ -112,7 +112,7 @@ func TestNoWaitOrErrorOfTheEngineAdvisesToEditABuiltInPlaybook(t *testing.T) {
 }
 
 func TestACampaignGivesNoAdviceForTheAuthorOfABuiltInChild(t *testing.T) {
-	child := map[string]any{"code": record.CodeNoCopies, "data": map[string]any{"stage": "s"}}
+	child := map[string]any{"code": record.CodeNoTargets, "data": map[string]any{"stage": "s", "targets": "false"}}
 	for code, data := range map[string]record.Document{
 		record.CodeChildFailed:  {"error": child},
 		record.CodeChildRefused: {"error": child, "playbook": "builtin.restart"},

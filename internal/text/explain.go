@@ -231,7 +231,7 @@ var explainers = map[string]explainer{}
 func init() {
 	for _, table := range []map[string]explainer{
 		actionExplainers(), nodeExplainers(), healthExplainers(), limitExplainers(), runExplainers(), warningExplainers(), campaignExplainers(),
-		startExplainers(), writesExplainers(), finalCheckExplainers(),
+		startExplainers(), writesExplainers(), finalCheckExplainers(), retiredExplainers(),
 	} {
 		maps.Copy(explainers, table)
 	}

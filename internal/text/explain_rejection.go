@@ -28,7 +28,7 @@ func Rejection(e *record.RejectedError) string {
 	return line
 }
 
-// matchedHints spells two hints as released versions of replictl match them, before they add a hint of their own.
+// matchedHints spells two hints as replictl matches them, before it adds a hint of its own.
 var matchedHints = strings.NewReplacer(". Apply it first.", "; apply it first", ". Did you mean ", "; did you mean ")
 
 func explainRejection(e *record.RejectedError) draft {
@@ -88,7 +88,8 @@ var rejectionExplainers = map[string]explainer{
 	record.CodePlaybookNotFound: func(v values) draft {
 		builtin := record.IsBuiltin(v.text("playbook"))
 		return v.headline("there is no revision {revision} of playbook {playbook}", when(builtin, "there is no built-in playbook {playbook}"),
-			"there is no playbook {playbook}").cause("The newest revision is {newest}.").advice(when(!builtin && v.text("newest") == "", "Apply it first."))
+			"there is no playbook {playbook}").cause("The newest revision is {newest}.").
+			advice(when(!builtin && v.text("newest") == "", "Apply it first."), when(builtin, "Leave out the revision, or name revision {newest}."))
 	},
 
 	record.CodeFrozen: func(v values) draft {
@@ -130,12 +131,12 @@ var rejectionExplainers = map[string]explainer{
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").
 			advice(nothingStarted, "Correct the params"+v.forAuthor(" or the step's args")+", or allow the value in the agent's configuration.")
 	},
+	record.CodeAgentTooOld:   func(v values) draft { return explainAgentTooOld(v).cause(nothingStarted) },
 	record.CodeBadStart:      refusedStart(record.CodeBadStart, ""),
 	record.CodeDataLoss:      refusedStart(record.CodeDataLoss, "To accept the loss, override the rule data_loss."),
 	record.CodeSharedMachine: refusedStart(record.CodeSharedMachine, "To go on anyway, override the rule shared_machine."),
 	record.CodeLostSlot:      refusedStart(record.CodeLostSlot, "To let the slot's consumer miss changes, override the rule lost_slot."),
 	record.CodeUnsupported:   refusedStart(record.CodeUnsupported, ""),
-	record.CodeNoCopies:      refusedStart(record.CodeNoCopies, ""),
 
 	record.CodeNoHandOver: caveat("node {Node} cannot be held", "Move the primary's role to another node first."),
 	record.CodeKeepsRole:  caveat("node {Node} cannot be held", "Move the primary's role to another node first."),
@@ -270,13 +271,17 @@ func explainUnknownFeature(v values) draft {
 		advice("Upgrade {Older} first.").defaultAdvice("Upgrade all replicore processes.")
 }
 
+const upgradeAgent = "Upgrade the package replicante-agent on the node, and run systemctl restart repliagent."
+
+func explainAgentTooOld(v values) draft {
+	others := values{"others": v["others"]}.names("others", v.number("count")-1)
+	return v.with("Others", others).headline("the agent of node {node} ({version}) is too old for new work").
+		cause("So are the agents of {Others}.").advice(upgradeAgent)
+}
+
 func explainUnknownAction(v values) draft {
 	if first, words := notAllowed(v); first != nil {
-		v = v.with("Words", joinWith(words, "and")).with("Old", v.list("too_old", "and")).with("Names", first.names("nodes", first.number("count")))
-		if v.text("Old") != "" {
-			return v.headline("the agents of {Old} are too old for built-in actions").
-				advice(nothingStarted, "Upgrade the agents, then add {Words} to datastore.allow in their configuration.")
-		}
+		v = v.with("Words", joinWith(words, "and")).with("Names", first.names("nodes", first.number("count")))
 		return v.with("Any", joinWith(words, "or")).headline("the agents of {Names} do not allow {Any}").
 			advice(nothingStarted, "Add {Words} to datastore.allow in their configuration, and restart them.")
 	}

@@ -33,11 +33,8 @@ func runExplainers() map[string]explainer {
 			return d.cause("No remaining node matches the stage's targets.").
 				advice(v.forAuthor("Compare the targets with the roles and attributes of the nodes.")).defaultAdvice("Check the roles and the status of the nodes.")
 		},
-		record.CodeNoCopies: func(v values) draft {
-			return v.headline("stage {stage} cannot count copies").cause("It sets min_healthy_copies, but no node reports shards.").
-				advice(v.forAuthor("Add shards to the probes, or remove min_healthy_copies.")).defaultAdvice("Add shards to the probes.")
-		},
-		record.CodeRunTimeout: parts("the run has taken longer than its timeout of {timeout}", "", "Resume the run to give it another {timeout}."),
+		record.CodeAgentTooOld: func(v values) draft { return explainAgentTooOld(v).advice("Then resume the run.") },
+		record.CodeRunTimeout:  parts("the run has taken longer than its timeout of {timeout}", "", "Resume the run to give it another {timeout}."),
 		record.CodeRestored: parts("the store was restored from a backup", "The run has no record of actions and commands since the backup.",
 			"Check its nodes, then resume or cancel the run."),
 		record.CodeApprovalRejected: func(v values) draft {

@@ -100,7 +100,7 @@ func TestAdviceIsSplitOffAOneLineError(t *testing.T) {
 		"a; add b\nc; add d":                   "a; add b\nc; add d",
 		"":                                     "",
 	} {
-		if got := ExplainLine(line).String(); got != want {
+		if got := explainParts(record.GuessParts(line)).String(); got != want {
 			t.Errorf("%q: want %q; got %q", line, want, got)
 		}
 	}
@@ -184,7 +184,7 @@ func TestRejectionsKeepTheHintsThatReleasedClientsMatch(t *testing.T) {
 	}
 }
 
-func TestAHoldKeepsTheWordsThatTheReleasedAnsibleRoleMatches(t *testing.T) {
+func TestAHoldKeepsTheWordsThatTheAnsibleRoleMatches(t *testing.T) {
 	hold := map[string]any{"node": "a", "cluster": "c", "holder": "play", "state": string(record.HoldGranted), "granted_ts": Time(record.Now())}
 	for _, w := range []*record.Wait{
 		{For: record.WaitQueue, Data: record.Document{"hold": hold}},

@@ -112,7 +112,7 @@ func explainWaitWith(w *record.Wait, v values, now time.Time) draft {
 		return explainHoldInTheWay(v)
 	}
 	held := explainAwaitedHold(v)
-	held.Headline = "at present, " + held.Headline // keeps "node" in lower case, as the released Ansible role matches it
+	held.Headline = "at present, " + held.Headline // keeps "node" in lower case, as the Ansible role matches it
 	return explain(v).causedBy(held)
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -12,19 +11,18 @@ import (
 func warningExplainers() map[string]explainer {
 	const quietHour = "Choose a time at which clients can tolerate that."
 	return map[string]explainer{
-		record.CodeDowntime:         caveat("clients will notice the stop of node {Node}", quietHour),
-		record.CodeNoHandOver:       caveat("node {Node} is left out", "Move the primary's role to another node, then run the playbook on this node."),
-		record.CodeKeepsRole:        caveat("node {Node} would stop as the primary", "Move the primary's role to another node first."),
-		record.CodeSharedReboot:     caveat("the reboot of node {Node} takes other nodes down too", "Make sure that their clusters can spare those nodes."),
-		record.CodeDataLoss:         caveat("node {Node} would lose data", "Fix the cause first."),
-		record.CodeSharedMachine:    caveat("node {Node} is not alone on its machine", "Make sure that the other servers may be interrupted."),
-		record.CodeLostSlot:         caveat("node {Node} would leave a logical slot behind", "Make sure that the next primary has the slot too."),
-		record.CodeRisk:             caveat("stopping node {Node} has a risk", "The run does not wait for this. Fix the cause first if you cannot accept the risk."),
-		record.CodeNoReturn:         parts("the upgrade has a point of no return", "That point is {point}.", "Take a backup first."),
-		record.CodeBadBoot:          caveat("node {Node} might not come back well from a reboot", "Fix the cause first."),
-		record.CodeUnsupported:      caveat("the built-in actions are not safe on node {Node}", "Change the set-up, or use a playbook with your own actions."),
-		record.CodeHidesAptFailures: caveat("the agent of node {Node} hides failures of apt", "Upgrade the agent first."),
-		record.CodeActionWarns:      caveat("a step on node {Node} succeeded with a warning", "Check the node."),
+		record.CodeDowntime:      caveat("clients will notice the stop of node {Node}", quietHour),
+		record.CodeNoHandOver:    caveat("node {Node} is left out", "Move the primary's role to another node, then run the playbook on this node."),
+		record.CodeKeepsRole:     caveat("node {Node} would stop as the primary", "Move the primary's role to another node first."),
+		record.CodeSharedReboot:  caveat("the reboot of node {Node} takes other nodes down too", "Make sure that their clusters can spare those nodes."),
+		record.CodeDataLoss:      caveat("node {Node} would lose data", "Fix the cause first."),
+		record.CodeSharedMachine: caveat("node {Node} is not alone on its machine", "Make sure that the other servers may be interrupted."),
+		record.CodeLostSlot:      caveat("node {Node} would leave a logical slot behind", "Make sure that the next primary has the slot too."),
+		record.CodeRisk:          caveat("stopping node {Node} has a risk", "The run does not wait for this. Fix the cause first if you cannot accept the risk."),
+		record.CodeNoReturn:      parts("the upgrade has a point of no return", "That point is {point}.", "Take a backup first."),
+		record.CodeBadBoot:       caveat("node {Node} might not come back well from a reboot", "Fix the cause first."),
+		record.CodeUnsupported:   caveat("the built-in actions are not safe on node {Node}", "Change the set-up, or use a playbook with your own actions."),
+		record.CodeActionWarns:   caveat("a step on node {Node} succeeded with a warning", "Check the node."),
 
 		record.CodeUnseenRole: func(v values) draft {
 			return v.with("Roles", v.list("roles", "and")).headline("no node has the role {role}").
@@ -54,8 +52,8 @@ func warningExplainers() map[string]explainer {
 				when(v.text("node") == v.text("other_node"), "The action changed between two attempts on node {node}."), whatDiffers(v)).
 				advice("Check that the difference is intended.")
 		},
-		record.CodeOldDefaults: explainOldDefaults,
-		record.CodeNotRetried:  explainNotRetried,
+		record.CodeRulesChanged: explainRulesChanged,
+		record.CodeNotRetried:   explainNotRetried,
 		record.CodeAlreadyRetried: parts("node {node} is not retried", "Run {run} of revision {revision} was already started on it, and is {state}.",
 			"To run the playbook on the node again, start a new run."),
 
@@ -101,22 +99,21 @@ func explainNodesDiffer(v values) draft {
 		advice("Make the action the same on all nodes, unless the difference is intended.", "This warning does not block the run.")
 }
 
-func explainOldDefaults(v values) draft {
-	lacks, _ := v["lacks"].([]any)
-	first := values{"lacks": lacks[:min(len(lacks), maxLacksNamed)]}
-	return v.headline("playbook {playbook} revision {revision} has older, less safe defaults").
-		causeLines(first.eachLine("lacks", int64(len(lacks)), func(lack values) []string { return lack.sentences("In {message}.") })...).
-		advice(v.forAuthor("To get the current defaults, " + strings.Replace(GetDefaults, "its spec", "the playbook's spec", 1) + ".")).
-		defaultAdvice("Use the newest revision.").advice(when(v["pinned"] == true, "Then name the new revision in the schedule."))
+func explainRulesChanged(v values) draft {
+	pauses := when(v["pauses"] == true, "The run pauses once before its next batch.")
+	if v.text("used") != "" {
+		return v.headline("revision {revision} of {playbook} now runs with the rules of revision {used}").
+			cause("The earlier revision checked nothing before a stop. A run now checks each server's next start, and the cluster at the end.", pauses).
+			advice("Check the plan, and remove the revision from any schedule that names it.")
+	}
+	return v.headline("playbook {playbook} revision {revision} now runs with today's defaults").
+		cause("It was stored with defaults: 1, which no longer exist.",
+			"A batch now waits while too many nodes are down or a shard has no copy to spare, and nodes must become and stay HEALTHY.",
+			"A run can also take a node that it used to leave out.", pauses).
+		advice("Check the plan.", v.forAuthor("To end this warning for new runs, apply the playbook again without the key defaults, and update any schedule that names this revision."))
 }
 
-// maxLacksNamed is how many missing defaults a warning names. The most dangerous come first.
-const maxLacksNamed = 2
-
-// GetDefaults says how a playbook gets the current defaults.
-var GetDefaults = fmt.Sprintf(`write "defaults: %d" into its spec and apply it`, playbook.DefaultsNow)
-
-// KeptDefaults returns the warning that a newly applied playbook still has the older defaults of its previous revision.
-func KeptDefaults(name string) string {
-	return "playbook " + name + " keeps the earlier defaults of its last revision, which protect a cluster less; to get the current defaults, " + GetDefaults
+// ReplacesFirstDefaults returns the warning for an uploaded playbook whose latest stored revision has `defaults: 1`.
+func ReplacesFirstDefaults(name string, revision int64) string {
+	return fmt.Sprintf("playbook %s has today's defaults, unlike its revision %d: a guard that times out fails the run, unless it has on_timeout: pause; check the plan", name, revision)
 }

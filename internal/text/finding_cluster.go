@@ -82,6 +82,8 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"a node has neither a driver nor a probe, so runs cannot tell whether it is healthy",
 		"%d nodes have neither a driver nor a probe, so runs cannot tell whether they are healthy",
 		"Add datastore or probe to the agent's file, and restart the agent."},
+	record.FindingAgentTooOld: {"agent too old", "{Nodes} {Has} an agent that is too old for new work", "the agent has {version}",
+		"an agent is too old for new work", "%d agents are too old for new work", upgradeAgent},
 	record.FindingAgentVersion: {"other agent version", "{Nodes} {Has} an agent of another version", "the agent has {version}, and the leader has {replica_version}",
 		"an agent has another version than the leader", "%d agents have another version than the leader",
 		"Upgrade the replicore processes first. Then upgrade the package replicante-agent, and run systemctl restart repliagent."},

@@ -24,7 +24,7 @@ func ForOutput(m record.Output) record.Output {
 func outputCause(m *record.Output) string {
 	switch m.Note.Code {
 	case record.OutputUnsupported:
-		return "the agent of " + m.Node + " has no live output: it is of an earlier version, or of a third party"
+		return "the agent of " + m.Node + " has no live output: it is of a third party"
 	case record.OutputNotKept:
 		return "the agent of " + m.Node + " does not have all of this output: it has expired, or there was no room for it"
 	}

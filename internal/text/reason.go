@@ -55,7 +55,7 @@ func findingAdvice(code record.FindingCode, v values) string {
 	case code == record.FindingServerDown || v["status"] == string(record.StatusUnavailable):
 		return serverDownAdvice(v)
 	case !known && v["status"] == string(record.StatusUnknown) && key != record.ReasonProbe && key != record.ReasonUnsupported && key != record.ReasonBadReport:
-		return checkLogin // the advice of the kind "not checked", for an older or a later agent
+		return checkLogin // the advice of the kind "not checked", for a third-party or a later agent
 	}
 	advice, _ := v.fill(reasonTexts[key].advice)
 	return advice

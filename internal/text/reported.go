@@ -57,7 +57,3 @@ func (d draft) quoted(key string) draft {
 	report := draft{data: d.data}.reported(key)
 	return d.causeLines(report.Details()...)
 }
-
-// ExplainLine splits an older agent's message of the form "problem; instruction" into a headline and advice. Text in any other form
-// becomes the headline unchanged.
-func ExplainLine(line string) *record.Explanation { return explainParts(record.GuessParts(line)) }

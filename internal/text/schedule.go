@@ -20,7 +20,7 @@ func ForSchedule(schedule record.Schedule) record.Schedule {
 
 // waitingNow returns a schedule's current wait with its message filled in. It returns nil if the due time has already been handled.
 func waitingNow(schedule *record.Schedule) *record.ScheduleWait {
-	// An older version may have left a stale wait in the record.
+	// A stored record may have a stale wait.
 	if schedule.Waiting == nil || schedule.Spec.Suspended || !schedule.Waiting.DueTS.After(schedule.SinceTS) {
 		return nil
 	}

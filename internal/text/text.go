@@ -63,8 +63,3 @@ func optional(before, text string) string {
 	}
 	return before + text
 }
-
-// Plain returns the message unchanged.
-//
-// Deprecated: Messages are worded at their source.
-func Plain(message string) string { return message }

@@ -69,7 +69,7 @@ func Place(cluster string) string {
 	return cmp.Or(when(cluster == record.AllClusters, "all clusters"), cluster)
 }
 
-// planSize returns a suffix such as " (Redis 7.0, 3 nodes)", or "" if the plan comes from an older replicore.
+// planSize returns a suffix such as " (Redis 7.0, 3 nodes)", or "" if the size is unknown.
 func planSize(plan *record.Plan) string {
 	if plan.Campaign != nil {
 		clusters := map[string]bool{}

@@ -179,8 +179,8 @@ func harmID(data record.Document) string {
 	return (&record.Harm{Kind: record.HarmKind(word(data, "harm")), Setting: word(data, "setting"), Cause: word(data, "cause")}).CauseID()
 }
 
-// causeIDs returns the IDs under which other items may give the cause of a finding. The words of a released agent get another ID in the
-// data of an error than in a finding, and the findings of an older leader have none.
+// causeIDs returns the IDs under which other items may give the cause of a finding. A reason that came as a sentence gets another ID in the
+// data of an error than in a finding.
 func causeIDs(f *record.ClusterFinding) (ids []string) {
 	if f.CauseID() != "" {
 		ids = append(ids, f.CauseID())
@@ -221,7 +221,7 @@ func (t *told) knowsGap(gap *record.ForecastGap) bool {
 	if gap.Key != "" {
 		return t.status.explainGap(gap)
 	}
-	_, given := t.causes[record.ReleasedGapReason(gap).CauseID()]
+	_, given := t.causes[record.Document{"why": gap.Why}.NodeReason("why").CauseID()] // a third-party agent may send only a sentence
 	return given
 }
 

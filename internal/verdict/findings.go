@@ -16,7 +16,6 @@ const maxFindings = 5
 func arrange(plan *record.Plan, reasons, warnings []Item) (r Result) {
 	problems := slices.DeleteFunc(slices.Clone(plan.Condition.Problems()), func(f record.ClusterFinding) bool { return supersedes(plan, &f) })
 	findings := record.Fold(problems)
-	slices.SortStableFunc(findings, func(a, b record.ClusterFinding) int { return trueFirst(urgent(&a), urgent(&b)) }) // an older leader sorts by severity
 	shown, t := familyOf(findings[:min(len(findings), maxFindings)], problems), newTold()
 
 	// The reasons begin with the findings behind them, as far as that keeps the findings in their order.

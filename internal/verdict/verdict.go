@@ -78,7 +78,7 @@ func Of(plan *record.Plan) record.Verdict {
 	return verdict
 }
 
-// Explain returns the verdict of a plan with its reasons and warnings. It decides the verdict only if an older leader has made the plan.
+// Explain returns the verdict of a plan with its reasons and warnings.
 func Explain(plan *record.Plan) Result {
 	var reasons, lesser []Item
 	for i, l := range levels(plan) {

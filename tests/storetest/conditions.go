@@ -22,10 +22,9 @@ func conditionsAreSaved(t *testing.T, backend Backend) {
 	quiet, mark := &record.ConditionRecord{Condition: record.Condition{Cluster: "quiet"}}, &record.ConditionRecord{Condition: record.Condition{Cluster: record.AllClusters}, Term: term}
 	want := func(cluster string, conditions byCluster) {
 		t.Helper()
-		found, keptIn, err := store.Conditions(ctx, s, cluster)
+		found, err := store.Conditions(ctx, s, cluster)
 		must(t, err)
 		same(t, "the conditions", found, conditions)
-		same(t, "their term", keptIn, term)
 	}
 	must(t, store.SaveConditions(ctx, s, term, byCluster{"full": full, "quiet": quiet, record.AllClusters: mark}))
 	want("", byCluster{"full": full, "quiet": quiet})

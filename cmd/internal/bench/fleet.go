@@ -28,6 +28,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/etcd/embedded"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/membership"
 )
 
@@ -297,7 +298,7 @@ func (f *fleet) node(i int, url string) membership.Node {
 	n := membership.Node{
 		NodeID: id, ClusterID: clusterOf(i, f.config.Cluster, f.config.Clusters), AgentURL: agentURL(url, i), JournalID: f.agents[id].JournalID(),
 		Attributes: attributes(i), StoreID: id, StoreVersion: "1.0.0", Status: wire.StatusHealthy,
-		Role: role, Kinds: f.agents[id].Kinds(), AgentVersion: f.config.Version, StartTS: f.begin,
+		Role: role, Kinds: f.agents[id].Kinds(), AgentVersion: f.config.Version, Release: version.Release, StartTS: f.begin,
 	}
 	if f.config.Driver {
 		info := f.report(i)

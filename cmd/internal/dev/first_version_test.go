@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -81,7 +82,19 @@ func TestADirectoryOfTheFirstVersionIsContinued(t *testing.T) {
 		}
 		ends := func(run record.Run, want record.RunState, nodes map[record.NodeState]int) {
 			t.Helper()
-			ended := follow(t, plane, run.ID)
+			var ended record.Run
+			pauses := 0
+			wait.Until(t, "the run of "+run.Playbook.Name+" ends", func() bool {
+				ended, _ = plane.Run(t.Context(), run.ID)
+				if ended.State == record.RunPaused && ended.Error != nil && ended.Error.Code == record.CodeRulesChanged {
+					pauses++
+					command(run, record.Command{Verb: record.VerbResume})
+				}
+				return ended.State.Final()
+			})
+			if told := slices.ContainsFunc(ended.Warnings, func(w record.Error) bool { return w.Code == record.CodeRulesChanged }); !told || pauses > 1 {
+				t.Errorf("the run of %s: want a warning about its rules, and at most one pause; got %+v and %d pauses", run.Playbook.Name, ended.Warnings, pauses)
+			}
 			if ended.State != want || ended.EndTS == nil {
 				t.Errorf("the run of %s that was %s ended %s: %+v", run.Playbook.Name, run.State, ended.State, ended.Error)
 			}

@@ -78,7 +78,6 @@ func (m *member) agent(data string) agent.Config {
 		},
 	}
 	for kind, builtin := range c.Builtins {
-		builtin.Feature = record.FeatureOf(kind)
 		c.Builtins[kind] = builtin
 	}
 	return c

@@ -20,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -71,7 +72,7 @@ func New(config Config) *Node {
 	n := &Node{config: config, checked: make(chan struct{}, 1), reported: membership.Node{
 		NodeID: config.Agent.NodeID, ClusterID: config.Agent.ClusterID, AgentURL: config.URL,
 		Attributes: config.Agent.Attributes, Status: wire.StatusUnknown,
-		AgentVersion: config.Version, StartTS: time.Now().UTC().Truncate(time.Millisecond),
+		AgentVersion: config.Version, Release: version.Release, StartTS: time.Now().UTC().Truncate(time.Millisecond),
 	}}
 	config.Agent.OnInfo, config.Agent.Warning = n.publish, n.warning
 	config.Agent.Version = wire.AgentVersion{Number: config.Version}

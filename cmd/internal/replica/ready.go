@@ -43,7 +43,7 @@ func (r *Replica) NotReady(ctx context.Context) []string {
 	}
 	reasons := slices.Clone(r.readiness.reasons)
 	<-r.readiness.token
-	for _, reason := range []string{descriptorsNotReady(), r.commitsNotReady(), r.leaderNotReady()} {
+	for _, reason := range []string{descriptorsNotReady(), r.commitsNotReady(), r.leaderNotReady(), r.tooOldNotReady()} {
 		if reason != "" {
 			reasons = append(reasons, reason)
 		}

@@ -180,6 +180,7 @@ func (r *Replica) Run(ctx context.Context) (err error) {
 	})
 	parts.Go(func() error { return r.followLeaders(background) })
 	parts.Go(func() error { return r.watchOtherMachines(background) })
+	parts.Go(func() error { return r.refuseTooOld(background) })
 	for _, credentials := range r.config.Credentials.all() {
 		parts.Go(func() error {
 			credentials.Watch(background)

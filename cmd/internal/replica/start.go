@@ -79,7 +79,7 @@ func (r *Replica) start(ctx context.Context) (err error) {
 	}
 	r.candidate = election.New(election.Config{
 		Client: r.etcd, Prefix: r.config.Etcd.Prefix, Name: r.config.Name, Advertise: r.url, Instance: r.instance, Version: r.config.Version, Schema: r.schema,
-		Tunnels: true, TTL: r.config.Etcd.LeaseTTL, TLS: r.config.Credentials.Peers, Log: r.config.Log,
+		TTL: r.config.Etcd.LeaseTTL, TLS: r.config.Credentials.Peers, Log: r.config.Log,
 	})
 	r.others = api.NewOthers(r.candidate.Others, r.config.Name, r.config.Version, r.config.Credentials.Peers, r.log)
 	r.hub = r.newHub()

@@ -42,8 +42,7 @@ func (r *Replica) stepDownToUpgrade(ctx context.Context, schema int, stepDown co
 func (r *Replica) commonSchema() int {
 	common := r.schema
 	for _, other := range r.candidate.Others() {
-		// Early versions do not announce their schema, so they count as schema 1.
-		common = min(common, max(other.Schema, 1))
+		common = min(common, other.Schema)
 	}
 	return common
 }

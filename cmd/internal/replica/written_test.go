@@ -132,10 +132,18 @@ func continues(t *testing.T, i *installation, c replica.Config, restored bool) {
 	}
 	for _, id := range []string{approved.ID, queued.ID} {
 		var run record.Run
+		pauses := 0
 		wait.Until(t, "the run ends", func() bool {
 			run, err = r.plane.Run(t.Context(), id)
+			if err == nil && run.State == record.RunPaused && run.Error.Code == record.CodeRulesChanged {
+				pauses++
+				resume(id)
+			}
 			return err == nil && run.State.Final()
 		})
+		if want := len(record.RulesChanged(run.Playbook.Name, run.Playbook.Revision, run.Playbook.Spec)); pauses != want {
+			t.Errorf("run %s: want %d pauses for its rules; got %d", run.Playbook.Name, want, pauses)
+		}
 		if run.State != record.RunDone || run.Counts[record.NodeDone] != 2 {
 			t.Errorf("run %s ended %s: %+v", run.Playbook.Name, run.State, run.Error)
 		}

@@ -90,6 +90,8 @@ func (e *Executor) execOn(ctx context.Context, n *record.Node, exec record.ExecR
 	switch {
 	case !n.Present:
 		return record.ExecGroup{Result: record.ExecUnreachable}
+	case n.AgentTooOld:
+		return record.ExecGroup{Result: record.ExecRefused, Reason: "its agent is too old for new work; upgrade the package replicante-agent"}
 	case timeout <= 0 || ctx.Err() != nil:
 		return record.ExecGroup{Result: record.ExecNotAsked}
 	}

@@ -85,7 +85,7 @@ func New(config Config) *Keeper {
 
 // Load reads the conditions that earlier leaders have stored. Call it after the inventory has loaded, and before it gets any update.
 func (k *Keeper) Load(ctx context.Context) error {
-	stored, _, err := store.Conditions(ctx, k.Store, "")
+	stored, err := store.Conditions(ctx, k.Store, "")
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, c := range stored {
@@ -146,7 +146,7 @@ func (k *Keeper) Update(ctx context.Context) error {
 		return nil
 	}
 	ids := slices.Collect(maps.Keys(unsaved))
-	if !k.marked { // save the AllClusters record last, because it states that all conditions are current
+	if !k.marked { // save the AllClusters record last, because it tells a follower of release 1 that all conditions are current
 		ids = append(ids, record.AllClusters)
 		unsaved[record.AllClusters] = &record.ConditionRecord{Condition: record.Condition{Cluster: record.AllClusters}, Term: k.Term}
 	}

@@ -88,7 +88,7 @@ func (k *Keeper) send(ctx context.Context, hook string) {
 		failed := false
 		for due := k.oldestUnsent(hook); len(due) > 0 && !failed; due = k.oldestUnsent(hook) {
 			for cluster, next := range due {
-				if k.Notifier.TellQueuedOutage(ctx, hook, cluster, next.Event, next.holdsUp) {
+				if k.Notifier.TellOutage(ctx, hook, cluster, next.Event, next.holdsUp) {
 					k.sent(cluster, next.UnsentEvent)
 				} else {
 					failed = true

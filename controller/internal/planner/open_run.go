@@ -32,7 +32,7 @@ func (p *Planner) forRun(ctx context.Context, runID string, fresh bool) (record.
 	if r.State.Final() {
 		return plan, nil
 	}
-	if progress.Spec, err = playbook.Load(r.Playbook.Spec); err != nil {
+	if progress.Spec, err = playbook.LoadCopy(r); err != nil {
 		return record.Plan{}, fmt.Errorf("load the playbook of run %s: %w", runID, err)
 	}
 	progress.Spec = progress.Spec.WithParams(r.Params)
@@ -121,7 +121,7 @@ func (p *Planner) Turns(ctx context.Context, runID string) (map[string]record.Tu
 	if err != nil {
 		return nil, fmt.Errorf("load the campaign of run %s: %w", runID, err)
 	}
-	if err := p.Fleet.Prepare(ctx, progress.Run.Campaign.Revisions); err != nil {
+	if _, err := p.Fleet.Prepare(ctx, progress.Run.Campaign.Revisions); err != nil {
 		return nil, err
 	}
 	engine, err := campaign.Load(progress.Run, spec, progress.Nodes, p.Fleet)

@@ -119,7 +119,7 @@ func (s *Scheduler) tryDecide(ctx context.Context, schedule *record.Schedule, re
 // stillBusy returns a *record.RejectedError if the cluster is still busy. It is cheaper than another start, which may query
 // agents.
 func (s *Scheduler) stillBusy(ctx context.Context, req record.RunRequest) error {
-	applied, err := s.Store.Playbook(ctx, req.Playbook, req.Revision)
+	applied, err := s.Store.Playbook(ctx, req.Playbook, record.RevisionToStart(req.Playbook, req.Revision))
 	if errors.Is(err, store.ErrNotFound) { // the start will report the missing playbook
 		return nil
 	}

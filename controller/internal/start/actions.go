@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/spelling"
-	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -129,22 +128,9 @@ func refuseUnknown(uses []actionUse, latest []record.Node, answers map[string][]
 			actions[i] = unknown[i]
 		}
 		return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{
-			"cluster": latest[0].ClusterID, "unknown": actions, "known": knownActions(answers), "too_old": beforeBuiltins(latest)}}
+			"cluster": latest[0].ClusterID, "unknown": actions, "known": knownActions(answers)}}
 	}
 	return nil
-}
-
-// beforeBuiltins names a few nodes whose agents are too old for built-in actions, with their versions. An old agent is recognized
-// by a status without Upkeep. Simulated agents report no Upkeep either, but they have the same version as the replica.
-func beforeBuiltins(nodes []record.Node) []any {
-	old := []any{}
-	for i := 0; i < len(nodes) && len(old) < MaxNamed; i++ {
-		n := &nodes[i]
-		if n.Present && n.Upkeep == nil && n.Status != record.StatusUnknown && n.AgentVersion != "" && n.AgentVersion != version.Text() {
-			old = append(old, n.NodeID+" ("+n.AgentVersion+")")
-		}
-	}
-	return old
 }
 
 // doubtfulNodes returns the nodes whose agents must be asked for their actions. A node's etcd key normally lists them.

@@ -34,12 +34,14 @@ func (s *Starter) prepareCampaign(ctx context.Context, d *Draft) error {
 			req.Nodes = slices.SortedFunc(maps.Keys(shares), record.CompareIDs)
 		}
 		if d.Spec, err = playbook.Load(d.applied.Spec); err == nil {
-			err = s.fleet.Prepare(ctx, about.Revisions)
+			_, err = s.fleet.Prepare(ctx, about.Revisions) // the request has the warning about its one playbook
 		}
 	case req.Where != "":
 		err = notForCampaign("where", true)
 	default:
-		about.Revisions, err = s.latestRevisions(ctx, d.Spec.Children())
+		var changed []record.Error
+		about.Revisions, changed, err = s.latestRevisions(ctx, d.Spec.Children())
+		req.warnings = append(req.warnings, changed...)
 	}
 	if err != nil {
 		return err
@@ -66,23 +68,24 @@ func notForCampaign(what string, isCampaign bool) error {
 	return &record.RejectedError{Code: record.CodeNotForCampaign, Data: record.Document{"what": what, "campaign": isCampaign}}
 }
 
-// latestRevisions returns the latest revision of each playbook that a campaign starts.
-func (s *Starter) latestRevisions(ctx context.Context, playbooks []string) (map[string]int64, error) {
+// latestRevisions returns the latest revision of each playbook that a campaign starts, and the warnings of Fleet.Prepare.
+func (s *Starter) latestRevisions(ctx context.Context, playbooks []string) (map[string]int64, []record.Error, error) {
 	revisions := map[string]int64{}
 	for _, name := range playbooks {
 		applied, spec, warnings, err := s.fleet.Playbooks.readSupported(ctx, name, 0)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if len(warnings) > 0 { // keep the latest revision, because the replicas may be upgraded before a child run starts
 			applied.Revision, _ = warnings[0].Data["revision"].(int64)
 		}
 		if spec.IsCampaign() {
-			return nil, &record.RejectedError{Code: record.CodeNotForCampaign, Data: record.Document{"what": "child", "campaign": true, "playbook": name}}
+			return nil, nil, &record.RejectedError{Code: record.CodeNotForCampaign, Data: record.Document{"what": "child", "campaign": true, "playbook": name}}
 		}
 		revisions[name] = applied.Revision
 	}
-	return revisions, s.fleet.Prepare(ctx, revisions)
+	changed, err := s.fleet.Prepare(ctx, revisions)
+	return revisions, changed, err
 }
 
 // checkClusters refuses a campaign whose request names an unknown cluster.

@@ -14,7 +14,7 @@ import (
 
 // checkCaveats returns one error for each kind of caveat that forbids a new run. Other caveats become warnings of the run.
 func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (forbidding []record.Error) {
-	known = withOldAgents(s.WithNeighbours(spec, known))
+	known = s.WithNeighbours(spec, known)
 	if !anyCaveat(known) {
 		return nil
 	}
@@ -99,7 +99,7 @@ func checkAllowed(create *record.Commit, spec *playbook.Spec, known []record.Nod
 			for _, id := range nodes[:min(len(nodes), MaxNamed)] {
 				named = append(named, id)
 			}
-			return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{"cluster": known[0].ClusterID, "known": []any{}, "too_old": beforeBuiltins(known),
+			return &record.RejectedError{Code: record.CodeUnknownAction, Data: record.Document{"cluster": known[0].ClusterID, "known": []any{},
 				"unknown": []any{map[string]any{"action": step.Action, "stage": stage.Name, "step": step.Name, "nodes": named, "count": int64(len(nodes)), "of": int64(len(known))}}}}
 		}
 	}
@@ -139,22 +139,6 @@ func (s *Starter) WithNeighbours(spec *playbook.Spec, known []record.Node) []rec
 			caveats[c].Message = "the machine also has " + strings.Join(names, ", ")
 		}
 		addCaveats(&known[i], caveats...)
-	}
-	return known
-}
-
-// withOldAgents returns the nodes, and adds a caveat to each node whose agent is too old to report failures of apt.
-func withOldAgents(known []record.Node) []record.Node {
-	isOld := func(n record.Node) bool { return slices.ContainsFunc(record.AptActions, n.HidesAptFailures) }
-	if !slices.ContainsFunc(known, isOld) {
-		return known
-	}
-	known = slices.Clone(known)
-	for i := range known {
-		if isOld(known[i]) {
-			addCaveats(&known[i], record.Caveat{Code: record.CodeHidesAptFailures, Actions: record.AptActions,
-				Message: "the run can end DONE although apt has failed there; upgrade the agent first"})
-		}
 	}
 	return known
 }

@@ -2,6 +2,7 @@ package start
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -39,20 +40,21 @@ func (f *Fleet) Labels(cluster string) map[string]string { return f.Rules.Labels
 // HasNodes implements campaign.Fleet.
 func (f *Fleet) HasNodes(cluster string) bool { return len(f.Inventory.EnabledNodes(cluster)) > 0 }
 
-// Prepare loads the playbook revisions that Hold and WouldWait need.
-func (f *Fleet) Prepare(ctx context.Context, revisions map[string]int64) error {
-	for name, number := range revisions {
-		if _, err := f.Playbooks.Spec(ctx, name, number); err != nil {
-			return err
+// Prepare loads the playbook revisions that Hold and WouldWait need. It returns a warning for each that was stored with earlier rules.
+func (f *Fleet) Prepare(ctx context.Context, revisions map[string]int64) (changed []record.Error, err error) {
+	for _, name := range slices.Sorted(maps.Keys(revisions)) {
+		if _, err := f.Playbooks.Spec(ctx, name, revisions[name]); err != nil {
+			return nil, err
 		}
+		changed = append(changed, f.Playbooks.loaded(name, revisions[name]).changed...)
 	}
-	return nil
+	return changed, nil
 }
 
 // Hold returns what a new run in the cluster would wait for (a freeze, a window or another run), or nil if it could start now.
 // It implements campaign.Fleet, and is unrelated to holds on nodes. Call Prepare first to load the playbook's revision.
 func (f *Fleet) Hold(cluster string, req campaign.Start) *record.Wait {
-	spec := f.Playbooks.loaded(req.Playbook, req.Revision)
+	spec := f.Playbooks.loaded(req.Playbook, req.Revision).spec
 	overrideWindow := req.OverrideLimit || slices.Contains(req.Override, record.RuleWindow)
 	if wait := choose.ClosedAtStart(f.Rules.For(cluster), spec, req.OverrideFreeze, overrideWindow, f.Wall()); wait != nil {
 		return wait
@@ -77,7 +79,7 @@ const maxTrialSteps = 100
 // WouldWait implements campaign.Fleet.
 func (f *Fleet) WouldWait(id string, req campaign.Start) *record.Wait {
 	request := record.RunRequest{Playbook: req.Playbook, Cluster: id, Params: req.Params, Where: req.Where, OverrideLimit: req.OverrideLimit, Override: req.Override}
-	return f.FirstWait(request, f.Playbooks.loaded(req.Playbook, req.Revision), f.Inventory.EnabledNodes(id), false)
+	return f.FirstWait(request, f.Playbooks.loaded(req.Playbook, req.Revision).spec, f.Inventory.EnabledNodes(id), false)
 }
 
 // FirstWait returns what a run would wait for before its first action, or nil. To avoid repeating the engine's rules, it

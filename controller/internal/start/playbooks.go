@@ -17,13 +17,13 @@ type Playbooks struct {
 	store         store.Store
 	knownToOthers func(context.Context, record.Documents) error
 
-	mu    sync.Mutex                  // no other lock is taken while mu is held
-	specs map[revision]*playbook.Spec // the revisions that campaigns use
+	mu    sync.Mutex            // no other lock is taken while mu is held
+	specs map[revision]prepared // the revisions that campaigns use
 }
 
 // NewPlaybooks returns a reader of the playbooks in s. The function knownToOthers rejects playbooks that another replica does not support.
 func NewPlaybooks(s store.Store, knownToOthers func(context.Context, record.Documents) error) *Playbooks {
-	return &Playbooks{store: s, knownToOthers: knownToOthers, specs: map[revision]*playbook.Spec{}}
+	return &Playbooks{store: s, knownToOthers: knownToOthers, specs: map[revision]prepared{}}
 }
 
 type revision struct {
@@ -63,7 +63,7 @@ func (p *Playbooks) readSupported(ctx context.Context, name string, number int64
 	if !isRejected || rejected.Code != record.CodeUnknownFeature || !record.IsBuiltin(name) {
 		return applied, spec, nil, err
 	}
-	for used := applied.Revision - 1; used > 0; used-- {
+	for used := applied.Revision - 1; used >= record.OldestBuiltinRevision; used-- {
 		if earlier, spec, err := p.read(ctx, name, used); err == nil {
 			data := record.Document{"playbook": name, "revision": applied.Revision, "used": used, "replicas": rejected.Data["replicas"]}
 			return earlier, spec, []record.Error{{Code: record.CodeEarlierRevision, Data: data}}, nil
@@ -72,15 +72,21 @@ func (p *Playbooks) readSupported(ctx context.Context, name string, number int64
 	return applied, nil, nil, err
 }
 
-// Spec returns a parsed revision of a playbook, and caches it. It retries while the store is unavailable.
+// prepared is a revision that a campaign starts. The field changed is the result of record.RulesChanged.
+type prepared struct {
+	spec    *playbook.Spec
+	changed []record.Error
+}
+
+// Spec returns a parsed revision that a campaign names, and caches it. It retries while the store is unavailable.
 func (p *Playbooks) Spec(ctx context.Context, name string, number int64) (*playbook.Spec, error) {
-	spec := p.loaded(name, number)
+	spec := p.loaded(name, number).spec
 	if spec != nil {
 		return spec, nil
 	}
 	var applied record.Playbook
 	err := store.RetryUnavailable(ctx, func() (err error) {
-		applied, err = p.store.Playbook(ctx, name, number)
+		applied, err = p.store.Playbook(ctx, name, record.RevisionToStart(name, number))
 		return err
 	})
 	if err != nil {
@@ -91,12 +97,14 @@ func (p *Playbooks) Spec(ctx context.Context, name string, number int64) (*playb
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.specs[revision{name, number}] = spec
+	for _, number := range []int64{number, applied.Revision} { // they differ for a withdrawn revision
+		p.specs[revision{name, number}] = prepared{spec, record.RulesChanged(name, number, applied.Spec)}
+	}
 	return spec, nil
 }
 
-// loaded returns a cached revision, or nil.
-func (p *Playbooks) loaded(name string, number int64) *playbook.Spec {
+// loaded returns a cached revision, or the zero value.
+func (p *Playbooks) loaded(name string, number int64) prepared {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.specs[revision{name, number}]

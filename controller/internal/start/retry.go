@@ -32,7 +32,7 @@ func (s *Starter) RetryWithRevision(ctx context.Context, request record.Request,
 		if !c.Latest {
 			return old, notForCampaign("revision", true)
 		}
-		if input.Revisions, err = s.latestRevisions(ctx, slices.Sorted(maps.Keys(old.Campaign.Revisions))); err != nil {
+		if input.Revisions, _, err = s.latestRevisions(ctx, slices.Sorted(maps.Keys(old.Campaign.Revisions))); err != nil {
 			return old, err
 		}
 		return s.runners.Tell(ctx, runID, input)

@@ -1,7 +1,9 @@
 package start
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/internal/runners"
@@ -91,13 +93,28 @@ func (s *Starter) loadPlaybook(ctx context.Context, d *Draft) (err error) {
 		d.applied = *unapplied
 		d.Spec, err = playbook.Load(d.applied.Spec)
 	} else {
-		var warnings []record.Error
-		d.applied, d.Spec, warnings, err = s.fleet.Playbooks.readSupported(ctx, d.req.Playbook, d.req.Revision)
-		d.req.warnings = append(d.req.warnings, warnings...)
+		err = s.readPlaybook(ctx, d)
 	}
 	if err == nil && d.req.Hold.IsReplacement() {
 		d.applied, d.Spec, err = afterGrant(d.applied, d.Spec)
 	}
+	return err
+}
+
+// readPlaybook gives a draft its stored playbook. Only a stored schedule or campaign may name a withdrawn revision.
+func (s *Starter) readPlaybook(ctx context.Context, d *Draft) (err error) {
+	req := &d.req
+	revision := req.Revision
+	if req.Parent != nil || req.Origin.Caller.Kind == record.CallerSchedule {
+		revision = record.RevisionToStart(req.Playbook, revision)
+	}
+	var earlier []record.Error
+	if revision != 0 && req.Parent == nil { // a person has chosen the revision, so no other may take its place
+		d.applied, d.Spec, err = s.fleet.Playbooks.read(ctx, req.Playbook, revision)
+	} else {
+		d.applied, d.Spec, earlier, err = s.fleet.Playbooks.readSupported(ctx, req.Playbook, revision)
+	}
+	req.warnings = slices.Concat(req.warnings, earlier, record.RulesChanged(req.Playbook, cmp.Or(req.Revision, d.applied.Revision), d.applied.Spec))
 	return err
 }
 
@@ -113,6 +130,9 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 		return err
 	}
 	d.Nodes = known
+	if old := record.AgentsTooOld(selectedOf(known, selected)...); old != nil && !req.Hold.IsReplacement() {
+		return &record.RejectedError{Code: old.Code, Data: old.Data}
+	}
 	if err := d.checkSwitchover(selected); err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ const (
 	GuardHolds                         // the guards of the stage and of the cluster are true on fresh facts
 	FactsKnown                         // the facts for order_by, health and max_unavailable have arrived
 	NodesReady                         // at least one of the next nodes is ready, and none of them has timed out
+	AgentsSupported                    // the agent of the first selected node is not too old for new work
 	Spared                             // the safety rules (`limit`, `copies`, `failover`, `split`) allow the first selected node
 	NotHeld                            // no other run is known to have locked the selected nodes for a batch
 	AllMet
@@ -41,6 +42,7 @@ var conditions = [AllMet]func(*batch) Outcome{
 	GuardHolds:        (*batch).guardHolds,
 	FactsKnown:        (*batch).factsKnown,
 	NodesReady:        (*batch).nodesReady,
+	AgentsSupported:   (*batch).agentsSupported,
 	Spared:            (*batch).spared,
 	NotHeld:           (*batch).notHeld,
 }
@@ -77,7 +79,7 @@ type BatchVerdict struct {
 
 	Nodes     []*ledger.Node // the nodes selected for the batch
 	Wait      *record.Wait   // set if the batch waits for the guard, a missing node or a limit
-	Err       *record.Error  // set if the guard has timed out, or order_by cannot be evaluated
+	Err       *record.Error  // set if the guard has timed out, order_by cannot be evaluated, or an agent is too old
 	Failed    []Failure      // nodes that were next in line, and stayed blocked until their timeout
 	Lasting   LastingVerdict // why StillHealthy is not met
 	Need      *Need          // the facts that the selection needs, or nil if it needs none
@@ -124,7 +126,9 @@ func (b *batch) nodesLeft() Outcome {
 
 func (b *batch) calendarOpen() Outcome { return waitIf(!b.try.Locking && !CalendarAllows(b.view)) }
 
-func (b *batch) maintenanceAtRest() Outcome { return waitIf(maintenanceBlocksBatches(b.view.Records)) }
+func (b *batch) maintenanceAtRest() Outcome {
+	return waitIf(maintenanceBlocksBatches(b.view.Records) || pausesForRules(b.view.Records))
+}
 
 func (b *batch) worthTrying() Outcome { return waitIf(b.try.Locking || b.try.Refused) }
 
@@ -207,6 +211,27 @@ func (b *batch) nodesReady() Outcome {
 		return Wait
 	}
 	return Ask // other nodes are next now, and their facts were not requested
+}
+
+// agentsSupported ends the batch before the first node whose agent is too old. Such a node may still finish what it has begun.
+func (b *batch) agentsSupported() Outcome {
+	r := b.view.Records
+	at := slices.IndexFunc(b.Nodes, func(n *ledger.Node) bool {
+		return n.Fact.AgentTooOld && n.Fact.Present && beginsNewWork(r) && !hasBegun(r, n)
+	})
+	if at == 0 {
+		b.Err = record.AgentsTooOld(b.Nodes[0].Fact)
+	}
+	if at >= 0 {
+		b.Nodes = b.Nodes[:at]
+	}
+	return waitIf(at == 0)
+}
+
+// hasBegun reports whether a pending node has done some of the stage's steps, and was then put off or left out of service.
+func hasBegun(r *ledger.Records, n *ledger.Node) bool {
+	entry := r.Entry(n)
+	return entry != nil && entry.Step > 0 || LeftOutOfService(r, n)
 }
 
 func (b *batch) spared() Outcome {

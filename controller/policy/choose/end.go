@@ -169,9 +169,9 @@ func GraceEnd(v *View, n *ledger.Node) *time.Time {
 const defaultLostAfter = 5 * time.Minute
 
 // lostAfter returns how long a node's agent may be silent during the current step. It returns 0 if only the step's timeout applies.
-// That is the default for reboots, and for revisions without SafeDefaults.
+// That is the default for reboots.
 func lostAfter(r *ledger.Records, n *ledger.Node) time.Duration {
-	if step := r.Step(n); step.LostAfter > 0 || endsAgent(step) || !r.SafeDefaults() {
+	if step := r.Step(n); step.LostAfter > 0 || endsAgent(step) {
 		return step.LostAfter
 	}
 	return defaultLostAfter

@@ -66,7 +66,7 @@ func diedAfterStart(n *ledger.Node) bool {
 // LeftOutOfService reports whether a retry has requeued a node that the run has stopped, and that has not recovered. Such a node goes
 // first, whatever role it reports, because the other nodes would wait for it.
 func LeftOutOfService(r *ledger.Records, n *ledger.Node) bool {
-	if r.Run.Retries == 0 || !n.Requeued() || n.Healthy() || !r.SafeDefaults() || r.Pass.AfterOutcome() {
+	if r.Run.Retries == 0 || !n.Requeued() || n.Healthy() || r.Pass.AfterOutcome() {
 		return false
 	}
 	entry := r.Entry(n)

@@ -97,8 +97,7 @@ func unhealthy(v *View, n *ledger.Node, seen *Facts) *unmet {
 	case v.Simulated:
 		return nil
 	case defaultCheck(v.Records):
-		was := n.LastEntry().WasHealthy
-		excused := !v.SafeDefaults() && was != nil && !*was || hasOnlyClusterFault(fact) && v.Run.Overrides(record.RuleClusterFault)
+		excused := hasOnlyClusterFault(fact) && v.Run.Overrides(record.RuleClusterFault)
 		if excused || fact.Status == record.StatusHealthy {
 			return nil
 		}
@@ -219,7 +218,7 @@ const NotChecked = -1
 
 // NeedsStatusCheck reports whether the run has to poll all agents before it calls Lasting.
 func NeedsStatusCheck(v *View) bool {
-	return statusCheckDue(v) && v.SafeDefaults() && mayBlock(v.Records) && slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedHealthy() != nil })
+	return statusCheckDue(v) && mayBlock(v.Records) && slices.ContainsFunc(v.Nodes, func(n *ledger.Node) bool { return n.PassedHealthy() != nil })
 }
 
 // limitNeedsStatusCheck reports whether the run has to poll all agents before it applies the default limit and the copies rule.

@@ -18,7 +18,7 @@ import (
 // Other files read these traits, and never ask whether the run is a hold.
 type Traits struct {
 	// ExternalWork is true if an outside tool works on the run's node. The node can then be stopped or changed without any action, even
-	// while its agent is silent. The run need not pause after a restore, because it does nothing without the tool.
+	// while its agent is silent. The run need not pause after a restore or a change of its rules, because it does nothing without the tool.
 	ExternalWork bool
 	// OptionalActions is true if the run skips the actions that a node's agent does not offer.
 	OptionalActions bool
@@ -136,8 +136,7 @@ func Unbroken(r *ledger.Records) bool {
 	// the hold for a repair.
 	rollsBack := r.Pass.Kind == record.PassRollback || rollbackPending(r)
 	needsMaintenance := r.Spec.Maintenance != nil && (r.BatchOpen() || rollsBack && !anyHold(r))
-	together := r.Stage() != nil && r.Together() != nil && (r.LaterTogether() || r.Stage().Batch > 0)
-	return r.InMaintenance() || needsMaintenance || together
+	return r.InMaintenance() || needsMaintenance || amidTogether(r)
 }
 
 // heldSuccessor reports whether a held node could take over from a primary. If so, the primary must not stop, because the holder

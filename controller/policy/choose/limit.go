@@ -71,9 +71,9 @@ func FillsLimit(v *View) bool {
 // more than sleep.
 func TakesOut(stage *playbook.Stage) bool { return stage.Health != nil && !stage.OnlySleeps() }
 
-// Disrupts reports whether the current stage takes nodes out of service under the safe defaults. A rollback and a cleanup never count.
+// Disrupts reports whether the current stage takes nodes out of service. A rollback and a cleanup never count.
 func Disrupts(r *ledger.Records) bool {
-	return r.SafeDefaults() && r.StageSpec().Health != nil && !r.Pass.AfterOutcome()
+	return r.StageSpec().Health != nil && !r.Pass.AfterOutcome()
 }
 
 // mayBlock reports whether the rules that protect the cluster may block the current stage. They never block a rollback, a cleanup, or a
@@ -183,11 +183,10 @@ func OverLimit(v *View, g *ledger.Group, limit *reservation.Limit, out []reserva
 	wait := newLimitWait(v.Records, g)
 	wait.Data = record.WaitData(record.Document{"max_unavailable": int64(limit.Most), "nodes": int64(len(limit.Known)), "out": int64(len(out))},
 		record.KeyCause.Is(record.CauseMaxUnavailable), record.KeyNamed.Is(named))
-	_, ofCluster := v.lowestMaxUnavailable(len(limit.Known))
-	if ofCluster {
+	if _, ofCluster := v.lowestMaxUnavailable(len(limit.Known)); ofCluster {
 		record.KeyClusterRule.Set(wait.Data, true)
 	}
-	if down := slices.IndexFunc(out, func(o reservation.Out) bool { return o.Holder.RunID == "" }); down >= 0 && (v.SafeDefaults() || ofCluster) {
+	if down := slices.IndexFunc(out, func(o reservation.Out) bool { return o.Holder.RunID == "" }); down >= 0 {
 		timeout, onTimeout := WaitTimeout(v.Records)
 		wait.Node, wait.Until = out[down].Node, new(wait.Since.Add(timeout))
 		record.KeyOnTimeout.Set(wait.Data, string(onTimeout))

@@ -57,11 +57,12 @@ type StageMove int
 const (
 	NextPass StageMove = iota // the pass has no stage left
 	AwaitStageApproval
-	OpenStage    // see Targets
-	OnFailure    // apply on_failure
-	FailStage    // fail the stage, regardless of on_failure
-	ClosePick    // enough nodes are done
-	WorkOnGroups // see Turn and Batch
+	OpenStage     // see Targets
+	OnFailure     // apply on_failure
+	FailStage     // fail the stage, regardless of on_failure
+	ClosePick     // enough nodes are done
+	PauseForRules // the run began under earlier rules, and is between two batches
+	WorkOnGroups  // see Turn and Batch
 )
 
 // Stage returns the next move of the current stage, with the error for OnFailure and FailStage. The argument locking is true while a
@@ -84,8 +85,24 @@ func Stage(r *ledger.Records, locking bool) (StageMove, *record.Error) {
 		return FailStage, pickError(r)
 	case pickedAll(r) && !r.BatchOpen() && !locking:
 		return ClosePick, nil
+	case pausesForRules(r) && AnyPending(r) && !r.BatchOpen():
+		return PauseForRules, nil
 	}
 	return WorkOnGroups, nil
+}
+
+// pausesForRules reports whether the run has to pause before its next batch, because it began under earlier rules.
+func pausesForRules(r *ledger.Records) bool { return r.OwesPause() && beginsNewWork(r) }
+
+// beginsNewWork reports whether the run can stop before its next batch and leave no node half done. That is false in a rollback, in a
+// cleanup, amid stages that run together, and if the node is out of service already.
+func beginsNewWork(r *ledger.Records) bool {
+	return !r.Pass.AfterOutcome() && !r.StageSpec().Always && !amidTogether(r) && !TraitsOf(r).IgnoresAllRules
+}
+
+// amidTogether reports whether the run has opened a batch of stages that run together, and has not finished those stages.
+func amidTogether(r *ledger.Records) bool {
+	return r.Stage() != nil && r.Together() != nil && (r.LaterTogether() || r.Stage().Batch > 0)
 }
 
 // approved reports whether the current stage may open. An approval is valid for all passes.

@@ -79,7 +79,7 @@ func TestANodeEndsWithItsRun(t *testing.T) {
 			f.SetNode(f.Node("a"), record.NodeWaiting, &record.Error{Code: record.CauseRetried})
 		}), "FAILED FAILED"},
 	}, func(f *fixture) string {
-		return words(choose.NodeEnd(&f.Records, f.Node("a"), record.RunFailed).State, choose.NodeEnd(&f.Records, f.Node("a"), record.RunCancelled).State)
+		return words(choose.NewView(&f.Records).NodeEnd(f.Node("a"), record.RunFailed).State, choose.NewView(&f.Records).NodeEnd(f.Node("a"), record.RunCancelled).State)
 	}, opened)
 }
 

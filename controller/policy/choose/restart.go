@@ -152,7 +152,7 @@ type Unseen struct {
 // UnseenRestarts returns the first stage that could miss a late restart, or nil.
 func UnseenRestarts(spec *playbook.Spec, known []record.Node) *Unseen {
 	for _, stage := range spec.Stages {
-		if stage.Health == nil || spec.Defaults < 2 {
+		if stage.Health == nil {
 			continue
 		}
 		unseen := Unseen{Stage: stage.Name, Settle: stage.Health.Settle}

@@ -94,8 +94,8 @@ func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, s
 // availability. Among them, a primary comes before its replicas. A node that still serves is not down. Nodes with
 // Upkeep.GoesLate come after the others, and JOINING nodes come last.
 //
-// Revisions without SafeDefaults reorder nodes only if unhealthy nodes use up max_unavailable, because the run would otherwise wait
-// forever. Unhealthy nodes then come first, except primaries that still serve.
+// If the default limit does not apply, nodes are reordered only if unhealthy nodes use up max_unavailable, because the run would otherwise
+// wait forever. Unhealthy nodes then come first, except primaries that still serve.
 func rank(v *View, seen *Facts) func(*ledger.Node) int {
 	if defaultLimitApplies(v.Records) {
 		return func(n *ledger.Node) int {

@@ -42,7 +42,7 @@ func NeedUnknown(v *View, condition *playbook.Expr, n *ledger.Node, seen *Facts)
 // StopsUnheard reports whether a node's step would take it out of service, although its agent has not answered the last status check.
 // Once the agent is back, it would start that step regardless of the node's state.
 func StopsUnheard(v *View, n *ledger.Node) bool {
-	return n.Fact.Status == record.StatusUnreachable && !n.Fact.Disabled && v.SafeDefaults() && AtStop(v, n) && !v.Step(n).IsWait() && !NeedsNoAgent(v.Records, n)
+	return n.Fact.Status == record.StatusUnreachable && !n.Fact.Disabled && AtStop(v, n) && !v.Step(n).IsWait() && !NeedsNoAgent(v.Records, n)
 }
 
 // GivenUp reports whether a person has disabled or forgotten a node whose agent is gone, before the node's first action in its batch.

@@ -94,7 +94,6 @@ func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 		}
 	}
 	place := Place{Key: key, Stage: v.StageSpec().Name, Node: n.ID()}
-	mayDefer := v.SafeDefaults() && mayFallBack
 	switch {
 	case err == nil && matches:
 		t.Targets, t.Groups[n] = append(t.Targets, n), group
@@ -102,9 +101,9 @@ func (t *TargetsVerdict) place(v *View, n *ledger.Node, seen *Facts) {
 		t.Others = append(t.Others, n)
 	case !errors.Is(err, playbook.ErrAbsent):
 		t.Outcome, t.Err = Fail, place.Failure(err)
-	case !(mayDefer && HasNoRole(n)) && t.awaitFact(v, n, place, err):
+	case !(mayFallBack && HasNoRole(n)) && t.awaitFact(v, n, place, err):
 		t.Outcome = Wait
-	case mayDefer && !n.Answers():
+	case mayFallBack && !n.Answers():
 		t.Others = append(t.Others, n)
 		if v.StageSpec().Pick == nil && !v.Pass.AfterOutcome() {
 			t.Down = append(t.Down, n)
@@ -213,7 +212,7 @@ func missed(v *View, seen *Facts) []Failure {
 // matchingLaterStage returns the nodes that currently match a later stage. It applies only when the first stage of the run opens.
 // It ignores `pick` stages, because they need not take every node.
 func matchingLaterStage(v *View, others []*ledger.Node, seen *Facts) []Meant {
-	if !v.SafeDefaults() || v.Pass.Kind != record.PassMain || v.Run.StageIndex > 0 {
+	if v.Pass.Kind != record.PassMain || v.Run.StageIndex > 0 {
 		return nil
 	}
 	var meant []Meant

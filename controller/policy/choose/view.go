@@ -78,7 +78,7 @@ type View struct {
 	Holders    map[string]reservation.Holder // locks of other runs, by node ID
 	Silent     map[*ledger.Node]Silence      // nodes whose agents stopped answering during an action
 	Blocked    map[*ledger.Node]string       // what each running action is waiting for, according to its agent
-	// BlockedParts has the cause and the advice of each entry of Blocked. Older agents send none.
+	// BlockedParts has the cause and the advice of each entry of Blocked. Third-party agents may send none.
 	BlockedParts map[*ledger.Node]*record.Reason
 	// Disconnected has the nodes that the run needs an answer from, but whose agents have lost the tunnel to their replica. It is only for
 	// display.

@@ -19,7 +19,7 @@ func Unhindered(run record.Run) record.Run {
 		run.State, run.AfterTogether, run.Error = record.RunRunning, false, nil
 	}
 	run.Where, run.Waiting, run.ApprovalUntil, run.Maintenance, run.Unsettled = "", nil, nil, nil, 0
-	run.Counts, run.Stages = maps.Clone(run.Counts), slices.Clone(run.Stages)
+	run.Counts, run.Stages, run.Warnings = maps.Clone(run.Counts), slices.Clone(run.Stages), withoutPause(run.Warnings)
 	for i := range run.Stages {
 		st := &run.Stages[i]
 		st.Waiting, st.Counts, st.Groups = nil, maps.Clone(st.Counts), slices.Clone(st.Groups)

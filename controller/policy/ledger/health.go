@@ -56,7 +56,7 @@ func (l *nodeWriter) noteStart(n *Node) {
 	}
 	if entry.State.InBatch() {
 		l.NoteHealth(n, false)
-	} else if n.checked() != nil && l.SafeDefaults() {
+	} else if n.checked() != nil {
 		entry.StartID, entry.HealthyTS, entry.Restarted = n.Fact.StartID, nil, true
 		l.mark(n)
 	}

@@ -46,9 +46,6 @@ func (r *Records) AwaitsRetry() bool {
 	return r.Run.State == record.RunPending && r.Pass.Kind == record.PassRetry
 }
 
-// SafeDefaults reports whether the run's playbook revision uses the safe defaults (`defaults` version 2 or later).
-func (r *Records) SafeDefaults() bool { return r.Spec.Defaults >= 2 }
-
 // change marks the run's record for the next commit, and returns the record for the caller to modify.
 func (l *runWriter) change() *record.Run {
 	l.runChanged = true
@@ -235,7 +232,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 	if l.Run.Waiting == old {
 		return
 	}
-	old, next = l.worthAnEvent(old), l.worthAnEvent(next)
+	old, next = worthAnEvent(old), worthAnEvent(next)
 	if old.Same(next) && (old == nil || record.KeyOverdue.Get(old.Data) == record.KeyOverdue.Get(next.Data) && old.IsSplit() == next.IsSplit() &&
 		old.NeedsPerson() == next.NeedsPerson()) ||
 		next == nil && l.Ended() && old.For != record.WaitUnsettled {
@@ -258,8 +255,8 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 }
 
 // worthAnEvent returns w, or nil if w only waits for healthy nodes to settle. That wait follows every batch, so it gets no event.
-func (r *Records) worthAnEvent(w *record.Wait) *record.Wait {
-	if w != nil && w.For == record.WaitGate && r.SafeDefaults() && w.OnlySettles() {
+func worthAnEvent(w *record.Wait) *record.Wait {
+	if w != nil && w.For == record.WaitGate && w.OnlySettles() {
 		return nil
 	}
 	return w

@@ -10,10 +10,8 @@ import (
 )
 
 // SetWrites records the state of all the run's shards, and keeps track of the longest pause. It adds an event when an alarm begins or ends.
-func (l *runWriter) SetWrites(shards []record.ShardWrites) { l.SetWritesWithEnds(shards, nil) }
-
-// SetWritesWithEnds is SetWrites with the times at which outages have ended, by shard. Any other outage that is over ends now.
-func (l *runWriter) SetWritesWithEnds(shards []record.ShardWrites, ends map[string]time.Time) {
+// The argument ends has the times at which outages have ended, by shard. Any other outage that is over ends now.
+func (l *runWriter) SetWrites(shards []record.ShardWrites, ends map[string]time.Time) {
 	old := l.Run.Writes
 	if old == nil && len(shards) == 0 {
 		return

@@ -40,7 +40,7 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 		record.ActionPatch:          {record.EffectNone, (*attempt).patch},
 	} {
 		if d.allows(kind) {
-			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Feature: record.FeatureOf(kind), Run: d.asBuiltin(kind, action.run)}
+			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Run: d.asBuiltin(kind, action.run)}
 		}
 	}
 	if d.allows(record.ActionReboot) {
@@ -95,7 +95,7 @@ type attempt struct {
 		Switchover        bool              `json:"switchover"`
 		To                string            `json:"to"`
 		IgnoreOtherWork   bool              `json:"ignore_other_work"`
-		RunRetries        *int              `json:"run_retries"` // nil if the control plane does not know record.FeaturePostpone
+		RunRetries        int               `json:"run_retries"`
 
 		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // the unpredicted changes that other nodes had after their restarts
 		Announced   []record.SettingChange     `json:"announced"`   // what the run has announced for this node

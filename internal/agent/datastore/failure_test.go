@@ -190,7 +190,6 @@ func TestARestartCommandCanAskForALaterTry(t *testing.T) {
 		"nothing has stopped":    {record.ActionRestart, current, "", `"postponed"`},
 		"the server restarted":   {record.ActionRestart, current, scripts["restart"], "exit status 75"},
 		"the server is down":     {record.ActionRestart, current, "echo down >state", "exit status 75"},
-		"an older control plane": {record.ActionRestart, "", "", "exit status 75"},
 		"packages are installed": {record.ActionUpgrade, current, "", "exit status 75"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -28,10 +28,7 @@ const maxInterrupted = 2
 
 // earlierHandOvers returns the record for this run since its last retry. It fails if the hand-over must not be repeated.
 func (a *attempt) earlierHandOvers() (handOverRecord, error) {
-	earlier := handOverRecord{RunID: a.call.RunID()}
-	if a.args.RunRetries != nil {
-		earlier.RunRetries = *a.args.RunRetries
-	}
+	earlier := handOverRecord{RunID: a.call.RunID(), RunRetries: a.args.RunRetries}
 	todo, err := a.pending.read()
 	if last := todo.HandOver; last != nil && last.RunID != "" && last.RunID == earlier.RunID && last.RunRetries == earlier.RunRetries {
 		earlier = *last
@@ -47,20 +44,14 @@ func (a *attempt) earlierHandOvers() (handOverRecord, error) {
 
 // handOverError returns the error of a hand-over that only a person may repeat.
 func (a *attempt) handOverError(r *handOverRecord) error {
-	why, prefix, code := r.restore(r.Failure), failedPrefix, record.CodeHandOverFailed
+	why, code := r.restore(r.Failure), record.CodeHandOverFailed
 	if r.Unknown {
-		prefix, code = unknownPrefix, record.CodeHandOverUnknown
-	}
-	if a.args.RunRetries == nil { // an older control plane does not say when a person retries the run
-		return reason.Errorf("%s%s", prefix, why).Advise("to repeat the hand-over, start a new run")
+		code = record.CodeHandOverUnknown
 	}
 	return agent.Coded(code, why)
 }
 
-const (
-	failedPrefix  = "the hand-over has failed, and nothing was stopped: "
-	unknownPrefix = "the hand-over may still happen, and nothing was stopped: "
-)
+const failedPrefix = "the hand-over has failed, and nothing was stopped: "
 
 // moveRole hands over the primary role. It then resumes whatever the driver paused, even if the hand-over failed or was cancelled.
 func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {

@@ -161,7 +161,6 @@ func TestAFailedHandOverIsRepeatedOnlyAfterARetry(t *testing.T) {
 	p.want(record.ActionHandOver, firstTry, record.CodeHandOverFailed, 1)
 	p.with(func() { p.failure = nil })
 	p.want(record.ActionLeave, firstTry, record.CodeHandOverFailed, 1)
-	p.want(record.ActionHandOver, `{}`, wire.CodeFailed, 1) // an older control plane
 	p.want(record.ActionHandOver, `{"run_retries": 1}`, "", 2)
 }
 
@@ -208,12 +207,11 @@ func TestAHandOverThatCannotBeginShowsInTheFacts(t *testing.T) {
 func TestOtherWorkPostponesAHandOverAndAStop(t *testing.T) {
 	p := (&primary{works: true}).start(t)
 	facts := p.facts()
-	if n := (record.Node{UnsafeToStop: facts.UnsafeToStop, Upkeep: facts.Upkeep.Storable()}); n.UnsafeToStop == "" || len(n.UnsafeToStop) > 200 || n.Objection() != "" {
-		t.Errorf("want the work repeated for older control planes only; got %q, %+v", n.UnsafeToStop, n.Upkeep)
+	if n := (record.Node{UnsafeToStop: facts.UnsafeToStop, Upkeep: facts.Upkeep.Storable()}); n.UnsafeToStop == "" || n.Objection() != "" {
+		t.Errorf("want the work repeated in unsafe_to_stop, but no objection; got %q, %+v", n.UnsafeToStop, n.Upkeep)
 	}
 	const overridden = `{"run_retries": 0, "ignore_other_work": true}`
 	p.want(record.ActionHandOver, firstTry, record.CodePostponed, 0)
-	p.want(record.ActionHandOver, `{}`, wire.CodeFailed, 0)
 	p.want(record.ActionHandOver, overridden, "", 1)
 	p.want(record.ActionLeave, firstTry, record.CodePostponed, 1)
 	p.want(record.ActionLeave, overridden, "", 1)

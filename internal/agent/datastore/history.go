@@ -36,7 +36,7 @@ type history struct {
 	WorkAges workAges `json:"work_ages,omitempty"`
 	// Outage is set once writes have been down for stallDetectionTime.
 	Outage *record.WritesReport `json:"outage,omitempty"`
-	// OutageReason is the value of Outage. An older agent has saved none.
+	// OutageReason is the value of Outage. A saved file may lack it.
 	OutageReason record.NodeReason `json:"outage_reason,omitzero"`
 }
 

@@ -51,8 +51,12 @@ func TestTheControlPlaneReadsADriversObstaclesBack(t *testing.T) {
 				}
 			}}).start(t).facts()
 			node := record.Node{UnsafeToStop: facts.UnsafeToStop, Upkeep: facts.Upkeep.Storable()}
-			if got := node.Obstacles(); !reflect.DeepEqual(got, row.want) {
-				t.Errorf("want %+v from the released fields; got %+v", row.want, got)
+			var got list
+			for _, r := range node.StopReasons() {
+				got = append(got, record.Obstacle{Kind: r.Obstacle, Cause: r.Cause, Advice: r.Advice, Since: r.Since, Work: r.Work, Actions: r.Actions})
+			}
+			if !reflect.DeepEqual(got, row.want) {
+				t.Errorf("want %+v from the sentences; got %+v", row.want, got)
 			}
 			var causes, want []string
 			for _, r := range (&record.Node{Reasons: facts.Reasons}).StopReasons() {

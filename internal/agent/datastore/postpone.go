@@ -15,10 +15,9 @@ import (
 // An action does not wait for other work, or for a hand-over to become possible. It ends with record.CodePostponed, and the node's
 // facts show the reason. The run waits on those facts, where an operator can pause, cancel or override it at once.
 
-// postpone returns the error of an action that has to wait. The error is an ordinary failure if the control plane is too old to
-// wait, or if the action has changed the node already.
+// postpone returns the error of an action that has to wait. The error is an ordinary failure if the action has changed the node already.
 func (a *attempt) postpone(why error) error {
-	if a.args.RunRetries == nil || a.underWay {
+	if a.underWay {
 		return reason.Errorf("%s%s", failedPrefix, why)
 	}
 	return agent.Coded(record.CodePostponed, reason.Errorf("%s", why))
@@ -30,7 +29,7 @@ const exitTryLater = 75
 // postponeIfDeclined postpones a restart if its command has asked for that, and the server still runs. It returns any other error
 // unchanged. No fact says when the command will be ready, so its exit status tells the run to pause between its tries.
 func (a *attempt) postponeIfDeclined(ctx context.Context, before *serverStatus, err error) error {
-	if exit, exited := errors.AsType[*agent.ExitError](err); !exited || exit.Status != exitTryLater || a.args.RunRetries == nil {
+	if exit, exited := errors.AsType[*agent.ExitError](err); !exited || exit.Status != exitTryLater {
 		return err
 	}
 	if now, _ := a.server.check(ctx); !now.answers() || now.last != before.last {
@@ -49,10 +48,9 @@ func (a *attempt) refuseWithoutHandOver(status *serverStatus) error {
 	return a.postpone(status.Why(driver.NoSuccessor))
 }
 
-// blockingWork names the other work that the stop has to wait for, or returns nil. An older control plane makes this check alone,
-// because it cannot tell the agent of an override.
+// blockingWork names the other work that the stop has to wait for, or returns nil.
 func (a *attempt) blockingWork(status *serverStatus) *reason.Reason {
-	if len(status.OtherWork()) == 0 || a.args.IgnoreOtherWork || a.args.RunRetries == nil {
+	if len(status.OtherWork()) == 0 || a.args.IgnoreOtherWork {
 		return nil
 	}
 	return workName(status.OtherWork()[0])

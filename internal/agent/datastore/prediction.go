@@ -14,7 +14,7 @@ import (
 )
 
 // This file predicts what a restart will do to the server, and comparison.go checks afterwards what it did. An action makes these checks
-// only if its run passes the argument start_check. An older control plane passes no such argument, and could not override a refusal.
+// only if its run passes the argument start_check.
 
 // Predict reports what a restart would do to the server now.
 func (d *Datastore) Predict(ctx context.Context) *record.StartReport { return d.PredictAfter(ctx, nil) }

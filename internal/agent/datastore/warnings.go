@@ -31,7 +31,7 @@ func (w warning) dated() *reason.Reason {
 	return reason.New(record.ReasonWarning, "at %s, %w", w.At.UTC().Format(time.RFC3339), w.restore(w.Text)).On(w.Text)
 }
 
-// savedParts stand beside a whole message on the node's disk, in the format that older agents read too.
+// savedParts stand beside a whole message on the node's disk. The stored format has no version, so it must not change.
 type savedParts struct {
 	Advice  []string `json:"advice,omitempty"` // the clauses of the message that are advice
 	Members []string `json:"members,omitempty"`

@@ -44,7 +44,6 @@ type workAges map[record.WorkKind]time.Time
 // watchedSince stay for a while without their work, because a new driver's first checks may miss work, as when a query times out.
 func (a workAges) complete(f *driver.Facts, watchedSince, now time.Time) {
 	const findAgainWithin = 15 * time.Second
-	const maxWhat = 190 // released control planes recognize the text in UnsafeToStop only if they have not shortened it
 	work := f.OtherWork()
 	for kind, since := range a {
 		awaited := since.Before(watchedSince) && now.Sub(watchedSince) < findAgainWithin
@@ -60,7 +59,7 @@ func (a workAges) complete(f *driver.Facts, watchedSince, now time.Time) {
 		if w.Since.IsZero() {
 			w.Since = a[w.Work]
 		}
-		w.Since, w.Cause = w.Since.UTC().Truncate(time.Second), record.FirstLine(w.Cause, maxWhat)
+		w.Since, w.Cause = w.Since.UTC().Truncate(time.Second), record.FirstLine(w.Cause, record.MaxName)
 	}
 	slices.SortStableFunc(work, func(x, y record.NodeReason) int { return x.Since.Compare(y.Since) })
 	f.Remove(record.ObstacleWork)

@@ -100,13 +100,8 @@ func (h *Hub) AcceptAgent(header http.Header, allowed func(cluster, node string)
 	if err != nil || number <= 0 {
 		return nil, fmt.Errorf("%w: the header %s needs a positive number", transport.ErrBadUpgrade, headerNumber)
 	}
-	replicas := h.config.Replicas()
-	if i := slices.IndexFunc(replicas, func(r election.Leader) bool { return !r.Tunnels }); i >= 0 {
-		return nil, fmt.Errorf("replicore process %s (%s) cannot reach an agent without a port: upgrade all replicore processes, or set api.listen to an address",
-			replicas[i].Name, cmp.Or(replicas[i].Version, "an older version"))
-	}
 	switch {
-	case len(replicas) == 0:
+	case len(h.config.Replicas()) == 0:
 		return nil, errors.New("this replicore process does not know the others yet")
 	case h.cutOff.Load():
 		return nil, errors.New("the leader cannot reach this replicore process")

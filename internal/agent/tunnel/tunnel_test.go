@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/wire"
-	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/membership"
@@ -220,22 +218,7 @@ func TestAgentsSpreadOverReplicasThatComeWithoutLosingARequest(t *testing.T) {
 	}
 }
 
-func TestAnAgentWithoutAPortWaitsForAllReplicasToBeUpgradedAndSaysSo(t *testing.T) {
-	p := newPlane(t)
-	upgraded := p.replica("new")
-	p.elect(func(all []election.Leader) []election.Leader {
-		return append(all, election.Leader{Name: "old", Instance: "old", Version: "0.1"})
-	})
-	a := p.agent("n", false, upgraded.url)
-	wait.Until(p.t, "the agent names the old replica", func() bool {
-		return strings.Contains(a.log.String(), "replicore process old (0.1) cannot reach an agent without a port")
-	})
-	if holder := p.holder(a); holder != "" {
-		t.Errorf("it is registered at %s", holder)
-	}
-	p.elect(func(all []election.Leader) []election.Leader { return slices.Delete(all, 1, 2) })
-	p.awaitAt(a, upgraded)
-
+func TestAnAgentWithoutAPortNamesAReplicaThatIsTooOld(t *testing.T) {
 	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUpgradeRequired) }))
 	defer old.Close()
 	dialer := tunnel.NewDialer(tunnel.DialerConfig{Replicas: []string{old.URL}, Log: hclog.NewNullLogger()})

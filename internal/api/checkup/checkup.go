@@ -245,7 +245,7 @@ func (x *exam) judgeReplicas(answers []answer, leader string) {
 			add(record.FindingReplicaNotReady, strings.Join(reasons, "; "))
 		}
 		if mixed {
-			add(record.FindingReplicaVersions, cmp.Or(a.Version, "an older version"))
+			add(record.FindingReplicaVersions, a.Version)
 		}
 		if a.offset.Abs() > record.ClockTolerance {
 			add(record.FindingClock, text.ClockOffset(a.offset, x.Replica))

@@ -107,7 +107,7 @@ func (c *agentCount) add(n *record.Node) {
 	switch name, several := n.ClusterID+"/"+n.NodeID, len(n.KnownServers) > 1; {
 	case !n.Present || n.Disabled || len(machines) > 1 || several && alone:
 	case len(n.KnownServers) == 0:
-		c.notChecked = "older versions do not report which servers they know"
+		c.notChecked = name + " does not report which servers it knows"
 	case several && unmatched != "":
 		c.notChecked = name + " relies on " + unmatched + ", which no running server advertises"
 	default:

@@ -52,7 +52,7 @@ func TestAnAgentMustKnowASecondServer(t *testing.T) {
 	const single = "only one server is known to c/n; an agent that dials out discovers the others by itself, and only one with a port needs them in repliagent.yaml"
 	unknown := "unknown whether " + survives[1:] + "|agents not checked: "
 	for known, want := range map[string]string{
-		"":               unknown + "older versions do not report which servers they know",
+		"":               unknown + "c/n does not report which servers it knows",
 		"a:1":            single,
 		"balancer:1":     single,
 		"a:1 a:2":        single,

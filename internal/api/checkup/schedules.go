@@ -61,7 +61,7 @@ func (x *exam) judgeSchedules(ctx context.Context) error {
 }
 
 func (x *exam) load(ctx context.Context, r revision) (loaded, error) {
-	stored, err := x.with.Store.Playbook(ctx, r.playbook, r.number)
+	stored, err := x.with.Store.Playbook(ctx, r.playbook, record.RevisionToStart(r.playbook, r.number))
 	switch {
 	case errors.Is(err, store.ErrNotFound) && r.number > 0:
 		return loaded{problem: fmt.Sprintf("there is no revision %d of playbook %s", r.number, r.playbook)}, nil

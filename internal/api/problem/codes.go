@@ -13,6 +13,7 @@ const (
 	CodeRequestTimeout       = "request_timeout"        // The body did not arrive in time.
 	CodeCrossOrigin          = "cross_origin"           // The request comes from a web page of another origin.
 	CodeForeignHost          = "foreign_host"           // The request's `Host` header is not one of the server's names. See `api.hosts`.
+	CodeTooOld               = "too_old"                // The calling program is more than one release older than the control plane.
 	CodeBadCursor            = "bad_cursor"             // The cursor is invalid. Use the `next_cursor` of the previous page, or for events the `seq` of an event.
 	CodeBadIdempotencyKey    = "bad_idempotency_key"    // The `Idempotency-Key` is not valid.
 	CodeIdempotencyKeyReused = "idempotency_key_reused" // The `Idempotency-Key` was used for another request.

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -26,8 +24,6 @@ type Applied struct {
 	TextChanged bool `json:"text_changed,omitempty"`
 	// Warnings name probable mistakes in an accepted document, or in stored documents that it affects.
 	Warnings []record.Problem `json:"warnings,omitempty"`
-	// Gained lists the protections that this revision gains by moving from older defaults to the current defaults.
-	Gained []record.Error `json:"gained,omitempty"`
 }
 
 // Stored describes how an uploaded document differs from the stored document with the same name. Revision is 0 if no such document
@@ -35,8 +31,7 @@ type Applied struct {
 type Stored struct {
 	Revision int64
 	Same     bool
-	Lacks    []record.Error // the current defaults that a stored playbook lacks
-	NewText  bool           // true if a playbook's comments or layout differ
+	NewText  bool // true if a playbook's comments or layout differ
 
 	was      DocumentVersion
 	next     record.Manifest // the document as apply would store it
@@ -60,9 +55,8 @@ func (c *Checker) Before(ctx context.Context, up *Upload) (map[playbook.Document
 	for _, p := range up.Playbooks {
 		if stored, replaces := up.latest[p.Name]; replaces {
 			name := playbook.DocumentName{Kind: KindPlaybook, Name: p.Name}
-			before[name] = Stored{Revision: stored.Revision, Same: stored.Digest == p.Digest, Lacks: c.advice.about(&stored).lacks,
-				NewText: p.Text != "" && p.Text != stored.Text,
-				was:     DocumentVersion{stored.Manifest(), stored.Text}, next: p.Manifest(), readable: sees("", p.Name)}
+			before[name] = Stored{Revision: stored.Revision, Same: stored.Digest == p.Digest, NewText: p.Text != "" && p.Text != stored.Text,
+				was: DocumentVersion{stored.Manifest(), stored.Text}, next: p.Manifest(), readable: sees("", p.Name)}
 		}
 	}
 	for _, p := range up.Schedules {
@@ -103,12 +97,6 @@ func (up *Upload) Applied(stored record.Documents, before map[playbook.DocumentN
 		name := playbook.DocumentName{Kind: KindPlaybook, Name: p.Name}
 		item := Applied{Revision: p.Revision, Version: p.Version, Created: p.Revision > before[name].Revision && p.CreatedTS.Equal(up.Playbooks[0].CreatedTS)}
 		item.TextChanged = !item.Created && before[name].NewText
-		if _, has := p.Spec["defaults"]; !has && !record.IsCampaign(p.Spec) && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
-			item.Warnings = append(item.Warnings, record.Problem{Code: record.CodeOldDefaults, Message: "playbook " + p.Name +
-				" is stored with earlier defaults, because some replicore processes do not know the current ones; once all are upgraded, " + text.GetDefaults})
-		} else if item.Created && up.Parsed[p.Name].Spec.Defaults >= playbook.DefaultsNow {
-			item.Gained = before[name].Lacks
-		}
 		of[name] = item
 	}
 	for _, p := range stored.Schedules {
@@ -126,7 +114,7 @@ func (up *Upload) Applied(stored record.Documents, before map[playbook.DocumentN
 	items := make([]Applied, len(up.Order))
 	for i, name := range up.Order {
 		items[i] = of[name]
-		items[i].Warnings = slices.Concat(up.Warnings[name], items[i].Warnings)
+		items[i].Warnings = up.Warnings[name]
 		items[i].Kind, items[i].Name = up.Kind(name), name.Name
 	}
 	return items

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/internal/api/auth"
 	"github.com/replicante-io/playbooks/internal/api/limit"
 	"github.com/replicante-io/playbooks/internal/api/problem"
@@ -106,7 +105,7 @@ func (c *Checker) Read(ctx context.Context, in *Input) (*Upload, error) {
 			problems = append(problems, up.add(f.name, parsed, now, auth.CallerOf(ctx).Actor())...)
 		}
 	}
-	if err := c.keepDefaults(ctx, up); err != nil {
+	if err := c.readLatest(ctx, up); err != nil {
 		return nil, err
 	}
 	for _, check := range []func(context.Context, *Upload) (record.Problems, error){c.checkCampaigns, c.checkSchedules} {
@@ -129,11 +128,9 @@ func (c *Checker) Read(ctx context.Context, in *Input) (*Upload, error) {
 	return up, err
 }
 
-// keepDefaults makes each uploaded playbook inherit the defaults version from its latest stored revision. It skips playbooks that
-// the caller may not read, so that nothing about them leaks.
-func (c *Checker) keepDefaults(ctx context.Context, up *Upload) error {
-	for i := range up.Playbooks {
-		p := up.Parsed[up.Playbooks[i].Name]
+// readLatest reads the latest stored revision of each uploaded playbook.
+func (c *Checker) readLatest(ctx context.Context, up *Upload) error {
+	for _, p := range up.Playbooks {
 		latest, err := c.Store.Playbook(ctx, p.Name, 0)
 		if errors.Is(err, store.ErrNotFound) {
 			continue
@@ -141,14 +138,6 @@ func (c *Checker) keepDefaults(ctx context.Context, up *Upload) error {
 			return fmt.Errorf("read playbook %s: %w", p.Name, err)
 		}
 		up.latest[p.Name] = latest
-		if c.rights.Allow(ctx, access.Read, access.Target{Playbook: p.Name}) != nil {
-			continue
-		}
-		if err := p.KeepDefaults(latest.Spec); err != nil {
-			return fmt.Errorf("could not carry over the defaults of playbook %s: %w", p.Name, err)
-		}
-		up.Playbooks[i].Spec = p.Document
-		up.Playbooks[i].SetDigest()
 	}
 	return nil
 }

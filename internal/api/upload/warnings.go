@@ -1,6 +1,7 @@
 package upload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,10 +23,10 @@ func (c *Checker) warningsOfUpload(ctx context.Context, up *Upload) (map[playboo
 	if err := c.brokenSchedules(ctx, up, warnings); err != nil {
 		return nil, err
 	}
-	for name, p := range up.Parsed {
-		if _, chosen := p.Document["defaults"]; !chosen && !p.Spec.IsCampaign() && len(p.Spec.Lacks()) > 0 {
+	for name, latest := range up.latest {
+		if record.HasFirstDefaults(latest.Spec) && c.rights.Sees(ctx)("", name) {
 			key := playbook.DocumentName{Kind: KindPlaybook, Name: name}
-			warnings[key] = append(warnings[key], record.Problem{Code: record.CodeOldDefaults, Message: text.KeptDefaults(name)})
+			warnings[key] = append(warnings[key], record.Problem{Code: record.CodeRulesChanged, Message: text.ReplacesFirstDefaults(name, latest.Revision)})
 		}
 	}
 	if len(up.ParsedSchedules)+len(up.freezes)+len(up.clusters) == 0 {
@@ -96,47 +97,35 @@ type WarnedSchedule struct {
 	Collisions []agenda.Collision `json:"collisions,omitempty" doc:"The collisions of the next start. Each also appears in warnings, with the code collision."`
 }
 
-// advice holds the warnings and missing defaults of a revision. It never changes, because revisions are immutable.
-type advice struct {
-	lacks    []record.Error
-	warnings record.Problems
-}
-
 // maxAdvice is the maximum number of revisions in an adviser's cache.
 const maxAdvice = 1000
 
-// adviser computes the advice for revisions. It caches the results, because compiling a playbook takes milliseconds.
+// adviser finds the warnings of revisions. It caches them, because revisions are immutable, and compiling one takes milliseconds.
 type adviser struct {
 	mu    sync.Mutex
-	known map[string]advice
+	known map[string]record.Problems
 }
 
-func (a *adviser) about(p *record.Playbook) advice {
+func (a *adviser) about(p *record.Playbook) record.Problems {
 	key := fmt.Sprint(p.Name, "/", p.Revision)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if known, ok := a.known[key]; ok {
 		return known
 	}
-	var found advice
+	var found record.Problems
 	if spec, err := playbook.Load(p.Spec); err == nil { // fails if a newer version stored the playbook
-		found.warnings = spec.Warnings()
-		if _, chosen := p.Spec["defaults"]; !chosen && !spec.IsCampaign() {
-			found.lacks = spec.Lacks()
-		}
+		found = spec.Warnings()
 	}
 	if a.known == nil || len(a.known) >= maxAdvice {
-		a.known = map[string]advice{}
+		a.known = map[string]record.Problems{}
 	}
 	a.known[key] = found
 	return found
 }
 
-// WarningsOf returns the warnings to show before a revision is started.
-func (c *Checker) WarningsOf(p *record.Playbook) []record.Error {
-	about := c.advice.about(p)
-	return append(oldDefaults(p, about.lacks, false), AsWarnings(about.warnings)...)
-}
+// WarningsOf returns the probable mistakes in a stored revision.
+func (c *Checker) WarningsOf(p *record.Playbook) []record.Error { return AsWarnings(c.advice.about(p)) }
 
 // AsWarnings converts problems to the warning type that plans and revisions use.
 func AsWarnings(problems record.Problems) (warnings []record.Error) {
@@ -146,21 +135,12 @@ func AsWarnings(problems record.Problems) (warnings []record.Error) {
 	return warnings
 }
 
-// oldDefaults returns a warning about the defaults that a revision lacks, if any. The argument pinned is true if a schedule names
-// this revision.
-func oldDefaults(p *record.Playbook, lacks []record.Error, pinned bool) []record.Error {
-	if len(lacks) == 0 {
-		return nil
+// RulesChanged returns the result of record.RulesChanged with its messages.
+func RulesChanged(name string, revision int64, spec record.Document) (warnings []record.Error) {
+	for _, w := range record.RulesChanged(name, revision, spec) {
+		warnings = append(warnings, *text.ForError(&w))
 	}
-	list := make([]any, len(lacks))
-	for i, l := range lacks {
-		list[i] = map[string]any{"code": l.Code, "message": l.Message, "stages": l.Data["stages"]}
-	}
-	data := record.Document{"playbook": p.Name, "revision": p.Revision, "lacks": list}
-	if pinned {
-		data["pinned"] = true
-	}
-	return []record.Error{*text.ForError(&record.Error{Code: record.CodeOldDefaults, Data: data})}
+	return warnings
 }
 
 // WarnedSchedules returns the schedules with their warnings. The warnings concern a schedule's cron expression, and the playbook
@@ -177,12 +157,12 @@ func (c *Checker) WarnedSchedules(ctx context.Context, schedules []record.Schedu
 		key := start{spec.Playbook, spec.Revision}
 		warnings, known := found[key]
 		if !known {
-			p, err := c.Store.Playbook(ctx, key.playbook, key.revision)
+			p, err := c.Store.Playbook(ctx, key.playbook, record.RevisionToStart(key.playbook, key.revision))
 			if err != nil && !errors.Is(err, store.ErrNotFound) {
 				return nil, fmt.Errorf("read playbook %s of schedule %s: %w", key.playbook, schedules[i].Name, err)
 			}
 			if err == nil {
-				warnings = oldDefaults(&p, c.advice.about(&p).lacks, key.revision > 0)
+				warnings = RulesChanged(p.Name, cmp.Or(key.revision, p.Revision), p.Spec)
 			}
 			found[key] = warnings
 		}

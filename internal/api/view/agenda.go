@@ -160,7 +160,7 @@ func (f *Forecasts) spec(ctx context.Context, draft record.Documents, name strin
 	if at := slices.IndexFunc(draft.Playbooks, func(p record.Playbook) bool { return p.Name == name }); at >= 0 && number == 0 {
 		return readable(draft.Playbooks[at].Spec), nil
 	}
-	stored, err := f.store.Playbook(ctx, name, number)
+	stored, err := f.store.Playbook(ctx, name, record.RevisionToStart(name, number))
 	if errors.Is(err, store.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {

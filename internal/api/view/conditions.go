@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/api/auth"
 	"github.com/replicante-io/playbooks/internal/condition"
 	"github.com/replicante-io/playbooks/internal/outage"
@@ -16,12 +15,10 @@ import (
 
 // Conditions reads the conditions of clusters for all views.
 //
-// The leader keeps them in the store. A leader of an older version does not. While such a replica leads, this one
-// applies the same function to the stored nodes.
+// The leader keeps them in the store. For a cluster that has none there yet, this replica applies the same function to the stored nodes.
 type Conditions struct {
 	Store   store.Store
 	Rights  *auth.Rights
-	Leader  func() (election.Leader, bool)
 	Version string
 }
 
@@ -53,14 +50,12 @@ func (c *Conditions) OfEach(ctx context.Context, clusters []string) (map[string]
 	if len(clusters) == 1 {
 		only = clusters[0]
 	}
-	stored, term, err := store.Conditions(ctx, c.Store, only)
+	stored, err := store.Conditions(ctx, c.Store, only)
 	if err != nil {
 		return nil, err
 	}
-	leader, _ := c.Leader()
-	kept := term >= leader.Term || leader.Version == c.Version
-	outdated := slices.DeleteFunc(slices.Clone(clusters), func(id string) bool { return stored[id] != nil && kept })
-	if err := c.judge(ctx, only, outdated, stored); err != nil {
+	missing := slices.DeleteFunc(slices.Clone(clusters), func(id string) bool { return stored[id] != nil })
+	if err := c.judge(ctx, only, missing, stored); err != nil {
 		return nil, err
 	}
 	found, sees := make(map[string]*record.Condition, len(clusters)), c.Rights.Sees(ctx)
@@ -80,7 +75,7 @@ func (c *Conditions) OfEach(ctx context.Context, clusters []string) (map[string]
 	return found, nil
 }
 
-// judge replaces the stored conditions of clusters with those that follow from their stored nodes.
+// judge adds the conditions that follow from the stored nodes of clusters.
 func (c *Conditions) judge(ctx context.Context, only string, clusters []string, stored map[string]*record.ConditionRecord) error {
 	if len(clusters) == 0 {
 		return nil
@@ -94,19 +89,14 @@ func (c *Conditions) judge(ctx context.Context, only string, clusters []string, 
 		runs = append(runs, found...)
 	}
 	return c.withNodes(ctx, clusters, func(id string, nodes []*record.Node) {
-		previous := cmp.Or(stored[id], &record.ConditionRecord{})
 		facts := condition.Facts{Cluster: id, Nodes: nodes, Version: c.Version, At: record.Now(), Unwatched: true}
-		facts.Out, facts.Shards = map[string]bool{}, outage.FromStore(facts.Nodes, previous.Outages, facts.At)
+		facts.Out, facts.Shards = map[string]bool{}, outage.FromStore(facts.Nodes, nil, facts.At)
 		for i := range runs {
-			if runs[i].Cluster != id {
-				continue
-			}
-			facts.Add(&runs[i])
-			for _, node := range previous.Excused { // only the leader knows the locks of a run
-				facts.Out[node] = true
+			if runs[i].Cluster == id {
+				facts.Add(&runs[i])
 			}
 		}
-		stored[id] = new(condition.Judge(&facts, previous))
+		stored[id] = new(condition.Judge(&facts, &record.ConditionRecord{}))
 	})
 }
 

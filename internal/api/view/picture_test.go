@@ -44,7 +44,7 @@ func TestAPictureHasOnlyTheLinesThatTheFactsSupport(t *testing.T) {
 		"a broken copy":     {[]record.Node{primary, changed(secondary, func(n *record.Node) { n.Status = record.StatusUnhealthy })}, "trees a p s"},
 		"a cascade": {[]record.Node{primary, changed(secondary, func(n *record.Node) { n.Attributes = record.Document{"primary": "p:1", "upstream": "x:1"} })},
 			"trees a p s"},
-		"votes": {[]record.Node{changed(drawn("p", "a:PRIMARY", "votes:PRIMARY"), func(n *record.Node) { n.Upkeep = &record.Upkeep{Driver: "redis"} }), secondary},
+		"votes": {[]record.Node{changed(drawn("p", "a:PRIMARY", "votes:PRIMARY"), func(n *record.Node) { n.Upkeep = &record.Upkeep{Driver: "redis", VotingShard: "votes"} }), secondary},
 			"trees a p p>s"},
 		"roles alone":    {[]record.Node{role("p", "PRIMARY"), role("s", "SECONDARY")}, "trees  p p>s"},
 		"several shards": {[]record.Node{drawn("p", "a:PRIMARY", "b:"), drawn("s", "b:")}, "matrix a p b p s"},

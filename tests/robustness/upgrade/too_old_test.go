@@ -3,61 +3,91 @@
 package upgrade
 
 import (
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/record"
 )
 
-func TestTheProgramThatIsTooOldForACommandIsNamed(t *testing.T) {
-	in := start(t, "bfc36b1")
-	fails := func(line, want string) {
+// TestProgramsThatAreTooOldAreToldTheWay follows "Upgrade from an older build" of docs/operations/upgrade.md, during a run and a hold.
+func TestProgramsThatAreTooOldAreToldTheWay(t *testing.T) {
+	in := start(t, "1f2129f")
+	wantRefusal := func(who string, output []byte, err error, words string) {
 		t.Helper()
-		printed, exit, err := in.Replictl(t.Context(), in.Cluster, "", strings.Fields(line)...)
-		printed = strings.Join(strings.Fields(printed), " ")
-		if err != nil || exit != 1 || !strings.Contains(printed, want) || strings.Contains(strings.ToLower(printed), "apply") {
-			t.Errorf("replictl %s: want exit code 1 and %q; got %d, %q (%v)", line, want, exit, printed, err)
+		if printed := strings.Join(strings.Fields(string(output)), " "); err == nil || !strings.Contains(printed, words) {
+			t.Errorf("%s: want a refusal with %q; got %q, %v", who, words, printed, err)
 		}
 	}
-	for _, line := range []string{"node hold node-01", "node invite", "playbook list --builtin"} {
-		fails(line, "is too old for this command; upgrade all replicore processes")
+	replictl := func(programs, line string) ([]byte, error) {
+		command := in.ReplictlCommand(t.Context(), in.Cluster, strings.Fields(line)...)
+		command.Path = filepath.Join(programs, "replictl")
+		return command.CombinedOutput()
 	}
-	for _, line := range []string{"plan builtin.restart", "run start builtin.restart"} {
-		fails(line, "replicore is too old for built-in playbooks")
+	refused := func(programs, line, words string) {
+		t.Helper()
+		output, err := replictl(programs, line)
+		wantRefusal("replictl "+line, output, err, words)
 	}
-	if _, err := in.Client.CheckJoin(t.Context(), record.JoinRequest{}); err == nil || !strings.Contains(err.Error(), "too old") {
-		t.Errorf("want a join told that replicore is too old; got %v", err)
+	succeeds := func(programs, line string) {
+		t.Helper()
+		if output, err := replictl(programs, line); err != nil {
+			t.Fatalf("replictl %s: %v\n%s", line, err, output)
+		}
+	}
+	in.Apply(strings.Replace(endless, "batch: 2", "batch: 1\n      max_unavailable: 2", 1))
+	succeeds(in.previous, "node hold node-04 --reason disk")
+	run := in.StartRun(record.RunRequest{Playbook: "endless", Cluster: in.Cluster, Nodes: []string{"node-01", "node-02"}})
+	in.goesOn()
+
+	const stopAll = "Stop all replicore processes, upgrade them, and start them"
+	refused(in.this, "run list", stopAll)
+	refused(in.this, "run cancel "+run.ID+" --yes", stopAll)
+	follower := in.leaderLast()[0]
+	in.Must(follower.Terminate(stopTimeout))
+	follower.Use(in.this)
+	in.Must(follower.Launch())
+	<-follower.Done()
+	log, _ := follower.Output()
+	wantRefusal(follower.Name, []byte(log), &exec.ExitError{}, stopAll)
+	if follower.ExitCode() == 0 {
+		t.Errorf("want %s to fail; got the exit code 0", follower.Name)
 	}
 
-	in.upgradeReplicas()
-	fails("run start builtin.restart", "(bfc36b1) are too old for built-in actions")
-	fails("run start builtin.restrat", "did you mean")
+	for _, m := range in.Replicas {
+		if m.Running() {
+			m.Kill() // its key in the election outlives it
+		}
+		m.Use(in.this)
+	}
+	for _, m := range in.Replicas {
+		in.Must(m.Launch())
+	}
+	for _, m := range in.Replicas {
+		in.Must(m.WaitServing(t.Context()))
+	}
+	in.AwaitLeader()
+	refused(in.previous, "run list", "is too old for the control plane: upgrade it")
+
+	// The old agents finish what they have begun, and get nothing new.
+	const upgradeAgent = "Upgrade the package replicante-agent"
+	succeeds(in.previous, "node release node-04 --no-wait")
+	in.Must(os.WriteFile(in.ended, nil, 0o600))
+	if paused := in.AwaitState(run.ID, record.RunPaused); paused.Error.Code != record.CodeAgentTooOld || paused.Counts[record.NodeDone] != 1 {
+		t.Errorf("want a pause after the first node; got %+v with %v", paused.Error, paused.Counts)
+	}
+	for _, line := range []string{"plan endless", "run start endless --yes --override limit --reason try", "node hold node-03 --reason disk", "doctor"} {
+		refused(in.this, line, upgradeAgent)
+	}
+
+	// Agents of the previous release work.
+	previous := build(t, "df978fb5")
 	for _, agent := range in.Agents {
-		in.replace(agent, in.this)
+		in.replace(agent, previous)
 	}
-	fails("run start builtin.restart", "do not allow restart")
-}
-
-func TestAHoldWorksWhileAReplicaIsTooOldForTheLatestRevision(t *testing.T) {
-	in := start(t, "0630310")
-	replicas := in.leaderLast()
-	for _, m := range replicas[1:] {
-		in.replace(m, in.this)
-	}
-	in.replace(replicas[0], in.previous) // a restart makes sure that the old replica does not lead
-	hold := func(revision int64, warned bool) {
-		t.Helper()
-		printed := in.Try("", nil, "node", "hold", "node-01", "--reason", "test")
-		in.Do("node", "release", "node-01")
-		var runs []record.Run
-		in.Read(&runs, "run", "list", "--playbook", record.HoldPlaybook)
-		if printed.Exit != 0 || runs[0].Playbook.Revision != revision || strings.Contains(printed.Stderr, "too old for revision 2") != warned {
-			t.Errorf("want revision %d, warned: %t; got revision %d and %+v", revision, warned, runs[0].Playbook.Revision, printed)
-		}
-		in.AwaitState(runs[0].ID, record.RunDone)
-	}
-	in.Timeout.Until(t, "the leader knows the old replica", func() bool { return strings.Contains(in.Do("replica", "list"), "0630310") })
-	hold(1, true)
-	in.replace(replicas[0], in.this)
-	hold(2, false)
+	in.Timeout.Until(t, "no agent is too old", func() bool { return !strings.Contains(in.Do("node", "list", "-o", "json"), "agent_too_old") })
+	succeeds(previous, "run resume "+run.ID)
+	in.AwaitState(run.ID, record.RunDone)
 }

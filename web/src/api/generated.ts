@@ -215,7 +215,6 @@ export interface AgendaRun {
 
 export interface Applied {
   created: boolean
-  gained?: Error[]
   kind: string
   name: string
   revision?: number
@@ -1693,6 +1692,7 @@ export interface Leader {
   advertise: string
   instance: string
   name: string
+  release?: number
   schema?: number
   term: number
   tunnels?: boolean
@@ -1784,6 +1784,8 @@ export interface ListNode {
 }
 
 export interface Node {
+  agent_release?: number
+  agent_too_old?: boolean
   agent_url: string
   agent_version?: string
   attributes?: {
@@ -2252,6 +2254,8 @@ export interface Tally {
 }
 
 export interface PictureNode {
+  agent_release?: number
+  agent_too_old?: boolean
   agent_url: string
   agent_version?: string
   attributes?: {

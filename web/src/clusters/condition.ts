@@ -11,8 +11,8 @@ export const problemsOf = (of: Pick<Condition, 'findings'> | undefined): Cluster
 
 const ranks = ['writes', 'redundancy', 'restart', 'visibility']
 
-/** harmOf returns 0 for the most harmful findings. An older leader gives no rank, so its errors come before its warnings. */
-export const harmOf = ({rank, severity}: ClusterFinding): number => (rank ? ranks.indexOf(rank) : severity === 'error' ? 1 : 2)
+/** harmOf returns 0 for the most harmful findings. */
+export const harmOf = ({rank}: ClusterFinding): number => ranks.indexOf(rank!)
 
 /** harmless sorts after the harm of every finding. */
 export const harmless = ranks.length
@@ -41,7 +41,7 @@ export function summaryOf(problems: ClusterFinding[]): string {
 export function verdictOf({nodes, condition, held}: Cluster): [like: string, words: string] {
   const problems = problemsOf(condition)
   if (nodes === 0) return ['SKIPPED', 'no nodes']
-  if (!condition) return ['UNKNOWN', 'unknown'] // an older replica has answered
+  if (!condition) return ['UNKNOWN', 'unknown']
   if (problems[0]) return [lookOf(problems[0]), summaryOf(problems)]
   if (condition.writes_excused) return ['WAITING', 'writes paused for now']
   if (held) return ['HELD', held.holds.length.toLocaleString('en') + ' held']

@@ -24,8 +24,8 @@ export function greatestLag(node: Node): string {
 
 const isObjection = ({obstacle, actions, lasting}: NodeReason): boolean => obstacle === 'unsafe' && !actions && !lasting
 
-/** objectionOf returns why a node is unsafe to stop, apart from its other work. A node that an older leader has stored has no reasons. */
-export const objectionOf = (node: Node): string | undefined => (!node.reasons || node.reasons.some(isObjection) ? node.unsafe_to_stop : undefined)
+/** objectionOf returns why a node is unsafe to stop, apart from its other work. */
+export const objectionOf = (node: Node): string | undefined => (node.reasons?.some(isObjection) ? node.unsafe_to_stop : undefined)
 
 /** whyOf completes statusOf: it says who holds a node and why, or why the node is not healthy. */
 export function whyOf({hold, status_reason}: Node): string | undefined {

@@ -30,7 +30,7 @@ test('a node counts as held only between the grant and the release', () => {
 })
 
 test('tiles come by urgency, with the freezes that hold there', () => {
-  const found = (cluster_id, severity) => ({cluster_id, condition: {findings: [{severity}]}})
+  const found = (cluster_id, severity) => ({cluster_id, condition: {findings: [{severity, rank: severity === 'error' ? 'redundancy' : 'restart'}]}})
   const clusters = [{cluster_id: 'shop-0'}, {cluster_id: 'shop-1', freezes: [{name: 'sale'}]}, {cluster_id: 'a'}, found('n', 'note'), found('y', 'warning'), found('z', 'error')]
   const tiles = tilesOf(clusters, [run('1', 'PENDING'), run('2', 'RUNNING')])
   assert.deepEqual(tiles.map((tile) => [tile.cluster.cluster_id, tile.freezes.length, ids(tile.runs)]), [['z', 0, ''], ['y', 0, ''], ['a', 0, '2 1'], ['shop-1', 1, ''], ['shop-0', 0, ''], ['n', 0, '']])

@@ -79,8 +79,7 @@ export function Tools({settings, matches, children}: {settings: Settings; matche
 export function Trouble({of}: {of: Feed}): JSX.Element | null {
   const problem = of.problem.value
   if (!problem) return null
-  const why = problem.code === 'no_such_path' ? 'this replicore process runs an older version' : problem.message
-  return <p class="warning">{shouldReconnect(problem) ? `The output is interrupted: ${why}. Connecting again…` : `There is no live output: ${why}.`}</p>
+  return <p class="warning">{shouldReconnect(problem) ? `The output is interrupted: ${problem.message}. Connecting again…` : `There is no live output: ${problem.message}.`}</p>
 }
 
 interface Props {

@@ -16,7 +16,7 @@ import {Clock, Window} from './times'
 
 /** FreezeState shows whether a freeze is in effect, and when it next begins or ends. */
 export function FreezeState({now}: Freeze): JSX.Element | null {
-  if (!now) return null // older replicas do not send this field
+  if (!now) return null
   if (now.holds)
     return (
       <>

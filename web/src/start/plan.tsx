@@ -5,7 +5,7 @@ import {count} from '../data/runs'
 import {Time} from '../ui/time'
 import {forecastChanges, ForecastView} from './settings'
 import {PlannedStage, waitText} from './stage'
-import {summaryOf, Verdict} from './verdict'
+import {Verdict} from './verdict'
 
 /** touched counts the nodes that a plan acts on. */
 export function touched(plan: Plan): number {
@@ -79,7 +79,7 @@ export function Effects({plan}: {plan: Plan}): JSX.Element {
   return (
     <>
       <Part title="What clients will notice">{paragraphs(plan.clients)}</Part>
-      <Part title="What is left out">{paragraphs(summaryOf(plan).left_out)}</Part>
+      <Part title="What is left out">{paragraphs(plan.summary!.left_out)}</Part>
     </>
   )
 }

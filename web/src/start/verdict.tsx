@@ -1,26 +1,15 @@
 import type {ComponentChildren, JSX} from 'preact'
 import type {Explained} from '../api/problem'
-import type {Explanation, Plan, PlanSummary} from '../api/types'
+import type {Explanation, Plan} from '../api/types'
 import {problemsOf} from '../clusters/condition'
 import {Message} from '../ui/message'
 import {Sign} from '../ui/state'
-
-/** summaryOf returns the server's summary of a plan. An older leader sends none, and its plan then has only warnings. */
-export function summaryOf(plan: Plan): PlanSummary {
-  const all = [plan.error, plan.would_wait, plan.warnings, plan.other_work, plan.objections, plan.holds, problemsOf(plan.condition)].flat()
-  const {conclusion} = plan
-  return plan.summary ?? {
-    headline: 'Plan of ' + plan.playbook.name,
-    warnings: all.flatMap((one) => (one ? (one.explanation ?? {headline: (one as {message: string}).message}) : [])),
-    left_out: conclusion?.message ? [conclusion.message] : [],
-  }
-}
 
 const looks: Record<string, string> = {ready: 'DONE', would_wait: 'STALLED', refused: 'ERROR', would_fail: 'ERROR'}
 
 /** Verdict begins a plan. The buttons in children follow the reasons, so that a repair comes before an override. */
 export function Verdict({plan, children}: {plan: Plan; children: ComponentChildren}): JSX.Element {
-  const {verdict = '', headline, warnings} = summaryOf(plan)
+  const {verdict = '', headline, warnings} = plan.summary!
   return (
     <>
       <h2 class="verdict">
@@ -38,7 +27,7 @@ const shownReasons = 20
 
 /** Reasons shows the reasons for a plan's verdict, and then its warnings. `known` has what the screen need not repeat. */
 export function Reasons({plan, known = []}: {plan: Plan; known?: Explained[]}): JSX.Element {
-  const {verdict = '', reasons = [], warnings = []} = summaryOf(plan)
+  const {verdict = '', reasons = [], warnings = []} = plan.summary!
   const errors = problemsOf(plan.condition).filter(({severity}) => severity === 'error')
   const boxes = [...reasons, ...warnings].flatMap((explanation, i) => isAmong(explanation, known) ? [] : (
     <p key={i} class={(i < reasons.length ? looks[verdict] === 'ERROR' : isAmong(explanation, errors)) ? 'warning grave' : 'warning'}>

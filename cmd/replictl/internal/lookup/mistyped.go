@@ -56,12 +56,6 @@ func (f *Finder) correctPlaybook(ctx context.Context, name string) Correction {
 	if slices.Contains(known, name) {
 		return Correction{Next: []render.Suggestion{render.Suggest("see its revisions", "playbook revisions "+name)}}
 	}
-	if record.IsBuiltin(name) {
-		var answer *client.Error
-		if _, err := f.Connected.BuiltinPlaybooks(ctx); errors.As(err, &answer) && answer.TooOld {
-			return Correction{hint: ": replicore is too old for built-in playbooks\n  Upgrade all replicore processes.", Next: []render.Suggestion{}}
-		}
-	}
 	if slices.Contains(known, record.BuiltinPrefix+name) {
 		return Correction{hint: "\n  Apply it first, or use " + record.BuiltinPrefix + name}
 	}

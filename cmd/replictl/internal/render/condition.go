@@ -126,7 +126,7 @@ func fleetConditions(c *record.Checkup, width int, wide bool) (out string) {
 		}
 		out += besideLabel(fmt.Sprintf("%-*s  ", column, name), conditionLines(&shown[i], c.TS, wide), width)
 	}
-	if len(shown)+others.WithoutFindings == 0 { // an older replica sends neither
+	if len(shown)+others.WithoutFindings == 0 { // there is no cluster
 		return out
 	}
 	return out + besideLabel("", otherClusters(&others, len(shown)), width) + "\n"

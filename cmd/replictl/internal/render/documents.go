@@ -148,8 +148,6 @@ func Freeze(f *record.Freeze) string {
 // nowText says whether a freeze is in effect now, and when that changes.
 func nowText(now *record.FreezeNow) string {
 	switch {
-	case now == nil: // an older replica does not send this field
-		return "-"
 	case now.Holds && now.UntilTS != nil:
 		return "frozen until " + layout.When(now.UntilTS)
 	case now.Holds:

@@ -15,7 +15,7 @@ func TestMaintenanceShowsInRunsNodesAndPlans(t *testing.T) {
 	pausing := View{Run: record.Run{State: record.RunPausing, AfterTogether: true, Maintenance: &record.Maintenance{State: record.MaintenanceOn}}}
 	node := record.RunNode{State: record.NodeDone, Actions: []record.Action{
 		{Pass: record.PassMaintenance, Stage: record.StageExit, Step: "resume", State: record.ActionFailed, Error: &record.Error{Message: "exit code 1"}}}}
-	plan := strings.Join(Plan(&record.Plan{
+	plan := strings.Join(Plan(&record.Plan{Summary: &record.PlanSummary{},
 		Maintenance: &record.PlanMaintenance{Enter: record.PlanSwitch{Pick: 1, Steps: []record.PlanStep{{Name: "pause", Action: "x"}}}},
 		Stages:      []record.PlanStage{{Steps: []record.PlanStep{{Name: "calm", WaitFor: "true"}, {Name: "sync", Action: "x", Always: true, LostAfter: "1m0s"}}}},
 	}, PlainWidth, true), "\n")

@@ -24,9 +24,6 @@ const (
 // out. A wide plan also shows what is folded, and the mechanism: expressions, arguments and limits.
 func Plan(plan *record.Plan, width int, wide bool) []string {
 	s := plan.Summary
-	if s == nil { // an older replicore sends none
-		s = text.SummarizePlan(plan)
-	}
 	sections := [][]string{{s.Headline}, messages("", s.Reasons), messages("warning: ", s.Warnings), foldedLines(s.Folded, wide),
 		changesSinceRequest(plan.Changes), append(plannedChanges(plan), s.NotChecked...), requestLines(plan, wide), planMaintenanceLines(plan.Maintenance, wide)}
 	for i := range plan.Stages {

@@ -3,7 +3,6 @@ package watch
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/connection"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/console"
-	"github.com/replicante-io/playbooks/cmd/replictl/internal/exit"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/render"
 	"github.com/replicante-io/playbooks/internal/escape"
@@ -34,10 +32,6 @@ func Output(ctx context.Context, conn *connection.Connection, runID, node string
 		}
 	}
 	err = c.Output(ctx, runID, client.OutputRequest{Nodes: []string{node}, Follow: follow}, p.print)
-	if answer := new(client.Error); errors.As(err, &answer) && answer.Code == "no_such_path" {
-		return exit.Failure("the control plane is too old to show live output",
-			render.Suggest("show what the run has stored", "run logs "+runID+" "+node))
-	}
 	if err == nil && !p.printed {
 		p.remark("no action has been started")
 	}

@@ -18,7 +18,7 @@ type savedState struct {
 	StartID string `json:"start_id"`
 	// On lists the protective settings that were enabled, such as read_only.
 	On []string `json:"on,omitempty"`
-	// ReadOnlyMode is the value of read_only. Older agents have not saved it.
+	// ReadOnlyMode is the value of read_only. A saved file may lack it.
 	ReadOnlyMode string `json:"read_only_mode,omitempty"`
 	// Time is the server's clock in Unix seconds.
 	Time int64 `json:"time,omitempty"`

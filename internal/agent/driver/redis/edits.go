@@ -44,7 +44,7 @@ type savedFile struct {
 	Link     bool
 	Logins   []string // see conf.Files.UnsavedLogins
 	Edited   []string // the settings in which the files differ from the running server
-	Running  string   // the result of settingsDigest; empty in the notes of an older agent
+	Running  string   // the result of settingsDigest; saved notes may lack it
 
 	// These fields describe the file and the server when the driver last checked them. They tell a later rewrite from a later edit.
 	RunID     string
@@ -52,7 +52,7 @@ type savedFile struct {
 	Digest    [sha256.Size]byte
 	Rewritten bool // true once the driver has saved the new role in the file
 
-	// Reader is the server's user, as whom the driver reads the file. It is root in the notes of an older agent.
+	// Reader is the server's user, as whom the driver reads the file. It is root if the saved notes lack it.
 	Reader machine.User
 }
 

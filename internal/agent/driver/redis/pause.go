@@ -20,7 +20,7 @@ const (
 	notePaused = "paused"  // the address that Sentinel had for this server
 	noteAsked  = "asked"   // set if Sentinel may have accepted SENTINEL FAILOVER
 	noteRunID  = "process" // the run id of the process that is paused
-	noteGroup  = "group"   // the exported fields of pause, as JSON; the notes of an older agent lack it
+	noteGroup  = "group"   // the exported fields of pause, as JSON; saved notes may lack it
 )
 
 // longestPause is the timeout of CLIENT PAUSE. It ends the pause if the agent has died.

@@ -16,16 +16,15 @@ waits() {
 	echo "the agent waits for a restart, to use the new" $changed"$1"
 	exit 0
 }
-# Stopping a busy agent would kill its running action.
-busy() {
-	case $(systemctl show --property StatusText --value repliagent) in
-	idle) false ;;
-	'') grep -qsz '^REPLICANTE_ACTION_ID=' /proc/[0-9]*/environ ;; # older agents set no status, so search for a running action
-	esac
-}
 case $1 in
 never) waits ;;
-idle) if busy; then waits ": an action is running; run the role again later"; fi ;;
+idle) # stopping a busy agent would kill its running action
+	case $(systemctl show --property StatusText --value repliagent) in
+	idle) ;;
+	'') waits ": it is too old to say whether an action is running; pause its runs, and set replicante_agent_restart to always" ;;
+	*) waits ": an action is running; run the role again later" ;;
+	esac
+	;;
 esac
 test "$2" = check || systemctl restart repliagent
 echo restarted

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// This file is the adapter for released agents and for the records that released versions have stored. It is the only code that reads
-// the sentences of a reason. Those sentences can no longer change.
+// This file is the adapter for reasons that come as sentences: from probes, from third-party agents, and from stored records without
+// values. It is the only code that reads the sentences of a reason, so the phrases that it looks for must not change.
 
-// releasedReasons makes values from one of a node's released fields.
-func (n *Node) releasedReasons(field reasonField) (all []NodeReason) {
+// sentenceReasons makes values from one of a node's sentences.
+func (n *Node) sentenceReasons(field reasonField) (all []NodeReason) {
 	u := n.Upkeep
 	add := func(kind ReasonKind, message string, actions ...string) {
 		if message != "" {
-			r := releasedReason(kind, message, u.Parts(message))
+			r := sentenceReason(kind, message, u.Parts(message))
 			if kind == ReasonMustNotStop {
 				r.Obstacle, r.Actions = ObstacleUnsafe, actions
 			}
@@ -33,7 +33,7 @@ func (n *Node) releasedReasons(field reasonField) (all []NodeReason) {
 		add(ReasonMustNotStop, u.HandOverBlocked, ActionHandOver)
 	case field == workField:
 		for _, w := range work {
-			all = append(all, releasedObstacle(Obstacle{Kind: ObstacleWork, Cause: w.What, Advice: w.Advice, Since: w.Since, Work: w.Kind}))
+			all = append(all, obstacleReason(Obstacle{Kind: ObstacleWork, Cause: w.What, Advice: w.Advice, Since: w.Since, Work: w.Kind}))
 		}
 	case field == caveatField:
 		for _, c := range u.Caveats {
@@ -45,24 +45,24 @@ func (n *Node) releasedReasons(field reasonField) (all []NodeReason) {
 		}
 	case field == lastingField:
 		for _, o := range u.Lasting {
-			r := releasedObstacle(o)
+			r := obstacleReason(o)
 			r.Lasting = true
 			all = append(all, r)
 		}
 	case field == writesField && u.Writes.Is(WritesDown):
-		all = append(all, releasedReason(ReasonNoWrites, u.Writes.Cause, &Reason{Cause: u.Writes.Cause}))
+		all = append(all, sentenceReason(ReasonNoWrites, u.Writes.Cause, &Reason{Cause: u.Writes.Cause}))
 		all[0].Advice = u.Writes.Advice
 	}
 	return all
 }
 
-func releasedObstacle(o Obstacle) NodeReason {
+func obstacleReason(o Obstacle) NodeReason {
 	return NodeReason{Kind: ReasonMustNotStop, Key: ReasonOlderAgent, Subject: SubjectOf(o.Cause), Cause: o.Cause, Advice: o.Advice,
 		Obstacle: o.Kind, Actions: o.Actions, Work: o.Work, Since: o.Since}
 }
 
-// releasedReason makes a value from a message, and from the parts that the agent may have sent. Equal causes get the same subject.
-func releasedReason(kind ReasonKind, message string, sent *Reason) NodeReason {
+// sentenceReason makes a value from a message, and from the parts that the agent may have sent. Equal causes get the same subject.
+func sentenceReason(kind ReasonKind, message string, sent *Reason) NodeReason {
 	r := NodeReason{Kind: kind, Key: ReasonOlderAgentMessage, Cause: message}
 	if parts := sent.Of(message); parts != nil {
 		r.Key, r.Cause, r.Advice = ReasonOlderAgent, parts.Cause, parts.Advice
@@ -76,15 +76,15 @@ func releasedReason(kind ReasonKind, message string, sent *Reason) NodeReason {
 
 const cannotBeQueried = " cannot be queried: "
 
-// releasedMessage takes a stored message apart. The argument sent is true if the agent has sent the advice, which may be empty.
-func releasedMessage(message, advice string, sent bool) NodeReason {
+// messageReason takes a stored message apart. The argument sent is true if the agent has sent the advice, which may be empty.
+func messageReason(message, advice string, sent bool) NodeReason {
 	parts := Reason{strings.TrimSuffix(message, "; "+advice), advice}
 	if !sent {
 		parts = GuessParts(message)
 	} else if advice == "" {
 		parts.Cause = message
 	}
-	r := releasedReason("", parts.String(), &parts)
+	r := sentenceReason("", parts.String(), &parts)
 	if strings.Contains(r.Cause, cannotBeQueried) {
 		r.Key = ReasonQueryFailed
 	}
@@ -93,15 +93,6 @@ func releasedMessage(message, advice string, sent bool) NodeReason {
 	}
 	return r
 }
-
-// ReleasedLogCommand takes the message of a released agent's CodeServerDown apart. The command reads the server's log, and may be empty.
-func ReleasedLogCommand(message string) (proof NodeReason, command string) {
-	message, command, _ = strings.Cut(message, "; see ")
-	return releasedMessage(message, "", true), command
-}
-
-// ReleasedGapReason returns the reason for a gap without a key, in the form in which the data of an error has the same message.
-func ReleasedGapReason(gap *ForecastGap) NodeReason { return releasedMessage(gap.Why, "", false) }
 
 // ReleasedExitReason returns what an agent has added to the message of CodeExit after the exit status, or "".
 func ReleasedExitReason(message string) string {
@@ -118,7 +109,7 @@ func ReleasedAgentError(message, address string) string {
 }
 
 // ReleasedNotReadyFinding returns the finding that has the same cause as one of the reasons why a replica is not ready, or "". Replicas
-// of all versions send these reasons only as sentences.
+// send these reasons only as sentences.
 func ReleasedNotReadyFinding(reason string) FindingCode {
 	switch {
 	case strings.HasPrefix(reason, "the primary store: "):
@@ -132,11 +123,6 @@ func ReleasedNotReadyFinding(reason string) FindingCode {
 // instruction matches the start of the advice in a message, such as "; restart ".
 var instruction = regexp.MustCompile(`; (add|allow|apply|check|choose|correct|give|grant|install|list|make|name|put|raise|remove|repair|restart|run|see|set|start|stop|try|upgrade|use|write) `)
 
-// ReleasedIsValkey reports whether the server is Valkey. Released agents do not give it the attribute flavor.
-func (u *Upkeep) ReleasedIsValkey() bool {
-	return u.Driver == "redis" && strings.HasPrefix(u.Product, "Valkey")
-}
-
 // GuessParts splits a message of the form "problem; instruction" that has come without its parts. Any other text is all cause.
 func GuessParts(message string) Reason {
 	for _, at := range instruction.FindAllStringIndex(message, -1) {
@@ -149,7 +135,7 @@ func GuessParts(message string) Reason {
 	return Reason{Cause: message}
 }
 
-// SplitAdvice takes a message apart that a released agent has stored with the list of its clauses of advice. A clause that would exceed
+// SplitAdvice takes a message apart that an agent has stored with the list of its clauses of advice. A clause that would exceed
 // MaxAdvice stays in the cause.
 func SplitAdvice(message string, clauses []string) Reason {
 	var cause strings.Builder
@@ -209,7 +195,7 @@ var (
 	distinctAlias = regexp.MustCompile(`\d\D|\D\d|\w[-_.]\w`)
 )
 
-// NameReleasedMembers returns the cause of a released agent with node names in place of the words that are aliases of members. The
+// NameReleasedMembers returns a cause that comes without its members, with node names in place of the words that are aliases of members. The
 // function node returns "" for any other word.
 func NameReleasedMembers(cause string, node func(name string) string) string {
 	return causeWord.ReplaceAllStringFunc(cause, func(word string) string {
@@ -220,7 +206,7 @@ func NameReleasedMembers(cause string, node func(name string) string) string {
 	})
 }
 
-// NameReleasedMembers puts node names into the causes of a released agent's report, in place. Advice stays, because it may have commands.
+// NameReleasedMembers puts node names into the causes of a report without values, in place. Advice stays, because it may have commands.
 func (n *Node) NameReleasedMembers(node func(name string) string) {
 	rename := func(cause *string) { *cause = NameReleasedMembers(*cause, node) }
 	u := n.Upkeep
