@@ -38,14 +38,14 @@ func site(t *testing.T) *Site {
 
 func TestTheGuideInstallsAControlPlaneThatRestartsDatastores(t *testing.T) {
 	s := site(t)
-	const restart = `replictl apply -f - <<EOF
+	const playbook = `
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata: {name: restart}
 spec:
   stages: [{name: restart, steps: [{name: restart, action: restart-redis, wait_for: restart}]}]
-EOF
-replictl run start restart --yes --wait`
+`
+	const restart = "replictl apply -f - <<EOF" + playbook + "EOF\nreplictl run start restart --yes --wait"
 	if _, err := s.Admin(t.Context(), s.script(restart)); err != nil { // replictl succeeds only if the run ends DONE
 		t.Fatal(err)
 	}
