@@ -114,3 +114,20 @@ func TestAnAgentThatIsTooOldMayReleaseItsHoldAndGetsNoNewWork(t *testing.T) {
 		}
 	})
 }
+
+func TestACampaignOverAnAgentThatIsTooOldIsRefusedBeforeAnyClusterIsTouched(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.kill()
+		h.editKey = func(n *membership.Node) {
+			if n.NodeID == "k2.1" {
+				n.AgentVersion = "0.0.0+2088.g1f2129f"
+			}
+		}
+		h.lead()
+		h.document("Campaign", "all", `stages: [{name: a, run: {playbook: test}}]`)
+		_, err := h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: "all", Cluster: record.AllClusters})
+		if rejected, _ := errors.AsType[*record.RejectedError](err); rejected == nil || rejected.Code != record.CodeAgentTooOld || rejected.Data["cluster"] != "k2" {
+			t.Errorf("want a refusal that names cluster k2; got %v", err)
+		}
+	})
+}

@@ -39,7 +39,7 @@ func refusedIDs(prefix, key string) (cluster, node string, ok bool) {
 }
 
 // otherMachine reports whether two agents run on different machines, or on different copies of a data directory. It returns false if
-// either agent is too old to report a machine ID.
+// either agent reports no machine ID.
 func otherMachine(a, b *Node) bool {
 	return a.MachineID != "" && b.MachineID != "" && a.MachineID != b.MachineID
 }

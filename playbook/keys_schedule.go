@@ -33,7 +33,7 @@ func nameAndLabels(example string) *keys.Mapping {
 			About:   "The name: lower-case letters, digits and `-`.",
 			Example: "metadata: {name: " + example + "}"},
 		{Name: "labels", Type: labelsValue,
-			About:   "Labels of your choice. They have no effect.",
+			About:   "Labels of your choice. `apply --prune --label` selects documents by them.",
 			Example: "metadata: {name: " + example + ", labels: {team: data}}"},
 	}}
 }

@@ -51,7 +51,7 @@ func (s *Stage) StopsServer() bool {
 }
 
 // IsFollowUp reports whether the step only examines the result of the step before it. A run skips such a step if it has skipped
-// the previous step, or if the node's agent is too old for the action.
+// the previous step, or if the node's agent lacks the action.
 func (s *Step) IsFollowUp() bool { return s.Action == record.ActionCheckStart }
 
 // Starting returns a copy of a follow-up step that first starts the server, and then examines that start.

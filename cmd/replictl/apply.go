@@ -111,7 +111,7 @@ func (a *applied) result() string {
 	return "unchanged"
 }
 
-// printWarnings prints the warnings about accepted documents, and the safeguards that the current defaults add to a playbook. It
+// printWarnings prints the warnings about accepted documents. It
 // prints nothing with -o json or -o yaml, because that output already contains both.
 func (t *tool) printWarnings(items []client.Applied) {
 	if !t.ForPeople() {

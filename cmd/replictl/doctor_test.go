@@ -158,7 +158,12 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 				c.NotReady = func(context.Context) []string { return []string{"file descriptors: none left", api.NoLeaderKnown} }
 			}))
 		}},
-		{"a replica is older", "replica_versions", 1, "core-2: 0.9", func(p *installation) { p.replica("0.9", http.NotFoundHandler()) }},
+		{"a replica is older", "replica_versions", 1, "core-2: 0.9", func(p *installation) {
+			p.replica("0.9", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"name": "core-2", "version": "0.9"}`) }))
+		}},
+		{"a replica is too old", "replica_not_ready replica_versions", 1, "too old to run beside this version", func(p *installation) {
+			p.replica("0.0.0+2088.g1f2129f", http.NotFoundHandler())
+		}},
 		{"a replica's clock is behind", "clock_differs", 1, "behind that of core-1", func(p *installation) {
 			p.replica("test", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 				fmt.Fprintf(w, `{"name": "core-2", "version": "test", "ts": %q}`, time.Now().Add(-time.Hour).Format(time.RFC3339))

@@ -93,7 +93,9 @@ func (t *tool) playbook() *cobra.Command {
 		},
 		getHelp: "Show a playbook as it was applied", getDetails: "The output can be applied again, except with -o json.",
 		get: func(c *client.Client, ctx context.Context, name string) (record.Playbook, error) {
-			return c.Playbook(ctx, name, revision)
+			found, err := c.WarnedPlaybook(ctx, name, revision)
+			t.Warn(slices.DeleteFunc(found.Warnings, func(w record.Error) bool { return w.Code != record.CodeRulesChanged }))
+			return found.Playbook, err
 		},
 		manifest: (*record.Playbook).Manifest, source: func(p *record.Playbook) string { return p.Text },
 	}

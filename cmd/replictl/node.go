@@ -98,7 +98,7 @@ func predictRestart(ctx context.Context, c *client.Client, n *record.Node) *reco
 	defer cancel()
 	report, err := c.PlanRestart(ctx, n.ClusterID, n.NodeID)
 	if err != nil {
-		report.NotChecked = "the control plane has no leader, is busy, or is too old"
+		report.NotChecked = "the control plane has no leader, or is busy"
 	}
 	return &report
 }

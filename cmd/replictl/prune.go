@@ -47,7 +47,7 @@ func (t *tool) prune(ctx context.Context, c *client.Client, labels map[string]st
 }
 
 // toPrune returns the stored documents that have these labels and are in none of the files. A document in a hidden file is kept,
-// with a note to the user, because earlier versions of replictl applied hidden files.
+// with a note to the user, because it may have been applied from that file.
 func toPrune(t *tool, stored []labelled, labels map[string]string, inFiles map[playbook.DocumentName]bool, hidden map[playbook.DocumentName]string) (gone []labelled) {
 	for _, document := range stored {
 		name := playbook.DocumentName{Kind: document.kind, Name: document.name}

@@ -116,7 +116,7 @@ func (t *tool) noteNewerRevisions(ctx context.Context, c *client.Client, run *re
 		subject, purpose = "campaign", "use revision %d"
 	}
 	for name, kept := range revisions {
-		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > kept { // the retry has succeeded even if this read fails
+		if latest, err := c.Playbook(ctx, name, 0); err == nil && latest.Revision > record.RevisionToStart(name, kept) { // the retry has succeeded even if this read fails
 			t.NoteWrapped(fmt.Sprintf("the %s keeps revision %d of playbook %s", subject, kept, name))
 			t.Suggest(render.Suggest(fmt.Sprintf(purpose, latest.Revision), "run retry "+run.ID+" --revision latest"))
 		}

@@ -13,7 +13,7 @@ func TestStartingAPlaybookWithEarlierDefaultsPrintsTheFix(t *testing.T) {
 	d.write(d.file, "apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: nightly}\nspec: {playbook: restart, cluster: demo, cron: '0 2 * * *'}\n")
 	d.ok("apply", "-f", d.file)
 	const warning = "warning: playbook restart revision 1 now runs with today's defaults\n  It was stored with defaults: 1"
-	for _, args := range [][]string{{"run", "start", "restart", "--cluster", "demo"}, {"schedule", "list"}} {
+	for _, args := range [][]string{{"run", "start", "restart", "--cluster", "demo"}, {"schedule", "list"}, {"playbook", "get", "restart"}} {
 		if s := d.run(args...); s.code != 0 || !strings.HasPrefix(s.err, warning) || strings.Count(s.err, "warning: ") != 1 || !strings.Contains(s.err, "apply the playbook again") {
 			t.Errorf("%v: exit %d, beside the output %q", args, s.code, s.err)
 		}

@@ -15,7 +15,7 @@ func Changes(run *record.Run, nodes []record.RunNode, known []record.Node, lates
 	if changes.NodesCompared {
 		changes.Items = append(changes.Items, changesOfNodes(nodes, known)...)
 	}
-	if latest > run.Playbook.Revision {
+	if latest > record.RevisionToStart(run.Playbook.Name, run.Playbook.Revision) { // a withdrawn revision has a warning instead
 		changes.Items = append(changes.Items, record.Change{Kind: record.ChangeRevision,
 			Before: strconv.FormatInt(run.Playbook.Revision, 10), Now: strconv.FormatInt(latest, 10)})
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/api/problem"
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/internal/version"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -107,14 +108,13 @@ func (r *checkupRoutes) state(ctx context.Context) record.ReplicaState {
 	return state
 }
 
-// ask requests the state of another replica. If that replica is too old to have the route, ask returns only the name and version
-// that the replica published in the leader election.
+// ask requests the state of another replica. A replica that is too old is not asked, and counts as not ready.
 func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state record.ReplicaState, err error) {
-	status, err := askReplica(ctx, r.leader.client, r.Name, other.Advertise, replicaStatePath, &state)
-	switch {
-	case status == http.StatusNotFound && other.Version != r.Version:
-		return record.ReplicaState{Name: other.Name, Version: other.Version}, nil
-	case err == nil && state.Name != other.Name:
+	if version.TooOld(other.Release, other.Version) {
+		return record.ReplicaState{Name: other.Name, Version: other.Version, NotReady: []string{"it is too old to run beside this version: upgrade it"}}, nil
+	}
+	err = askReplica(ctx, r.leader.client, r.Name, other.Advertise, replicaStatePath, &state)
+	if err == nil && state.Name != other.Name {
 		err = fmt.Errorf("replicore process %s answers at its address, %s", state.Name, other.Advertise)
 	}
 	return state, err
@@ -122,30 +122,30 @@ func (r *checkupRoutes) ask(ctx context.Context, other election.Leader) (state r
 
 // AskLeader asks the replica at a URL who leads. The client has the certificate of the replica called name.
 func AskLeader(ctx context.Context, client *http.Client, name, server string) (leader election.Leader, err error) {
-	_, err = askReplica(ctx, client, name, server, "/leader", &leader)
+	err = askReplica(ctx, client, name, server, "/leader", &leader)
 	return leader, err
 }
 
 // askReplica reads a route of another replica. It sends the request as the replica called name, because a replica may read everything.
-func askReplica(ctx context.Context, client *http.Client, name, server, path string, into any) (status int, err error) {
+func askReplica(ctx context.Context, client *http.Client, name, server, path string, into any) error {
 	request, err := http.NewRequestWithContext(transport.ExpectController(ctx), http.MethodGet, strings.TrimSuffix(server, "/")+"/api/v1"+path, nil)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	auth.PassOn(request.Header, record.Caller{Name: name, Kind: record.CallerAnonymous}, name)
 	answer, err := client.Do(request)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer func() { _ = answer.Body.Close() }()
 	content, err := transport.ReadAll(answer.Body, 64<<10)
 	switch {
 	case err != nil:
-		return 0, err
+		return err
 	case answer.StatusCode != http.StatusOK:
-		return answer.StatusCode, fmt.Errorf("%s answers %s", server, answer.Status)
+		return fmt.Errorf("%s answers %s", server, answer.Status)
 	}
-	return answer.StatusCode, json.Unmarshal(content, into)
+	return json.Unmarshal(content, into)
 }
 
 // ShownCertificates returns the function for controller.Config.ShownCertificate, given the credentials of this replica's server.

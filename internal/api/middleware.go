@@ -113,13 +113,21 @@ func (s *server) middleware(mux *http.ServeMux) http.Handler {
 func refuseTooOld(r *http.Request) *problem.Failure {
 	text, ours := strings.CutPrefix(r.UserAgent(), "replictl/")
 	announced, _ := strconv.Atoi(r.Header.Get(version.Header))
-	if !ours || !version.TooOld(announced, text) || auth.CallerOf(r.Context()).Kind == record.CallerNode || openHoldPath.MatchString(r.URL.Path) {
+	if !ours || !version.TooOld(announced, text) || auth.CallerOf(r.Context()).Kind == record.CallerNode || keepsHold(r) {
 		return nil
 	}
 	return problem.New(http.StatusBadRequest, problem.CodeTooOld, "this program ("+record.CleanText(text, 64)+") is too old for the control plane: upgrade it")
 }
 
-var openHoldPath = regexp.MustCompile(`/nodes/[^/]+/(release|hold/[^/]+)$`)
+var (
+	holdPath   = regexp.MustCompile(`^/api/v1/clusters/[^/]+/nodes/[^/]+/(release|hold/[^/]+)$`)
+	lookupPath = regexp.MustCompile(`^/api/v1/clusters(/[^/]+/nodes/[^/]+)?$`)
+)
+
+// keepsHold reports whether a request renews or releases a hold, or looks its node up, as replictl does before a release.
+func keepsHold(r *http.Request) bool {
+	return holdPath.MatchString(r.URL.Path) || r.Method == http.MethodGet && lookupPath.MatchString(r.URL.Path)
+}
 
 // notServed answers a request that matches no pattern. The given handler is the mux's fallback, which would answer in plain text.
 func notServed(handler http.Handler, w http.ResponseWriter, r *http.Request) {

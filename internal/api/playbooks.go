@@ -176,7 +176,11 @@ func (r *documentRoutes) playbook(ctx context.Context, in *playbookInput) (*oneO
 	found, err := r.Store.Playbook(ctx, in.Name, in.Revision)
 	if errors.Is(err, store.ErrNotFound) {
 		if newest, err := r.Store.Playbook(ctx, in.Name, 0); err == nil {
-			return nil, problem.NotFound(fmt.Sprintf("there is no revision %d of playbook %q; the newest is %d", in.Revision, in.Name, newest.Revision))
+			missing := fmt.Sprintf("there is no revision %d of playbook %q; the newest is %d", in.Revision, in.Name, newest.Revision)
+			if record.Withdrawn(in.Name, in.Revision) {
+				missing += "; leave out the revision, or name that one"
+			}
+			return nil, problem.NotFound(missing)
 		}
 		if in.Revision > 0 {
 			return nil, problem.NotFound(fmt.Sprintf("there is no revision %d of playbook %q", in.Revision, in.Name))

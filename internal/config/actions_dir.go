@@ -168,7 +168,7 @@ func (f *folder) action(name string) Command {
 		if len(s.problems) == 0 {
 			f.complete(s, name, &c)
 		}
-		// Treat warnings as errors. This breaks no existing setup, because earlier versions did not read these files.
+		// Treat warnings as errors.
 		for _, warning := range s.warnings {
 			s.problems = append(s.problems, errors.New(warning))
 		}

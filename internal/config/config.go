@@ -117,7 +117,7 @@ type Membership struct {
 type Log struct {
 	Level  string `key:"level" choices:"trace debug info warn error" usage:"trace, debug, info, warn or error"`
 	Format string `key:"format" choices:"text json" usage:"text or json"`
-	// Warnings lists configuration problems that are tolerated because earlier versions accepted them. Logger logs them.
+	// Warnings lists configuration problems that are tolerated, because an error would keep an upgraded program from starting. Logger logs them.
 	Warnings []string
 }
 

@@ -25,7 +25,7 @@ type source struct {
 	layered  map[string]bool           // the keys that an environment variable or a flag can set
 	keys     map[string]yamltree.Value // the keys that are set in the file
 	problems []error
-	warnings []string // problems that are tolerated because earlier versions accepted them
+	warnings []string // problems that are tolerated
 }
 
 func (s *source) err() error { return errors.Join(s.problems...) }

@@ -1,6 +1,6 @@
 // Package duration reads durations as people write them: in flags, documents and configuration files.
 //
-// Earlier versions cannot parse days and weeks. Durations are therefore stored and sent in hours, in the format of time.Duration.
+// Days and weeks are stored and sent in hours, in the format of time.Duration.
 package duration
 
 import (

@@ -271,11 +271,12 @@ func explainUnknownFeature(v values) draft {
 		advice("Upgrade {Older} first.").defaultAdvice("Upgrade all replicore processes.")
 }
 
-const upgradeAgent = "Upgrade the package replicante-agent on the node, and run systemctl restart repliagent."
+const upgradeAgent = "Upgrade the package replicante-agent on the node, and run systemctl restart repliagent while no action runs there."
 
 func explainAgentTooOld(v values) draft {
 	others := values{"others": v["others"]}.names("others", v.number("count")-1)
-	return v.with("Others", others).headline("the agent of node {node} ({version}) is too old for new work").
+	return v.with("Others", others).headline("the agent of node {node} ({version}) in cluster {cluster} is too old for new work",
+		"the agent of node {node} ({version}) is too old for new work").
 		cause("So are the agents of {Others}.").advice(upgradeAgent)
 }
 

@@ -33,7 +33,7 @@ func runExplainers() map[string]explainer {
 			return d.cause("No remaining node matches the stage's targets.").
 				advice(v.forAuthor("Compare the targets with the roles and attributes of the nodes.")).defaultAdvice("Check the roles and the status of the nodes.")
 		},
-		record.CodeAgentTooOld: func(v values) draft { return explainAgentTooOld(v).advice("Then resume the run.") },
+		record.CodeAgentTooOld: explainAgentTooOld,
 		record.CodeRunTimeout:  parts("the run has taken longer than its timeout of {timeout}", "", "Resume the run to give it another {timeout}."),
 		record.CodeRestored: parts("the store was restored from a backup", "The run has no record of actions and commands since the backup.",
 			"Check its nodes, then resume or cancel the run."),

@@ -104,13 +104,13 @@ func explainRulesChanged(v values) draft {
 	if v.text("used") != "" {
 		return v.headline("revision {revision} of {playbook} now runs with the rules of revision {used}").
 			cause("The earlier revision checked nothing before a stop. A run now checks each server's next start, and the cluster at the end.", pauses).
-			advice("Check the plan, and remove the revision from any schedule that names it.")
+			advice("Check the plan. If a schedule names revision {revision}, remove its key revision.")
 	}
 	return v.headline("playbook {playbook} revision {revision} now runs with today's defaults").
 		cause("It was stored with defaults: 1, which no longer exist.",
 			"A batch now waits while too many nodes are down or a shard has no copy to spare, and nodes must become and stay HEALTHY.",
 			"A run can also take a node that it used to leave out.", pauses).
-		advice("Check the plan.", v.forAuthor("To end this warning for new runs, apply the playbook again without the key defaults, and update any schedule that names this revision."))
+		advice("Check the plan.", v.forAuthor("For later runs, apply the playbook again without the key defaults, and update any schedule that names this revision."))
 }
 
 // ReplacesFirstDefaults returns the warning for an uploaded playbook whose latest stored revision has `defaults: 1`.

@@ -86,7 +86,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"an agent is too old for new work", "%d agents are too old for new work", upgradeAgent},
 	record.FindingAgentVersion: {"other agent version", "{Nodes} {Has} an agent of another version", "the agent has {version}, and the leader has {replica_version}",
 		"an agent has another version than the leader", "%d agents have another version than the leader",
-		"Upgrade the replicore processes first. Then upgrade the package replicante-agent, and run systemctl restart repliagent."},
+		"Upgrade the replicore processes first, if you have not. Then upgrade the package replicante-agent, and run systemctl restart repliagent."},
 	record.FindingNodeDisabled: {"disabled", "{Nodes} {Is} disabled, and left out of runs", "{cause}",
 		"a node is disabled, so runs leave it out", "%d nodes are disabled, so runs leave them out",
 		"If its key may have been copied, join it again with replictl node invite -c CLUSTER --node NODE. Otherwise run replictl node enable NODE -c CLUSTER. " +

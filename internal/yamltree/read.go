@@ -103,7 +103,7 @@ func ParseDuration(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// InHours converts days and weeks in a duration to hours, because earlier versions cannot parse them. It returns other text unchanged.
+// InHours converts days and weeks in a duration to hours, the form in which they are stored. It returns other text unchanged.
 func InHours(text string) string {
 	if d, err := duration.Parse(text); err == nil && duration.Long.MatchString(text) {
 		return FormatDuration(d)

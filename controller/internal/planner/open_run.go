@@ -61,7 +61,7 @@ func (p *Planner) forRun(ctx context.Context, runID string, fresh bool) (record.
 		plan.Behind = p.Fleet.Capacity.InTheWay(r)
 		plan.Forecast = r.Forecast
 	}
-	plan.Warnings = append(plan.Warnings, p.Starter.OpenCampaigns(r, nil)...)
+	plan.Warnings = slices.Concat(plan.Warnings, record.RulesChanged(r.Playbook.Name, r.Playbook.Revision, r.Playbook.Spec), p.Starter.OpenCampaigns(r, nil))
 	if fresh {
 		plan.Warnings = append(plan.Warnings, p.differences(ctx, &plan, progress.Spec, known)...)
 		predicted := p.Fleet.Forecast(ctx, &record.Commit{Run: *r, Nodes: progress.Nodes}, progress.Spec, known)

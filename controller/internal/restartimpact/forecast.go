@@ -52,7 +52,7 @@ func whyNotAsked(n *record.Node, feature string) *record.StartReport {
 	case !n.Present || n.Disabled || n.Status == record.StatusUnreachable:
 		return notChecked(record.ReasonAgentUnreachable, "the agent is not connected")
 	case !slices.Contains(n.Kinds, feature):
-		return notChecked("", "the agent is too old, or has no driver")
+		return notChecked("", "the agent has no driver")
 	case n.Hangs:
 		return notChecked(record.ReasonNoAnswer, "the server does not answer")
 	}

@@ -48,7 +48,7 @@ func TestEqualChangesShareARowAndSilenceIsNotChecked(t *testing.T) {
 	want := Result{Announced: map[string][]int{"a": {0}, "b": {0}, "old": nil, "p": nil}, Forecast: &record.Forecast{Nodes: 4,
 		Changes: []record.ForecastChange{{SettingChange: record.SettingChange{Name: "size", Before: "1", After: "2"}, SomeNodes: record.SomeNodes{Nodes: []string{"a", "b"}, Count: 2}}},
 		NotChecked: []record.ForecastGap{
-			{Why: "the agent is too old, or has no driver", Key: record.ReasonSettingsUnread, SomeNodes: record.SomeNodes{Nodes: []string{"old"}, Count: 1}},
+			{Why: "the agent has no driver", Key: record.ReasonSettingsUnread, SomeNodes: record.SomeNodes{Nodes: []string{"old"}, Count: 1}},
 			{Why: "the agent did not answer within 4s", Key: record.ReasonAgentUnreachable, SomeNodes: record.SomeNodes{Nodes: []string{"p"}, Count: 1}},
 		}}}
 	if got.reports = nil; !reflect.DeepEqual(got, want) {

@@ -58,7 +58,7 @@ func (s *Starter) prepareCampaign(ctx context.Context, d *Draft) error {
 	d.Commit.Events[0].Data["nodes"] = int64(d.Commit.Run.Counts[record.NodePending])
 	policy.AwaitApproval(d.Commit, d.Spec, nil)
 	addShares(d.CampaignPlan, shares)
-	if err := s.checkChildParams(ctx, d); err != nil {
+	if err := cmp.Or(s.checkChildParams(ctx, d), s.checkChildAgents(d)); err != nil {
 		return err
 	}
 	return s.checkChildSeries(ctx, d)
@@ -124,6 +124,23 @@ func (s *Starter) checkChildParams(ctx context.Context, d *Draft) error {
 			}
 			if len(problems) > 0 {
 				return &record.RejectedError{Code: record.CodeBadParams, Problems: problems}
+			}
+		}
+	}
+	return nil
+}
+
+// checkChildAgents refuses a campaign if one of its clusters has an agent that is too old, before any cluster is touched. A schedule or a
+// `where` is left to the check of each child, so that one cluster does not block all others.
+func (s *Starter) checkChildAgents(d *Draft) error {
+	if d.req.Origin.Caller.Kind == record.CallerSchedule || d.req.Where != "" {
+		return nil
+	}
+	for _, stage := range d.CampaignPlan.Stages {
+		for _, c := range stage.Clusters {
+			if old := record.AgentsTooOld(s.fleet.Inventory.EnabledNodes(c.Cluster)...); old != nil {
+				old.Data["cluster"] = c.Cluster
+				return &record.RejectedError{Code: old.Code, Data: old.Data}
 			}
 		}
 	}

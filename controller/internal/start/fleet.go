@@ -129,7 +129,7 @@ func (f *Fleet) trial(req record.RunRequest, spec *playbook.Spec, known []record
 	create := f.newTrialRun(req, params)
 	document := f.Rules.For(id).Document
 	selected, undecided, err := policy.SelectNodes(create.Run, document, where, known)
-	if err != nil || len(undecided) > 0 {
+	if err != nil || len(undecided) > 0 || record.AgentsTooOld(selectedOf(known, selected)...) != nil {
 		return nil
 	}
 	var disabled []record.DisabledNode

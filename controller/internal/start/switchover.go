@@ -61,7 +61,7 @@ func whyNoSwitchover(known []record.Node, selected map[string]bool, from, to str
 func whyPrimaryStays(primary, target *record.Node) string {
 	switch {
 	case primary.Upkeep == nil || primary.Upkeep.Switchover == nil:
-		return "the agent of " + primary.NodeID + " has no driver, or is too old for a switchover"
+		return "the agent of " + primary.NodeID + " has no driver that can make a switchover"
 	case target == nil:
 		return primary.Upkeep.Switchover.Refusal("")
 	case target.Upkeep != nil && target.Upkeep.MemberID != "":

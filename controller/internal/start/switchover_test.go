@@ -34,7 +34,7 @@ func TestASwitchoverIsRefusedUnlessTheRoleCanMoveOrIsThereAlready(t *testing.T) 
 		{"a1", "b2", "a1 and b2 are not copies of the same shard"},
 		{"a3", "a2", "a3 is not the primary"},
 		{"", "e2", "no selected node reports that it is the primary"},
-		{"d1", "", "the agent of d1 has no driver, or is too old for a switchover"},
+		{"d1", "", "the agent of d1 has no driver that can make a switchover"},
 	} {
 		if got := whyNoSwitchover(known, selected, c.from, c.to); got != c.want {
 			t.Errorf("from %q to %q: want %q; got %q", c.from, c.to, c.want, got)

@@ -217,7 +217,7 @@ func (b *batch) nodesReady() Outcome {
 func (b *batch) agentsSupported() Outcome {
 	r := b.view.Records
 	at := slices.IndexFunc(b.Nodes, func(n *ledger.Node) bool {
-		return n.Fact.AgentTooOld && n.Fact.Present && beginsNewWork(r) && !hasBegun(r, n)
+		return n.Fact.AgentTooOld && n.Fact.Present && !b.view.Simulated && beginsNewWork(r) && !hasBegun(r, n)
 	})
 	if at == 0 {
 		b.Err = record.AgentsTooOld(b.Nodes[0].Fact)

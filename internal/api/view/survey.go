@@ -132,7 +132,7 @@ func (s *Survey) add(n *record.Node) {
 }
 
 var (
-	uncounted     = &record.Updates{Unknown: "its agent is too old, or may not patch the system itself"}
+	uncounted     = &record.Updates{Unknown: "its agent may not patch the system itself"}
 	notCountedYet = &record.Updates{Unknown: "its agent is about to make its first status check"}
 )
 

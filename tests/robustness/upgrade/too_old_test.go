@@ -44,7 +44,7 @@ func TestProgramsThatAreTooOldAreToldTheWay(t *testing.T) {
 
 	const stopAll = "Stop all replicore processes, upgrade them, and start them"
 	refused(in.this, "run list", stopAll)
-	refused(in.this, "run cancel "+run.ID+" --yes", stopAll)
+	refused(in.this, "run cancel "+run.ID, stopAll)
 	follower := in.leaderLast()[0]
 	in.Must(follower.Terminate(stopTimeout))
 	follower.Use(in.this)

@@ -131,7 +131,9 @@ func warningLines(v View) (lines []string) {
 		lines = append(lines, line)
 	}
 	for _, w := range run.Warnings {
-		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns { // "run start" has already printed the other warnings
+		pausedFor := run.Error != nil && run.Error.Code == w.Code
+		// "run start" has already printed the other warnings.
+		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns || w.Code == record.CodeRulesChanged && !pausedFor {
 			lines = append(lines, Message("warning: ", w.Explained())...)
 		}
 	}
