@@ -64,8 +64,8 @@ type Problem struct {
 type Config struct {
 	Servers []string // URLs; the default scheme is https if TLS is set, and http otherwise
 	// TLS holds the root certificates for verifying the servers. If it is nil, the system roots are used.
-	TLS     *transport.Credentials
-	Token   string // bearer token, if any
+	TLS   *transport.Credentials
+	Token string // bearer token, if any
 	// Version is the calling program's version. If it is set, the client refuses servers that are too old.
 	Version string
 	// Direct ignores the proxy settings in the environment.
