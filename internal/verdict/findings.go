@@ -91,16 +91,6 @@ func standsOut(f *record.ClusterFinding) bool {
 	return urgent(f) || f.Code == record.FindingServerDown || slices.Contains(f.Explains, record.FindingNoFailover)
 }
 
-func trueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
-}
-
 // family has some findings, and the findings that they explain, directly or not.
 type family struct {
 	causes, effects []*record.ClusterFinding
