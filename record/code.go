@@ -55,7 +55,7 @@ const (
 	CodeBadPayload = "bad_payload"
 	// The action was not sent. Its evaluated arguments are nested more than 64 levels deep, exceed 1 MiB, or contain a NUL byte.
 	CodeBadArgs = "bad_args"
-	// The step's payload or arguments would make the node's record larger than 1 MiB. They are left out, and the step is not tried again.
+	// The step's payload or arguments would make the node's record larger than 1 MiB, or 2 MiB in a rollback and 3 MiB in a cleanup. They are left out, and the step is not tried again.
 	CodeRecordTooLarge = "record_too_large"
 	// The primary store rejected a record. A node's record is then stored without payload and output. If the rejected record is the run's
 	// own, the run ends, unless the store also rejects the run's final state.

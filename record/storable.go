@@ -14,7 +14,7 @@ import (
 const (
 	// MaxDepth is the maximum nesting depth of external input. Every store supports deeper nesting.
 	MaxDepth = 64
-	// MaxRecord bounds the record of a node in a run, in bytes of JSON.
+	// MaxRecord bounds the record of a node in a run, in bytes of JSON. A rollback and a cleanup may each add as much again.
 	MaxRecord = 1 << 20
 )
 

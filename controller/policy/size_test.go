@@ -2,6 +2,8 @@ package policy_test
 
 import (
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -182,4 +184,59 @@ func TestANodeThatJoinsAfterTheStoreRefusedTheRunIsNotBlamed(t *testing.T) {
 	w.members(true)
 	w.work()
 	w.want("new", record.NodeDone)
+}
+
+func manySteps(count int) string {
+	var steps strings.Builder
+	for i := range count {
+		fmt.Fprintf(&steps, "        - {name: s%d, action: x/work}\n", i)
+	}
+	return steps.String()
+}
+
+func TestOldOutputGivesWayToLaterSteps(t *testing.T) {
+	w := newWorld(t, 1, "  stages:\n    - name: s\n      health: none\n      steps:\n"+manySteps(30))
+	w.apply(policy.Admit{})
+	w.observe()
+	printed := strings.Repeat("\x01", 4<<10) // six times as long in JSON
+	for len(w.orders) > 0 {
+		id := w.orders["node-1"].Action.ID
+		delete(w.orders, "node-1")
+		w.apply(policy.Ended{Node: "node-1", ActionID: id, State: record.ActionDone, StdoutTail: printed, StderrTail: printed})
+	}
+	w.ended(record.RunDone)
+	node := w.nodes["node-1"]
+	if first, last := node.Actions[0], node.Actions[29]; first.StdoutTail != "" || last.StdoutTail != printed {
+		t.Errorf("want the output of the last step, and not of the first; got %d and %d bytes", len(last.StdoutTail), len(first.StdoutTail))
+	}
+	if raw, err := json.Marshal(node); err != nil || len(raw) > record.MaxRecord {
+		t.Errorf("the record takes %d bytes, %v", len(raw), err)
+	}
+}
+
+// Each kind of step returns payloads until one does not fit.
+func TestAFullRecordHasRoomForAlwaysStepsRollbackAndCleanup(t *testing.T) {
+	w := newWorld(t, 1, "  stages:\n    - name: s\n      health: none\n      on_failure: rollback\n      steps:\n"+manySteps(6)+
+		`        - {name: undrain, action: x/undrain, always: true}
+      rollback: [{name: a, action: x/undo}, {name: b, action: x/undo}, {name: c, action: x/undo}]
+    - {name: first, always: true, health: none, steps: [{name: a, action: x/clean}, {name: b, action: x/clean}, {name: c, action: x/clean}]}
+    - {name: second, always: true, health: none, steps: [{name: last, action: x/last}]}
+`)
+	w.apply(policy.Admit{})
+	w.observe()
+	sizes := map[string]int{"x/work": 245 << 10, "x/undo": 400 << 10, "x/clean": 600 << 10}
+	var ran []string
+	for len(w.orders) > 0 {
+		kind := w.orders["node-1"].Action.Kind
+		ran = append(ran, kind)
+		w.ends("node-1", record.ActionDone, record.Document{"text": strings.Repeat("x", sizes[kind])})
+		w.observe()
+	}
+	w.ended(record.RunFailed)
+	if want := []string{"x/work", "x/undrain", "x/undo", "x/clean", "x/last"}; !slices.Equal(slices.Compact(ran), want) {
+		t.Errorf("want the actions %v; got %v", want, ran)
+	}
+	if actions := w.nodes["node-1"].Actions; actions[len(actions)-1].State != record.ActionDone {
+		t.Errorf("want the last cleanup DONE; got %+v", actions[len(actions)-1].Error)
+	}
 }

@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"encoding/json"
 	"maps"
 	"slices"
 	"time"
@@ -14,16 +13,7 @@ import (
 // StopTimeout is how long a run waits for the end of an action after it has told the agent to stop it.
 const StopTimeout = 20 * time.Second
 
-// Sizes of a node's record, in bytes.
 const (
-	// This many bytes of record.MaxRecord must stay free when an action starts and when it ends, to leave room for later updates.
-	startReserve = 64 << 10
-	endReserve   = 48 << 10
-
-	roughPart   = 512 // upper bound for an entry, action or history line, without its documents and texts
-	roughSecret = 64  // upper bound for a secret reference, without its name and path
-	escaped     = 6   // JSON escaping turns one byte into at most six
-
 	// A stderr tail shorter than wholeStderr is the complete output. Agents keep 4 KiB, and masking secrets may shorten the tail a little.
 	wholeStderr   = 4000
 	maxStderrLine = 300 // the longest line of stderr that an error includes
@@ -124,8 +114,8 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 	}
 	next.ID = record.ActionID(r.Run.ID, n.ID(), entry.Name, entry.Pass, step.Name, next.Attempt)
 	then.Actions = append(then.Actions, next)
-	if larger(&then, record.MaxRecord-startReserve) {
-		return record.Action{}, tooLarge("the arguments", step.Name)
+	if most, _ := r.room(&next); !fits(then, most) {
+		return record.Action{}, tooLarge("the arguments", step.Name, most)
 	}
 	return next, nil
 }
@@ -151,6 +141,7 @@ func (l *nodeWriter) addAction(n *Node, action record.Action) {
 		l.markedBytes += record.Size(action.Args)
 	}
 	n.Actions = append(n.Actions, action)
+	dropOldOutput(&n.RunNode)
 	l.ActionsInFlight++
 }
 
@@ -222,9 +213,10 @@ func (l *Ledger) EndAction(n *Node, end ActionEnd, refused string) {
 	}
 	if refused != "" {
 		dropOutput(a, &record.Error{Code: record.CodeNotStorable, Data: record.Document{"step": a.Step, "error": refused}})
-	} else if larger(&n.RunNode, record.MaxRecord-endReserve) {
-		dropOutput(a, tooLarge("the payload", a.Step))
+	} else if _, most := l.room(a); len(a.Payload) > 0 && !fits(n.RunNode, most) {
+		dropOutput(a, tooLarge("the payload", a.Step, most))
 	}
+	dropOldOutput(&n.RunNode)
 	if end.Unsettled {
 		a.Unsettled = true
 		l.change().Unsettled++
@@ -279,53 +271,5 @@ func (l *runWriter) RecountUnsettled() {
 	}
 }
 
-// Size returns roughly how many bytes the node's record takes.
-func (n *Node) Size() int {
-	size := roughPart
-	for i := range n.Actions {
-		size += contentSize(&n.Actions[i])
-	}
-	return size
-}
-
 // Changed reports whether the next commit includes the node's record.
 func (n *Node) Changed() bool { return n.dirty }
-
-func contentSize(a *record.Action) int {
-	return record.Size(a.Args) + record.Size(a.Facts) + record.Size(a.Payload) + len(a.StdoutTail) + len(a.StderrTail)
-}
-
-// larger reports whether a record exceeds the given size as JSON. It estimates the size first, to avoid encoding small records.
-func larger(rec *record.RunNode, most int) bool {
-	rough := roughPart * (1 + len(rec.Stages) + len(rec.Actions) + len(rec.History))
-	for i := range rec.Actions {
-		a := &rec.Actions[i]
-		rough += len(a.Digest.Action) + len(a.Digest.Program) + len(a.Digest.Shape) + len(a.Digest.Files)
-		rough += len(a.AgentURL) + contentSize(a) + errorSize(a.Error)
-		for _, s := range a.Secrets {
-			rough += roughSecret + len(s.Name) + len(s.Path)
-		}
-	}
-	for i := range rec.History {
-		rough += errorSize(rec.History[i].Cause)
-	}
-	for i := range rec.Stages {
-		rough += errorSize(rec.Stages[i].Cause)
-	}
-	if escaped*rough <= most {
-		return false
-	}
-	raw, err := json.Marshal(rec)
-	return err != nil || len(raw) > most
-}
-
-func errorSize(err *record.Error) int {
-	if err == nil {
-		return 0
-	}
-	return len(err.Message) + record.Size(err.Data)
-}
-
-func tooLarge(what, step string) *record.Error {
-	return &record.Error{Code: record.CodeRecordTooLarge, Data: record.Document{"what": what, "step": step, "most": int64(record.MaxRecord)}}
-}
