@@ -346,20 +346,29 @@ func (c Config) TLSFor(address string) *tls.Config {
 	return config
 }
 
-// Dial connects to a member, with TLS if TLS is on.
+// Dial connects to a member, with TLS if TLS is on. See Bounded for the sessions that a driver gives up.
 func (c Config) Dial(ctx context.Context, address string) (net.Conn, error) {
-	if config := c.TLSFor(address); config != nil {
-		return (&tls.Dialer{Config: config}).DialContext(ctx, "tcp", address)
+	conn, err := c.DialPlain(ctx, address)
+	config := c.TLSFor(address)
+	if err != nil || config == nil {
+		return conn, err
 	}
-	return c.DialPlain(ctx, address)
+	secure := tls.Client(conn, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return secure, nil
 }
 
 // DialPlain is Dial for a protocol that turns TLS on by itself.
-func (c Config) DialPlain(ctx context.Context, address string) (net.Conn, error) {
+func (c Config) DialPlain(ctx context.Context, address string) (conn net.Conn, err error) {
 	if c.Borrowed != nil && Network(address) == "unix" {
-		return c.Borrowed.As.Dial(address)
+		conn, err = c.Borrowed.As.Dial(address)
+	} else {
+		conn, err = (&net.Dialer{}).DialContext(ctx, Network(address), address)
 	}
-	return (&net.Dialer{}).DialContext(ctx, Network(address), address)
+	return Track(address, conn), err
 }
 
 // PeerContext returns the context for querying other members during a status check. It expires after half of the remaining time,

@@ -74,7 +74,11 @@ func (c *client) Request(ctx context.Context, request kmsg.Request) (kmsg.Respon
 			return nil, err
 		}
 		stop := context.AfterFunc(ctx, func() { c.drop(connected) }) // only closing the client aborts a handshake with a hung server
-		answer, err := connected.SeedBrokers()[0].Request(ctx, request)
+		var answer kmsg.Response
+		err = driver.Bounded(ctx, c.address, kmsg.NameForKey(request.Key()), func() (err error) {
+			answer, err = connected.SeedBrokers()[0].Request(ctx, request)
+			return err
+		})
 		stop()
 		if err == nil {
 			return answer, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,9 @@ func isRefusal(err error) bool {
 // timedOut reports whether a command has failed for lack of time or of an answer.
 func timedOut(err error) bool { return err != nil && (!isRefusal(err) || mongo.IsTimeout(err)) }
 
+// isSlow reports whether a command has failed for lack of time.
+func isSlow(err error) bool { return errors.Is(err, errNoAnswer) || mongo.IsTimeout(err) }
+
 var errNoAnswer = fmt.Errorf("%w in time", driver.ErrNoAnswer)
 
 // client runs commands on one server. Unlike a plain mongo.Client, it fails at once if the server is down, and does not cache failures.
@@ -55,18 +59,19 @@ type client struct {
 
 // session wraps a mongo.Client, and is discarded after its first failure.
 type session struct {
-	client *mongo.Client
-	alive  context.Context // cancelled when the server is unreachable, with the failure as its cause
-	fail   context.CancelCauseFunc
+	client  *mongo.Client
+	address string
+	alive   context.Context // cancelled when the server is unreachable, with the failure as its cause
+	fail    context.CancelCauseFunc
 }
 
 func (c *client) connect() (s *session, fresh bool, err error) {
 	if cached := c.session.Load(); cached != nil {
 		return cached, false, nil
 	}
-	s = new(session)
+	s = &session{address: c.address}
 	s.alive, s.fail = context.WithCancelCause(context.Background())
-	settings := options.Client().SetHosts([]string{c.address}).SetDirect(true).SetAppName("repliagent").
+	settings := options.Client().SetHosts([]string{c.address}).SetDirect(true).SetAppName("repliagent").SetDialer(c).
 		SetServerMonitoringMode(options.ServerMonitoringModePoll).SetHeartbeatInterval(time.Minute).
 		SetServerMonitor(&event.ServerMonitor{ServerHeartbeatFailed: func(e *event.ServerHeartbeatFailedEvent) { s.fail(e.Failure) }})
 	if config := c.config.TLSFor(c.address); config != nil {
@@ -83,6 +88,11 @@ func (c *client) connect() (s *session, fresh bool, err error) {
 		return c.connect()
 	}
 	return s, true, nil
+}
+
+// DialContext implements options.ContextDialer.
+func (c *client) DialContext(ctx context.Context, _, _ string) (net.Conn, error) {
+	return c.config.DialPlain(ctx, c.address)
 }
 
 func authSource(c driver.Config) string { return cmp.Or(c.Options["auth_source"], "admin") }
@@ -135,8 +145,11 @@ func (s *session) run(ctx context.Context, answer any, command bson.D) error {
 	asking, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.alive, cancel)()
-	result := s.client.Database("admin").RunCommand(asking, command)
-	switch err := result.Err(); {
+	var result *mongo.SingleResult
+	switch err := driver.Bounded(asking, s.address, command[0].Key, func() error {
+		result = s.client.Database("admin").RunCommand(asking, command)
+		return result.Err()
+	}); {
 	case err != nil && ctx.Err() != nil:
 		return errNoAnswer // the original error is a dump of the client's whole topology
 	case err != nil:

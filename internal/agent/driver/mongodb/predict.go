@@ -32,6 +32,9 @@ func (m *mongodb) Predict(ctx context.Context, restart driver.Restart) (p driver
 	if edited || !slices.Equal(process.Now.Args, process.Next.Args) { // a new login takes long on a busy server
 		running, parameters, err = m.readRunning(ctx)
 	}
+	if isSlow(err) {
+		return p, driver.SlowError("the server did not tell in time which options it runs with")
+	}
 	l := next.listNeeds(process, running, len(restart.Facts.Members) > 1)
 	p.Compared = next.doubt == "" && (err == nil || !edited)
 	switch {
@@ -85,7 +88,9 @@ func (m *mongodb) readRunning(ctx context.Context) (running map[string]runningOp
 		}
 		running[name] = runningOption{fmt.Sprint(value), public}
 	})
-	_ = from.run(ctx, &parameters, "getParameter", "*") // after an error, any name of a parameter passes
+	if err := from.run(ctx, &parameters, "getParameter", "*"); isSlow(err) { // after another error, any name of a parameter passes
+		return nil, nil, err
+	}
 	return running, parameters, nil
 }
 

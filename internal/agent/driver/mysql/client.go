@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	gomysql "github.com/go-sql-driver/mysql"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
 )
 
 // The settings and counters that the driver reads. A server ignores the names that it does not know.
@@ -31,7 +33,7 @@ const (
 
 // read reads a server's settings, counters and replication status.
 func (m *mysql) read(ctx context.Context, address string) (*server, error) {
-	s := &server{Variables: fields{}, client: m.clients.Get(address)}
+	s := &server{Variables: fields{}, client: m.clients.Get(address), address: address}
 	settings, err := s.query(ctx, "SHOW GLOBAL VARIABLES WHERE variable_name IN ("+settingNames+")")
 	if err != nil {
 		return nil, err
@@ -64,16 +66,35 @@ func (s *server) reconnectIfDenied(err error) error {
 	return err
 }
 
-// query returns the rows of a statement. It retries once if a pooled connection is broken. All statements are idempotent.
+// scan passes the result of a statement to read(). It retries once if a pooled connection is broken. All statements are idempotent.
+func (s *server) scan(ctx context.Context, read func(*sql.Rows) error, statement string, args ...any) error {
+	err := driver.Bounded(ctx, s.address, statement, func() error {
+		rows, err := s.client.QueryContext(ctx, statement, args...)
+		if errors.Is(err, gomysql.ErrInvalidConn) {
+			rows, err = s.client.QueryContext(ctx, statement, args...)
+		}
+		if err != nil {
+			return err
+		}
+		defer rows.Close()
+		return cmp.Or(read(rows), rows.Err())
+	})
+	if isTimeout(err) {
+		return driver.SlowError("the server has cancelled a slow query")
+	}
+	return err
+}
+
+// query returns the rows of a statement.
 func (s *server) query(ctx context.Context, statement string, args ...any) (all []fields, err error) {
-	rows, err := s.client.QueryContext(ctx, statement, args...)
-	if errors.Is(err, gomysql.ErrInvalidConn) {
-		rows, err = s.client.QueryContext(ctx, statement, args...)
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
+	err = s.scan(ctx, func(rows *sql.Rows) (err error) {
+		all, err = readRows(rows)
+		return err
+	}, statement, args...)
+	return all, err
+}
+
+func readRows(rows *sql.Rows) (all []fields, err error) {
 	names, err := rows.Columns()
 	if err != nil {
 		return nil, err
@@ -92,7 +113,7 @@ func (s *server) query(ctx context.Context, statement string, args ...any) (all 
 		}
 		all = append(all, row)
 	}
-	return all, rows.Err()
+	return all, nil
 }
 
 func (s *server) exec(ctx context.Context, statement string, args ...any) error {

@@ -25,6 +25,12 @@ func isFull(err error) bool {
 	return hasNumber(err, tooManyConnections, tooManyOfUser, limitOfUser)
 }
 
+// isTimeout reports whether the server has ended a query because of one of its time limits.
+func isTimeout(err error) bool {
+	const lockWait, statementTime, executionTime = 1205, 1969, 3024
+	return hasNumber(err, lockWait, statementTime, executionTime)
+}
+
 // hasNumber reports whether err is a server's error with one of these numbers.
 func hasNumber(err error, numbers ...uint16) bool {
 	refusal, answered := errors.AsType[*gomysql.MySQLError](err)

@@ -106,10 +106,8 @@ func (m *mysql) settingsFor(address string) *gomysql.Config {
 	settings := gomysql.NewConfig()
 	settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, m.config.TLSFor(address)
 	settings.User, settings.Passwd = cmp.Or(m.config.User, defaultUser), m.config.Password
-	if m.config.Borrowed != nil {
-		settings.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
-			return m.config.DialPlain(ctx, address)
-		}
+	settings.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
+		return m.config.DialPlain(ctx, address)
 	}
 	settings.InterpolateParams, settings.Logger = true, &gomysql.NopLogger{}
 	return settings

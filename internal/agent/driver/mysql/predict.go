@@ -90,6 +90,9 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 // fails if tmpdir is gone.
 func (m *mysql) predictNeeds(ctx context.Context, next *nextStart, pid int) (p driver.Prediction, _ error) {
 	rows, err := next.own.query(ctx, "SHOW GLOBAL VARIABLES")
+	if errors.Is(err, context.DeadlineExceeded) {
+		return p, err
+	}
 	found, options, unread := m.findProcess(ctx, pid)
 	if err != nil || unread != nil {
 		return p, errors.New("the server does not list its variables")

@@ -39,6 +39,7 @@ type server struct {
 	EmptyAddressAt string   `json:",omitempty"`
 	names          []string // the names of the settings, as this server spells them
 	client         *sql.DB
+	address        string // of client
 }
 
 func (s *server) is(name string) bool { return s.Variables.is(name) }

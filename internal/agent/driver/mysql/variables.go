@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"maps"
 	"regexp"
@@ -123,7 +124,9 @@ func (s *server) readMariaVariables(ctx context.Context) (variables, error) {
 	}
 	const long = "wsrep_provider_options" // the table truncates this value
 	v := all[long]
-	err = s.client.QueryRowContext(ctx, s.withoutWait("SELECT COALESCE(@@global."+long+", '')")).Scan(&v.value)
+	if rows, err = s.query(ctx, s.withoutWait("SELECT @@global."+long+" AS value")); len(rows) > 0 {
+		v.value = rows[0]["value"]
+	}
 	all[long] = v
 	return all, err
 }
@@ -172,18 +175,15 @@ func (s *server) dynamicOrigin(ctx context.Context, name string) (origin, error)
 // readTypes marks the numbers and booleans as public. No MySQL table has the types, so they come from the columns of an empty result.
 func (s *server) readTypes(ctx context.Context, all variables) error {
 	names := slices.Sorted(maps.Keys(all))
-	rows, err := s.client.QueryContext(ctx, "SELECT @@global."+strings.Join(names, ", @@global.")+" LIMIT 0")
-	if err != nil {
+	return s.scan(ctx, func(rows *sql.Rows) error {
+		columns, err := rows.ColumnTypes()
+		for i := range min(len(columns), len(names)) {
+			v := all[names[i]]
+			v.public = publicTypes.MatchString(columns[i].DatabaseTypeName())
+			all[names[i]] = v
+		}
 		return err
-	}
-	defer rows.Close()
-	columns, err := rows.ColumnTypes()
-	for i := range min(len(columns), len(names)) {
-		v := all[names[i]]
-		v.public = publicTypes.MatchString(columns[i].DatabaseTypeName())
-		all[names[i]] = v
-	}
-	return errors.Join(err, rows.Err())
+	}, "SELECT @@global."+strings.Join(names, ", @@global.")+" LIMIT 0")
 }
 
 // readPersisted returns the values that SET PERSIST has saved for MySQL's next start.

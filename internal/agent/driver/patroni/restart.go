@@ -100,7 +100,7 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.P
 	if err != nil {
 		return driver.Prediction{}, err
 	}
-	next := p.predictOwn(ctx, c, restart.Seen)
+	next, slow := p.predictOwn(ctx, c, restart.Seen)
 	next.Needs = p.listNeeds(ctx, next, restart.Facts.PID, !c.self.status.isPrimary())
 	switch {
 	case !slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After }):
@@ -120,11 +120,12 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.P
 		next.AddNotChecked(unprocessed)
 		next.Covered = nil
 	}
-	return next.Prediction, nil
+	return next.Prediction, slow
 }
 
-// predictOwn predicts the settings of this member, with the SQL login if possible.
-func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settings) (next *pg.Prediction) {
+// predictOwn predicts the settings of this member, with the SQL login if possible. If PostgreSQL is too slow, it returns that error
+// beside what the API shows.
+func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settings) (next *pg.Prediction, slow error) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	own, wanted := c.self.status, c.settings.limits()
@@ -138,7 +139,10 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 		return err
 	})
 	if err == nil {
-		return next
+		return next, nil
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		slow = err
 	}
 	args, _ := machine.CommandLine(pid)
 	running := commandLimits(args, own.Patroni.Scope)
@@ -150,7 +154,7 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 	if _, unable := errors.AsType[driver.UnableError](err); !unable {
 		next.Undecided = pg.FileHarms()
 	}
-	return next
+	return next, slow
 }
 
 // reportedLimits returns the running limits of a member that the API proves.
@@ -184,8 +188,10 @@ func (p *patroni) Prepare(ctx context.Context, _ driver.Notes) error {
 	asking, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	c, _ := p.surveyRunning(asking)
-	if c == nil || !c.self.status.Pending || c.checkLeader() != nil || c.checkFollows(c.self) != nil || c.fromArchive(c.self) ||
-		!p.predictOwn(asking, c, nil).LowersLimit() {
+	if c == nil || !c.self.status.Pending || c.checkLeader() != nil || c.checkFollows(c.self) != nil || c.fromArchive(c.self) {
+		return nil
+	}
+	if next, _ := p.predictOwn(asking, c, nil); !next.LowersLimit() {
 		return nil
 	}
 	return pg.AwaitReplay(ctx, func(ctx context.Context) bool {

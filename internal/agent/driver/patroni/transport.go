@@ -59,12 +59,21 @@ func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 		return t.Transport.RoundTrip(request)
 	}
 	ctx, address := request.Context(), net.JoinHostPort(request.URL.Hostname(), cmp.Or(request.URL.Port(), usualPort))
+	var answer *http.Response
+	err := driver.Bounded(ctx, address, request.URL.Path, func() (err error) {
+		answer, err = t.get(ctx, address, request)
+		return err
+	})
+	return answer, err
+}
+
+func (t *transport) get(ctx context.Context, address string, request *http.Request) (*http.Response, error) {
 	conn, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	defer context.AfterFunc(ctx, func() { _ = driver.Track(address, conn).Close() })()
 	answer, err := t.exchange(conn, address, request)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), err)

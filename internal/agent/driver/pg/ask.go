@@ -12,6 +12,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/retry"
 )
 
 // FileGrants returns the statements that let the driver's user see the server's files.
@@ -27,7 +28,9 @@ const (
  pg_catalog.has_table_privilege('pg_catalog.pg_file_settings', 'select')
   AND pg_catalog.has_function_privilege('pg_catalog.pg_show_all_file_settings()', 'execute') AS lines,
  pg_catalog.has_table_privilege('pg_catalog.pg_hba_file_rules', 'select')
-  AND pg_catalog.has_function_privilege('pg_catalog.pg_hba_file_rules()', 'execute') AS rules) a`
+  AND pg_catalog.has_function_privilege('pg_catalog.pg_hba_file_rules()', 'execute') AS rules,
+ pg_catalog.has_function_privilege('pg_catalog.pg_try_advisory_lock(bigint)', 'execute') AS lock) a`
+	lockQuery     = `SELECT pg_catalog.pg_try_advisory_lock(8243118303898460526)` // "replican" in ASCII
 	settingsQuery = `SELECT pg_catalog.json_agg(s), pg_catalog.pg_backend_pid()
  FROM (SELECT name, unit, context, source, vartype, reset_val, boot_val, min_val, max_val, enumvals,
  pending_restart, sourcefile, sourceline FROM pg_catalog.pg_settings) s`
@@ -95,8 +98,16 @@ func (c *Client) Inspect(ctx context.Context, postmaster int) (*Server, error) {
 	return s, nil
 }
 
-// inspect uses a session of its own, because reading pg_file_settings sets pending_restart in the reading session.
-func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
+func (c *Client) inspect(ctx context.Context, files bool) (s *Server, err error) {
+	err = driver.Bounded(ctx, c.Address, settingsQuery, func() (err error) {
+		s, err = c.readSettings(ctx, files)
+		return err
+	})
+	return s, err
+}
+
+// readSettings uses a session of its own, because reading pg_file_settings sets pending_restart in the reading session.
+func (c *Client) readSettings(ctx context.Context, files bool) (*Server, error) {
 	conn, err := c.connect(ctx, nil)
 	if err != nil {
 		return nil, err
@@ -109,21 +120,32 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 		}
 		return json.Unmarshal(answer, into)
 	}
-	var may struct{ Settings, Lines, Rules bool }
+	var may struct{ Settings, Lines, Rules, Lock bool }
 	if err := read(accessQuery, &may); err != nil {
-		return nil, errors.New(whyUnread("the user's rights", err))
+		return nil, unread("the user's rights", err)
 	}
 	if !may.Settings {
 		return nil, driver.UnableError("the user needs the role pg_read_all_settings")
 	}
 	const ungranted = "the driver's user may not read the server's files; add the optional grants that repliagent check prints"
 	s := &Server{settings: map[string]*setting{}, noLines: ungranted, noRules: ungranted}
+	if files && may.Lock && (may.Lines || may.Rules) {
+		if err := lockFiles(ctx, conn); err != nil {
+			return nil, err
+		}
+	}
 	if files && may.Lines {
-		s.noLines = whyUnread("pg_file_settings", read(linesQuery, &s.lines))
-		s.failed = s.noLines != ""
+		err := read(linesQuery, &s.lines)
+		if timedOut(err) {
+			return nil, unread("pg_file_settings", err)
+		}
+		s.noLines, s.failed = whyUnread("pg_file_settings", err), err != nil
 	}
 	if files && may.Rules {
 		err := read(rulesQuery, &s.rules)
+		if timedOut(err) {
+			return nil, unread("pg_hba_file_rules", err)
+		}
 		if WithCode(err, noSuchFile) != nil || WithCode(err, NotAllowed) != nil {
 			s.rulesUnreadable, err = true, nil
 		}
@@ -133,18 +155,33 @@ func (c *Client) inspect(ctx context.Context, files bool) (*Server, error) {
 	if files {
 		var started float64
 		if err := cmp.Or(read(slotsQuery, &s.slots), read(startQuery, &started)); err != nil {
-			return nil, errors.New(whyUnread("pg_replication_slots", err))
+			return nil, unread("pg_replication_slots", err)
 		}
 		s.started = time.UnixMicro(int64(started * 1e6))
 	}
 	var all []setting // read last, so that pending_restart covers the files as they are now
 	if err := read(settingsQuery, &all); err != nil {
-		return nil, errors.New(whyUnread("pg_settings", err))
+		return nil, unread("pg_settings", err)
 	}
 	for i := range all {
 		s.settings[strings.ToLower(all[i].Name)] = &all[i]
 	}
 	return s, nil
+}
+
+// lockFiles waits until no other session reads the server's files. A backend that hangs in such a read ignores both a cancel request and
+// statement_timeout. It keeps its advisory lock as long as it lives, so not even a new agent sends a second backend after it.
+func lockFiles(ctx context.Context, conn *pgconn.PgConn) error {
+	for first := true; ; first = false {
+		switch locked, err := firstValue(ctx, conn, lockQuery); {
+		case err != nil && (first || !timedOut(err)):
+			return unread("its advisory locks", err)
+		case string(locked) == "t":
+			return nil
+		case err != nil || !retry.Sleep(ctx, 100*time.Millisecond):
+			return driver.SlowError("an earlier session of the agent is still reading the server's files; see pg_stat_activity")
+		}
+	}
 }
 
 // editedSince returns the files of the lines that were written after a time. It omits a file that the agent cannot see.
@@ -160,6 +197,14 @@ func editedSince(view machine.View, lines []line, since time.Time) map[string]ti
 		}
 	}
 	return edited
+}
+
+// unread returns the error of a failed query. See whyUnread.
+func unread(what string, err error) error {
+	if timedOut(err) {
+		return driver.SlowError("the server did not answer a query of " + what + " in time")
+	}
+	return errors.New(whyUnread(what, err))
 }
 
 // whyUnread describes a failed query without the server's message, which could quote a file. It returns "" if err is nil.

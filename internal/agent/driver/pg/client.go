@@ -53,7 +53,15 @@ func (c *Client) Close() {
 }
 
 // Run executes a statement, and returns the first value of its result. If the idle connection is stale, Run retries on a new connection.
-func (c *Client) Run(ctx context.Context, statement string) ([]byte, error) {
+func (c *Client) Run(ctx context.Context, statement string) (value []byte, err error) {
+	err = driver.Bounded(ctx, c.Address, statement, func() (err error) {
+		value, err = c.run(ctx, statement)
+		return err
+	})
+	return value, err
+}
+
+func (c *Client) run(ctx context.Context, statement string) ([]byte, error) {
 	select {
 	case conn := <-c.idle:
 		value, err := c.runOn(ctx, conn, statement)
@@ -104,6 +112,9 @@ func (c *Client) runOn(ctx context.Context, conn *pgconn.PgConn, statement strin
 
 func firstValue(ctx context.Context, conn *pgconn.PgConn, statement string) ([]byte, error) {
 	results, err := conn.Exec(ctx, statement).ReadAll()
+	if conn.IsClosed() {
+		_ = conn.Conn().Close() // pgconn takes up to 15 s to cancel the statement first, and driver.Bounded counts only closed connections
+	}
 	if err != nil || len(results) == 0 || len(results[0].Rows) == 0 {
 		return nil, err
 	}
@@ -120,10 +131,9 @@ func (c *Client) connect(ctx context.Context, session map[string]string) (*pgcon
 	}
 	config.User, config.Password, config.TLSConfig = User(c.config), c.config.Password, c.config.TLSFor(c.Address)
 	config.Database = Database(c.config)
-	if c.config.Borrowed != nil {
-		config.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
-			return c.config.DialPlain(ctx, address)
-		}
+	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil } // sessions are counted by address
+	config.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
+		return c.config.DialPlain(ctx, address)
 	}
 	config.RuntimeParams = map[string]string{"application_name": "repliagent", "client_encoding": "UTF8"}
 	maps.Copy(config.RuntimeParams, session)
@@ -186,6 +196,7 @@ const (
 	NotAllowed       = "42501"
 	NotAuthorized    = "28000"
 	cancelled        = "57014"
+	lockTimedOut     = "55P03"
 	tooManyClients   = "53300"
 	noSuchFile       = "58P01"
 )
@@ -200,3 +211,8 @@ func WithCode(err error, code string) *pgconn.PgError {
 
 // IsFull reports whether the server has no free connection for the login.
 func IsFull(err error) bool { return WithCode(err, tooManyClients) != nil }
+
+// timedOut reports whether the agent or the server has given up waiting for a statement.
+func timedOut(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || pgconn.Timeout(err) || WithCode(err, cancelled) != nil || WithCode(err, lockTimedOut) != nil
+}
