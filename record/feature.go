@@ -26,6 +26,8 @@ const (
 	FeatureUnpredicted = FeaturePrefix + "unpredicted"
 	// FeatureAnnounced means that the agent's built-in actions accept the argument announced, and report StartReport.Unchanged.
 	FeatureAnnounced = FeaturePrefix + "announced"
+	// FeatureDataLoss means that the agent's built-in actions accept the argument override_data_loss.
+	FeatureDataLoss = FeaturePrefix + "data_loss"
 	// FeatureSeries means that the agent gives a SeriesCheck on request, whether or not it allows the upgrade.
 	FeatureSeries = FeaturePrefix + "series"
 )
@@ -97,7 +99,7 @@ func (n *Node) WithUnpredicted(kind string, args Document, changes []Unpredicted
 // WithAnnounced adds the argument announced if there are changes, and the action checks a start on an agent that accepts them. It does
 // not modify its input.
 func (n *Node) WithAnnounced(kind string, args Document, changes []SettingChange) Document {
-	if len(changes) == 0 || !slices.Contains([]string{ActionRestart, ActionUpgrade, ActionUpgradeSeries, ActionCheckStart}, kind) || !slices.Contains(n.Kinds, FeatureAnnounced) {
+	if len(changes) == 0 || !comparesStart(kind) || !slices.Contains(n.Kinds, FeatureAnnounced) {
 		return args
 	}
 	var list []any
@@ -108,6 +110,21 @@ func (n *Node) WithAnnounced(kind string, args Document, changes []SettingChange
 	maps.Copy(with, args)
 	with["announced"] = list
 	return with
+}
+
+// WithDataLoss adds the argument override_data_loss if the run overrides that rule, and the action checks a start on an agent that accepts
+// it. It does not modify its input.
+func (n *Node) WithDataLoss(kind string, args Document, run *Run) Document {
+	if !run.Overrides(RuleDataLoss) || !comparesStart(kind) || !slices.Contains(n.Kinds, FeatureDataLoss) {
+		return args
+	}
+	with := Document{"override_data_loss": true}
+	maps.Copy(with, args)
+	return with
+}
+
+func comparesStart(kind string) bool {
+	return kind == ActionRestart || kind == ActionUpgrade || kind == ActionUpgradeSeries || kind == ActionCheckStart
 }
 
 // Postpones reports whether the node's agent has FeaturePostpone.

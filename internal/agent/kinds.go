@@ -91,7 +91,7 @@ func (a *Agent) Kinds() []string {
 		kinds = append(kinds, record.FeatureStartCheck, record.FeaturePostpone)
 	}
 	if a.cfg.PredictAfter != nil {
-		kinds = append(kinds, record.FeatureUnpredicted, record.FeatureAnnounced)
+		kinds = append(kinds, record.FeatureUnpredicted, record.FeatureAnnounced, record.FeatureDataLoss)
 	}
 	if a.cfg.CheckSeries != nil {
 		kinds = append(kinds, record.FeatureSeries)

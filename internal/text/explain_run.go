@@ -145,6 +145,9 @@ func approvalOf(v values) string {
 
 // budgetText says how many failures a stage allows.
 func budgetText(v values) string {
+	if v["harmed"] == true {
+		return "a node that restarts badly ends the stage, whatever max_failures and on_failure allow"
+	}
 	if v.number("max_failures") == 0 {
 		return "the stage allows no failure"
 	}

@@ -19,6 +19,7 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmWritableReplica: {"would come back as a replica that takes writes", "has come back as a replica that takes writes"},
 
 	record.HarmExpiredCertificate: {"would be rejected by its peers after a restart", "has come back with an expired certificate"},
+	record.HarmOtherVersion:       {"would not start again", "does not run the requested version"},
 	record.HarmUnmetNeed:          {"would not start again", "lacks something that it needs"},
 }
 

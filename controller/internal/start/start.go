@@ -158,6 +158,9 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	} else if err := checkAllowed(create, spec, known); err != nil {
 		return err
 	}
+	if err := s.checkVersions(create, spec, known); err != nil {
+		return err
+	}
 	if err := s.checkArguments(ctx, create, spec, known, selected); err != nil {
 		return err
 	}

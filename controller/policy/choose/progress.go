@@ -125,11 +125,8 @@ func OverBudget(r *ledger.Records) bool {
 
 // tooManyFailed reports whether the failures of a stage exceed both max_failures and the number that an operator has accepted.
 func tooManyFailed(r *ledger.Records, stage *playbook.Stage) bool {
-	if stage.OnFailure == playbook.FailureContinue {
-		return false
-	}
 	b := r.Budget(stage)
-	return b.Failed > max(b.Allowed, b.Accepted)
+	return (stage.OnFailure != playbook.FailureContinue || b.Harmed && !r.Pass.AfterOutcome()) && b.Failed > max(b.Allowed, b.Accepted)
 }
 
 // BudgetError returns the error of a stage with too many failures, or nil if it is within its budget.
@@ -139,6 +136,9 @@ func BudgetError(r *ledger.Records, stage *playbook.Stage) *record.Error {
 	}
 	b, data := r.Budget(stage), stageFailures(r, stage.Name)
 	data["nodes"], data["max_failures"] = int64(b.Total), int64(b.Allowed)
+	if b.Harmed && (stage.OnFailure == playbook.FailureContinue || stage.MaxFailures.Of(b.Total) > 0) {
+		data["harmed"] = true
+	}
 	return &record.Error{Code: record.CodeMaxFailures, Data: data}
 }
 

@@ -99,6 +99,7 @@ func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.St
 	if r.Spec.StartCheck {
 		args = n.Fact.WithStartCheck(step.Action, args, r.Run.StartCheck())
 	}
+	args = n.Fact.WithDataLoss(step.Action, args, &r.Run)
 	next := record.Action{
 		Stage: entry.Name, Pass: entry.Pass, PassNumber: entry.PassNumber, Step: step.Name, Attempt: 1,
 		Kind: step.Action, Args: n.Fact.KnownArgs(step.Action, args), Secrets: secrets, AgentURL: n.Fact.AgentURL, JournalID: n.Fact.JournalID, Effect: declaredEffect(n, step.Action),

@@ -37,6 +37,7 @@ type Records struct {
 	byKey        map[string]*Group
 	waits        map[waitKey]map[*Node]struct{}
 	lost         map[*Node]bool           // see Lost
+	harmed       map[*Node]bool           // the nodes whose error is record.CodeStartedBadly
 	results      map[string]any           // see Results
 	digests      map[digestKey]nodeDigest // see firstDigests; nil until an action reports a digest
 	pickedBefore int                      // see Picked
@@ -74,7 +75,7 @@ func New(run record.Run, spec *playbook.Spec) *Ledger {
 	}
 	l := &Ledger{Records: Records{
 		Run: run, Spec: spec, Pass: currentPass(spec, &run), Now: run.CreatedTS,
-		byID: map[string]*Node{}, waits: map[waitKey]map[*Node]struct{}{}, lost: map[*Node]bool{},
+		byID: map[string]*Node{}, waits: map[waitKey]map[*Node]struct{}{}, lost: map[*Node]bool{}, harmed: map[*Node]bool{},
 	}}
 	l.startCommit(nil)
 	return l
@@ -98,6 +99,7 @@ func Load(run record.Run, spec *playbook.Spec, nodes []record.RunNode, known []r
 	for i := range nodes {
 		n := &Node{RunNode: nodes[i], index: i, reported: nodes[i].State}
 		l.Nodes[i], l.byID[n.ID()] = n, n
+		l.indexHarm(n)
 		if n.Acts() {
 			l.ActionsInFlight++
 		}

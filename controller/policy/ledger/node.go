@@ -215,7 +215,16 @@ func (l *runWriter) count(counts map[record.NodeState]int, from, to record.NodeS
 // SetNodeError records why a node has failed.
 func (l *nodeWriter) SetNodeError(n *Node, err *record.Error) {
 	n.Error = err
+	l.indexHarm(n)
 	l.mark(n)
+}
+
+func (r *Records) indexHarm(n *Node) {
+	if n.Error != nil && n.Error.Code == record.CodeStartedBadly {
+		r.harmed[n] = true
+	} else {
+		delete(r.harmed, n)
+	}
 }
 
 // SetMeantFor records the fallback stage, which takes the node if no other stage does. Only the first call has an effect.

@@ -95,6 +95,9 @@ type Budget struct {
 	Failed   int // the number of FAILED or UNKNOWN nodes
 	Allowed  int // the failures that max_failures allows
 	Accepted int // the failures that an operator has accepted
+	// Harmed is true if one of the failed nodes has come back from its restart with a harm. The next node might do the same, so the stage
+	// then allows no failure.
+	Harmed bool
 }
 
 // Budget returns the failure budget of a stage.
@@ -104,8 +107,14 @@ func (r *Records) Budget(stage *playbook.Stage) Budget {
 		b.Total += st.Total
 		b.Failed += st.Counts[record.NodeFailed] + st.Counts[record.NodeUnknown]
 		b.Accepted = max(b.Accepted, st.AcceptedFailures)
+		for n := range r.harmed {
+			entry := n.LastWork()
+			b.Harmed = b.Harmed || entry != nil && entry.State == record.NodeStageFailed && entry.Name == st.Name && entry.Pass == st.Pass && entry.PassNumber == st.PassNumber
+		}
 	}
-	b.Allowed = stage.MaxFailures.Of(b.Total)
+	if !b.Harmed {
+		b.Allowed = stage.MaxFailures.Of(b.Total)
+	}
 	return b
 }
 

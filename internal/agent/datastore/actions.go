@@ -95,6 +95,7 @@ type attempt struct {
 		Switchover        bool              `json:"switchover"`
 		To                string            `json:"to"`
 		IgnoreOtherWork   bool              `json:"ignore_other_work"`
+		OverrideDataLoss  bool              `json:"override_data_loss"`
 		RunRetries        int               `json:"run_retries"`
 
 		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // the unpredicted changes that other nodes had after their restarts
@@ -103,9 +104,11 @@ type attempt struct {
 	inPlace  bool // true if a primary skips its hand-over; see decideInPlace
 	underWay bool // true once the action has gone too far to be postponed
 	progress progress
-	target   release.Release // the zero value unless the action changes the release series
-	covered  driver.Settings // what the last start check has predicted; see driver.Prediction
-	watch    *startWatch     // nil until the action restarts the server or waits for its start
+	target   release.Release     // the zero value unless the action changes the release series
+	covered  driver.Settings     // what the last start check has predicted; see driver.Prediction
+	foreseen foresight           // likewise
+	compared *record.StartReport // nil until checkStart has passed
+	watch    *startWatch         // nil until the action restarts the server or waits for its start
 }
 
 func (a *attempt) argumentNames() (names []string) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
@@ -27,6 +28,8 @@ type baseline struct {
 	// Predicted has the settings that the last start check has covered, and Version is the server's version at that time.
 	Predicted driver.Settings `json:"predicted,omitempty"`
 	Version   string          `json:"version,omitempty"`
+	// Known has the harms of the start that were known of.
+	Known foresight `json:"known,omitzero"`
 	// Uncompared is the ID of the start that has followed, as long as the agent has not been able to read its settings.
 	Uncompared string `json:"uncompared,omitempty"`
 }
@@ -79,6 +82,8 @@ func (a *attempt) saveBaseline(ctx context.Context, status *serverStatus, handOv
 	if err != nil {
 		next.Missing = err.Error()
 	}
+	next.Known = a.foreseen
+	next.Known.DataLoss = driver.Facts{Obstacles: a.caveats(ctx, status)}.Has(record.ObstacleDataLoss)
 	return a.pending.change(func(p *pendingWork) {
 		next.Predicted = p.Unpredicted.withoutRepeats(a.covered)
 		switch old := p.Baseline; {
@@ -86,16 +91,17 @@ func (a *attempt) saveBaseline(ctx context.Context, status *serverStatus, handOv
 			p.Baseline = next
 		case !status.answers():
 		case old.StartID == next.StartID, !old.HandOver && (status.Status == wire.StatusHealthy || old.Snapshot == nil):
+			next.Known.Shown, next.Known.ShownBy = old.Known.Shown, old.Known.ShownBy
 			p.Baseline = next
 		default:
 			p.Baseline = new(*old)
-			p.Baseline.Predicted = next.Predicted
+			p.Baseline.Predicted, p.Baseline.Known = next.Predicted, old.Known.with(next.Known)
 		}
 	})
 }
 
 // checkStart compares the restarted server with its baseline, and attaches the result to the action. It fails if the server has
-// come back with a harm. It is an action of its own after a reboot, because the agent does not survive the reboot action.
+// come back with a harm that nobody has accepted. It is an action of its own after a reboot, because the agent does not survive the reboot action.
 func (a *attempt) checkStart(ctx context.Context) error {
 	if a.args.StartCheck == "" {
 		return nil
@@ -104,10 +110,11 @@ func (a *attempt) checkStart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.call.SetStartReport(report)
-	if err := a.failFor(record.CodeStartedBadly, report); err != nil {
+	if err := a.failUnaccepted(report); err != nil {
 		return err
 	}
+	a.compared = report
+	a.call.SetStartReport(report)
 	for _, harm := range report.Harms {
 		a.call.Warn(harm.Cause)
 	}
@@ -118,6 +125,12 @@ func (a *attempt) checkStart(ctx context.Context) error {
 		a.call.Warn("the restart has not made the announced change of " + machine.Some(report.Unchanged))
 	}
 	return nil
+}
+
+// startedBadly attaches a report to the action, and returns the error for its first harm.
+func (a *attempt) startedBadly(report *record.StartReport) error {
+	a.call.SetStartReport(report)
+	return &agent.CodedError{Code: record.CodeStartedBadly, Message: report.Harms[0].Cause}
 }
 
 // How long the agent retries the snapshot of a restarted server. Tests shorten these times.

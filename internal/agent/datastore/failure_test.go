@@ -216,11 +216,9 @@ func TestWhatAnActionCouldNotCheckIsAWarning(t *testing.T) {
 	}
 
 	n = newNode(t)
-	if end, _ := n.run(record.ActionUpgrade, `{"version": "3.0"}`); end.Phase != wire.PhaseDone || !strings.Contains(end.Warning, "the datastore reports 2.0") {
-		t.Errorf("want a warning of the other version; got %s %s, %q", end.Phase, end.Error, end.Warning)
-	}
-	if end, _ := n.run(record.ActionUpgrade, `{"version": "2.0"}`); end.Phase != wire.PhaseDone || end.Warning != "" {
-		t.Errorf("want no warning for the version that was asked for; got %s %s, %q", end.Phase, end.Error, end.Warning)
+	n.write("upgrade.sh", ": >version")
+	if end, _ := n.run(record.ActionUpgrade, `{"version": "3.0"}`); end.Phase != wire.PhaseDone || !strings.Contains(end.Warning, "has not checked that it runs 3.0") {
+		t.Errorf("want a warning of the unchecked version; got %s %s, %q", end.Phase, end.Error, end.Warning)
 	}
 }
 

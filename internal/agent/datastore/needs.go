@@ -35,6 +35,10 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 	}
 	for i := range lists {
 		lists[i].OtherJar = p.Program != nil && p.Program.Changed
+		for d := range lists[i].Data {
+			data := &lists[i].Data[d]
+			data.CopiesBack = data.CopiesBack && status.HandOverMode != driver.Alone
+		}
 	}
 	a := machineAnswer{Result: *needs.Check(ctx, needs.Options{Systemd: d.systemd, OwnRestart: d.file.Replace.Restart != "",
 		ManualStart: d.file.Accepts(config.AcceptManualStart), VolatileData: d.file.Accepts(config.AcceptVolatileData)}, lists...)}

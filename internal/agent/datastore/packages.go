@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/installer/dnf"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -61,15 +62,28 @@ func (a *attempt) planUpgrade(ctx context.Context) (installer.Plan, error) {
 // to do.
 func (a *attempt) prepareUpgrade(ctx context.Context) error {
 	if a.file.Replace.Upgrade != "" {
-		return a.call.SetPayload(map[string]any{"needed": true, "versions": map[string]string{}})
+		return a.prepareCommand(ctx)
 	}
 	plan, payload, err := a.download(ctx, a.planUpgrade)
 	if err != nil {
 		return err
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
-	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || a.checkVersion(plan, &status, &status) != nil, plan.Versions
+	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || a.wrongVersion(plan, &status, &status) != nil, plan.Versions
 	return a.call.SetPayload(payload)
+}
+
+// prepareCommand is prepareUpgrade for a replace.upgrade command. Only a server that runs exactly the requested version does not need it.
+func (a *attempt) prepareCommand(ctx context.Context) error {
+	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
+	now, asked := a.upgradable(&status), a.args.Version
+	needed := asked == "" || asked != release.Plain(now.Version) || runsOldProgram(&status)
+	if a.kind == record.ActionPrepareSeries {
+		needed = !release.Matches(now.Version, asked)
+	} else if why := now.CheckMinor(asked); why != nil {
+		return reason.Text(why.Cause).Advise("%s", why.Advice)
+	}
+	return a.call.SetPayload(map[string]any{"needed": needed, "versions": map[string]string{}})
 }
 
 // download updates the package lists, makes a plan, and downloads the plan's packages. It returns the plan and a payload that describes it.
@@ -112,7 +126,7 @@ func (a *attempt) upgrade(ctx context.Context) error {
 	before, _ := a.server.check(ctx)
 	todo, _ := a.pending.read()
 	leftDown := a.ordered(todo.Stop) && !before.answers() // an earlier attempt has installed the packages, and the server has not come back
-	if len(plan.Changes) == 0 && a.checkVersion(plan, &before, &before) == nil && !a.continues(todo.Stop) && !leftDown {
+	if len(plan.Changes) == 0 && a.wrongVersion(plan, &before, &before) == nil && !a.continues(todo.Stop) && !leftDown {
 		a.call.Say("there is nothing to install")
 		return a.install(ctx, plan) // there is nothing to install; this call only sets the payload
 	}
@@ -135,8 +149,7 @@ func (a *attempt) upgrade(ctx context.Context) error {
 	return a.checkVersion(plan, &before, &after)
 }
 
-// upgradeByCommand runs the replace.upgrade command instead of the installer. Only that command knows what the requested version means. So if
-// the datastore then reports a different version, the action only warns.
+// upgradeByCommand runs the replace.upgrade command instead of the installer.
 func (a *attempt) upgradeByCommand(ctx context.Context, name string) error {
 	after, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
 		return a.installAndRestart(ctx, before, func() error { return a.installByCommand(ctx, name) })
@@ -144,8 +157,8 @@ func (a *attempt) upgradeByCommand(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	if asked, runs := a.args.Version, after.StoreVersion; asked != "" && runs != "" && !installer.IsVersion(runs, asked) && !installer.IsVersion(asked, runs) {
-		a.call.Warn("the run has asked for version " + asked + ", but the datastore reports " + runs)
+	if asked := a.args.Version; asked != "" && a.upgradable(&after).Version == "" {
+		a.call.Warn("the datastore reports no version, so the agent has not checked that it runs " + asked)
 	}
 	return a.checkVersion(installer.Plan{}, &after, &after)
 }
@@ -202,16 +215,34 @@ func (a *attempt) restartOnce(ctx context.Context, before *serverStatus) error {
 	return a.restartServer(ctx)
 }
 
-// checkVersion checks that the datastore runs the version that this attempt or an earlier attempt installed. A plan can have many
-// packages. The datastore's own package is recognized by its old version, which the datastore reported before the upgrade.
+// checkVersion fails the node if the restarted datastore runs a wrong version. No override accepts that.
 func (a *attempt) checkVersion(plan installer.Plan, before, after *serverStatus) error {
-	if runsOldProgram(after) {
+	why := a.wrongVersion(plan, before, after)
+	if why == nil {
+		return nil
+	}
+	report := *cmp.Or(a.compared, &record.StartReport{})
+	report.Harms = append([]record.Harm{{Kind: record.HarmOtherVersion, Setting: "version", Cause: asSentence(why.Error()),
+		Advice: "Check what the upgrade has installed, and which program the restart starts."}}, report.Harms...)
+	return a.startedBadly(&report)
+}
+
+// wrongVersion returns an error unless the datastore runs the version that the run has asked for, and that this attempt or an earlier
+// attempt has installed. A plan can have many packages. The datastore's own package is recognized by its name, or by its old version, which
+// the datastore reported before the upgrade.
+func (a *attempt) wrongVersion(plan installer.Plan, before, after *serverStatus) error {
+	now, asked := a.upgradable(after), a.args.Version
+	ofServer := a.file.Replace.Upgrade != "" || a.target.Series() != ""
+	for name, version := range plan.Versions {
+		ofServer = ofServer || release.OfPackage(name, version).Name() == now.Name() && installer.IsVersion(version, asked)
+	}
+	switch {
+	case runsOldProgram(after):
 		return fmt.Errorf("process %d still runs the old program", after.PID)
+	case ofServer && now.Lacks(asked), now.OtherSeries(a.target):
+		return fmt.Errorf("the run has asked for version %s, but the datastore runs %s", asked, now)
 	}
-	todo, err := a.pending.read()
-	if err := cmp.Or(err, a.checkTarget(after)); err != nil {
-		return err
-	}
+	todo, _ := a.pending.read() // the stop reports a read error
 	var wanted *installer.Change
 	for _, change := range todo.Upgrade {
 		if plan.Versions[change.Package] != change.To || !installer.IsVersion(change.From, before.StoreVersion) {
@@ -223,7 +254,7 @@ func (a *attempt) checkVersion(plan installer.Plan, before, after *serverStatus)
 		wanted = &change
 	}
 	if wanted != nil {
-		return fmt.Errorf("%s %s is installed, but the datastore runs version %s: its systemd unit may point to a different binary", wanted.Package, wanted.To, after.StoreVersion)
+		return fmt.Errorf("package %s %s is installed, but the datastore runs version %s: its systemd unit may point to a different binary", wanted.Package, wanted.To, after.StoreVersion)
 	}
 	return nil
 }

@@ -144,6 +144,7 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 	harms := slices.DeleteFunc(predicted.Harms, func(h record.Harm) bool {
 		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow
 	})
+	a.foreseen = foresight{Harms: harms, MayStartEmpty: predicted.machine.MayStartEmpty}
 	return cmp.Or(ctx.Err(), a.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
 }
 

@@ -103,13 +103,8 @@ type checkedStep struct {
 
 // prepareSeries checks the step, and downloads the packages. Its payload is that of prepareUpgrade.
 func (a *attempt) prepareSeries(ctx context.Context) error {
-	status, err := a.beginSeries(ctx)
-	switch {
-	case err != nil:
+	if _, err := a.beginSeries(ctx); err != nil {
 		return err
-	case a.file.Replace.Upgrade != "":
-		needed := !release.Matches(a.upgradable(&status).Version, a.args.Version)
-		return a.call.SetPayload(map[string]any{"needed": needed, "versions": map[string]string{}})
 	}
 	return a.prepareUpgrade(ctx)
 }
@@ -119,15 +114,6 @@ func (a *attempt) upgradeSeries(ctx context.Context) error {
 		return err
 	}
 	return a.upgrade(ctx)
-}
-
-// checkTarget returns an error if the action changes the series, and the server does not run its target.
-func (a *attempt) checkTarget(status *serverStatus) error {
-	if now := a.upgradable(status); now.OtherSeries(a.target) {
-		return reason.Errorf("after its restart, the datastore runs %s, and not %s", now, a.target.SeriesName()).
-			Advise("check what the upgrade has installed, and which program the restart starts")
-	}
-	return nil
 }
 
 // checkInstalled returns an error if the action changes the series, and the next start is known not to run its target. A user's command

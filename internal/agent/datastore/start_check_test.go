@@ -119,7 +119,6 @@ func TestAnActionReportsWhatTheRestartHasChanged(t *testing.T) {
 		"after loading":     {refuse, "echo 2 >size; echo loading >snapshot", `"after":"2"`, "", ""},
 		"without the right": {refuse, "echo denied >snapshot", `{"not_checked":"no right"}`, "", ""},
 		"empty":             {refuse, "echo yes >empty", "loses_data", "started_badly", ""},
-		"empty, overridden": {`{"start_check": "warn"}`, "echo yes >empty", "loses_data", "", "It is empty."},
 	} {
 		for _, kinds := range [][]string{{record.ActionRestart}, {record.ActionReboot, record.ActionCheckStart}} {
 			t.Run(name+"/"+filepath.Base(kinds[0]), func(t *testing.T) {

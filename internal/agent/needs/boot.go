@@ -60,25 +60,31 @@ func (c *checker) doubtAtBoot(what string) {
 // checkDataAtBoot finds data that a reboot removes.
 func (c *checker) checkDataAtBoot() {
 	for _, d := range c.Data {
-		if c.options.VolatileData || !filepath.IsAbs(d.Dir) || within(d.Dir, c.blamed...) {
+		if !filepath.IsAbs(d.Dir) || within(d.Dir, c.blamed...) {
 			continue
 		}
 		f := failure{Place: d.Place, advice: "move the data to a disk", detail: "The path is " + d.Dir + "."}
-		verdict := DataGoneAtBoot
 		switch {
 		case c.inMemory(d.Dir):
 			f.cause = d.noun() + " is on a memory file system (tmpfs)"
-			if !d.CopiesBack && !d.Part && c.Companion == "" {
-				verdict = LosesAtBoot
-			}
 		case HasSystemd() && emptiedWithTmp(c.target(d.Dir), mounts()):
 			f.cause, f.advice = d.noun()+" is under /tmp, which the system empties", "move the data elsewhere"
 		default:
 			continue
 		}
-		c.blamed = append(c.blamed, d.Dir, c.target(d.Dir))
-		c.report(verdict, f)
+		if !c.acceptsVolatile() {
+			c.blamed = append(c.blamed, d.Dir, c.target(d.Dir))
+			c.report(c.goneAtBoot(d), f)
+		}
 	}
+}
+
+// goneAtBoot returns the verdict for a directory that the next boot would find empty.
+func (c *checker) goneAtBoot(d Data) Verdict {
+	if c.losesWithout(d) {
+		return LosesAtBoot
+	}
+	return DataGoneAtBoot
 }
 
 // emptiedWithTmp reports whether a directory is part of /tmp. The cleaning of /tmp does not enter the volumes that are mounted under it.

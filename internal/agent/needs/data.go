@@ -35,6 +35,9 @@ func (c *checker) checkData() {
 		switch moved := d.InUse != "" && !c.isSame(d.Dir, d.InUse); {
 		case machine.IsAbsent(err) && c.outside.Missing(marker):
 			c.missData(d, moved)
+		case moved && err == nil && d.Marker != "" && !d.CopiesBack && !d.Part:
+			c.fail(failure{Place: d.Place, path: d.Dir, losesData: true, cause: "it would start with another " + d.String() + ", which lacks its latest writes",
+				advice: "correct the setting, or move the data there while the server is stopped", detail: "The server now uses " + d.InUse + "."})
 		case moved && err == nil && d.Marker != "":
 			c.doubt("whether the data in the new " + d.String() + " is a current copy")
 		case err == nil:
@@ -63,10 +66,10 @@ func (c *checker) missData(d Data, moved bool) {
 	case moved:
 		f.cause, f.advice = "it would start with another "+d.String()+", where its data is not", "correct the setting, or move the data there while the server is stopped"
 		f.detail += " The server now uses " + d.InUse + "."
-		f.changed, f.movedData = true, !d.Part && !d.CopiesBack
+		f.changed, f.losesData = true, c.losesWithout(d)
 	default:
 		f.cause, f.advice = "its data is no longer in "+d.noun(), "save the data while the server still runs, and then restore the directory or replace the member"
-		f.changed, f.deletedData = changedSince(c.inside, marker, c.Started) || c.usesDetachedMount(), !d.Part
+		f.changed, f.losesData = changedSince(c.inside, marker, c.Started) || c.usesDetachedMount(), !d.Part && !(c.Managed && d.CopiesBack)
 		if c.usesDetachedMount() {
 			f.advice = "mount its volume again"
 		}
@@ -74,19 +77,35 @@ func (c *checker) missData(d Data, moved bool) {
 	c.fail(f)
 }
 
+// losesWithout is called for a directory that the next start or boot would find empty. It reports whether that loses data, and notes an
+// empty start that does not.
+func (c *checker) losesWithout(d Data) bool {
+	if c.Companion != "" || d.Part {
+		return false
+	}
+	c.result.MayStartEmpty = c.result.MayStartEmpty || d.CopiesBack
+	return !d.CopiesBack
+}
+
+// acceptsVolatile is called for data that a stop or a reboot removes. It reports whether the agent's file accepts that.
+func (c *checker) acceptsVolatile() bool {
+	c.result.MayStartEmpty = c.result.MayStartEmpty || c.options.VolatileData
+	return c.options.VolatileData
+}
+
 func (c *checker) usesDetachedMount() bool {
 	files, _ := machine.OpenFiles(c.PID, maxOpenFiles)
 	return machine.UsesDetachedMount(c.PID, files)
 }
 
-// checkVolume warns of a volume that is nearly full, and of a directory that systemd empties at each stop.
+// checkVolume finds a volume that is nearly full, and a directory that systemd empties at each stop.
 func (c *checker) checkVolume(d Data) {
 	const (
 		enoughBytes  = 64 << 20
 		enoughInodes = 16
 	)
-	if c.Unit != nil && !c.options.VolatileData && within(d.Dir, c.Unit.Transient...) {
-		c.fail(failure{Place: d.Place, path: d.Dir, changed: true, cause: fmt.Sprintf("unit %s removes %s whenever it stops", c.Unit.Name, d.noun()),
+	if c.Unit != nil && within(d.Dir, c.Unit.Transient...) && !c.acceptsVolatile() {
+		c.fail(failure{Place: d.Place, path: d.Dir, changed: true, losesData: c.losesWithout(d), cause: fmt.Sprintf("unit %s removes %s whenever it stops", c.Unit.Name, d.noun()),
 			advice: "move the data to a disk", detail: "The path is " + d.Dir + "."})
 	}
 	volume, err := c.inside.Volume(d.Dir)

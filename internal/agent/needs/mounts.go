@@ -42,7 +42,7 @@ func (b *boot) checkMounts() {
 			if why, advice := b.whyUnmounted(point); why != "" {
 				verdict := MayFailAtBoot
 				if i < len(b.Data) && b.Companion == "" {
-					verdict = DataGoneAtBoot
+					verdict = b.goneAtBoot(b.Data[i])
 				}
 				b.blamed = append(b.blamed, point)
 				b.report(verdict, failure{Place: p.Place, cause: "the volume with " + p.noun() + " " + why, advice: advice, detail: "It is mounted at " + point + "."})

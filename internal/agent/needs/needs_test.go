@@ -316,3 +316,25 @@ func TestAUnitDeclaresOnlyWhatItsSettingsName(t *testing.T) {
 		}
 	}
 }
+
+func TestAStartWithoutTheLatestDataIsALossUnlessTheServerCopiesItBack(t *testing.T) {
+	elsewhere := func(s *server) { s.Data[0].InUse = "/var/lib" }
+	removed := func(s *server) { s.Data[0].Marker, s.Unit.Transient = "", []string{s.dir} }
+	for name, c := range map[string]struct {
+		change           func(*server)
+		want, copiesBack string
+	}{
+		"an empty directory": {elsewhere, "loses data", "warns"},
+		"an earlier copy":    {func(s *server) { elsewhere(s); s.Files = []string{s.write("marker", "", 0o600)} }, "loses data", "not checked"},
+		"removed at a stop":  {removed, "loses data", "warns"},
+		"accepted":           {func(s *server) { removed(s); s.options.VolatileData = true }, "", ""},
+	} {
+		for copiesBack, want := range map[bool]string{false: c.want, true: c.copiesBack} {
+			s := startServer(t)
+			s.options.OwnRestart, s.Data = true, []Data{{Place: setting, Dir: s.dir, Marker: "marker", CopiesBack: copiesBack}}
+			if c.change(s); s.outcome() != want || s.check().MayStartEmpty != (want == "warns" || want == "") {
+				t.Errorf("%s, copies back %t: want %q; got %+v", name, copiesBack, want, s.check())
+			}
+		}
+	}
+}

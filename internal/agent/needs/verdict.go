@@ -32,8 +32,8 @@ const (
 
 	StaysDown      // Nothing would start the process at boot.
 	MayFailAtBoot  // The start at boot might fail.
-	LosesAtBoot    // A reboot would certainly lose the data.
-	DataGoneAtBoot // The data would be missing after a reboot, but it is not lost, or not for certain.
+	LosesAtBoot    // After a reboot, the server would lack data that it does not copy back.
+	DataGoneAtBoot // The data would be missing after a reboot, but the server copies it back, or may do without it.
 )
 
 // Finding is a need that the machine does not meet.
@@ -57,6 +57,9 @@ type Result struct {
 	Checked []string
 	// Unfinished is true if a check has timed out, so that a missing finding proves nothing.
 	Unfinished bool
+	// MayStartEmpty is true if a start or a reboot is known to leave the server without its data, and that is no loss: the server copies the
+	// data back, or the agent's file accepts volatile data.
+	MayStartEmpty bool
 	// Chains has the certificates with which the server would start.
 	Chains [][]*x509.Certificate
 	Watch  Watch
@@ -144,8 +147,8 @@ type failure struct {
 	changed bool
 	// bySystemd is true if systemd has the need, so that the server's wrapper comes too late to repair it.
 	bySystemd bool
-	// deletedData is true if the data is gone, and movedData if the next start looks for it elsewhere.
-	deletedData, movedData bool
+	// losesData is true if the next start would lack data. A command that might repair things does not make up for that.
+	losesData bool
 }
 
 // fail judges a failed need. It refuses only if the failure is fatal, something has changed, and nothing might repair it. If nothing has
@@ -158,7 +161,7 @@ func (c *checker) fail(f failure) {
 		c.blamed = append(c.blamed, f.path)
 	}
 	verdict := Warns
-	switch repairable := c.mayBeRepaired(f); {
+	switch {
 	case !f.changed && !c.settingChanged(f.Place):
 		c.doubt(f.cause + ", but nothing has changed since the server started")
 		return
@@ -167,10 +170,10 @@ func (c *checker) fail(f failure) {
 		return
 	case c.Companion != "":
 		verdict = MayFailAtBoot
-	case c.container || c.Managed:
-	case f.deletedData, f.movedData && !repairable:
+	case c.container:
+	case f.losesData:
 		verdict = LosesData
-	case f.fatal && !repairable:
+	case f.fatal && !c.Managed && !c.mayBeRepaired(f):
 		verdict = Refuses
 	}
 	c.report(verdict, f)

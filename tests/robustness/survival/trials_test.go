@@ -73,7 +73,7 @@ var trials = []struct {
 		{name: "a disabled cluster", twin: "add ${PC%/*}/start.conf '# disabled'", fault: "echo disabled >${PC%/*}/start.conf", names: "start.conf", certain: true},
 		{name: "a manual cluster", twin: "add ${PC%/*}/start.conf '# manual'", fault: "echo manual >${PC%/*}/start.conf", names: "start.conf", reboots: true},
 		{name: "a volume leaves fstab", setUp: "systemctl stop postgresql@15-main; disk /var/lib/postgresql", twin: "add /etc/fstab '/srv/disk /var/lib/postgresql none bind'",
-			fault: "sed -i '/disk/s/^/#/' /etc/fstab; systemctl daemon-reload", names: "no longer in /etc/fstab", reboots: true},
+			fault: "sed -i '/disk/s/^/#/' /etc/fstab; systemctl daemon-reload", names: "no longer in /etc/fstab", reboots: true, refusesReboot: true},
 	}},
 	{"redis", redis, []trial{
 		{name: "the log's owner", twin: "cd /var/log/redis; mv redis-server.log old.log; chown root old.log", fault: "chown root:root /var/log/redis/redis-server.log", names: "logfile", certain: true},
