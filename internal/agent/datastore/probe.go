@@ -27,6 +27,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	if status.answers() {
 		status = d.completePending(ctx, status, began)
 	}
+	d.mend(ctx, &status)
 	if status.RestartCures {
 		status.NeedsRestart = agent.JoinReasons(status.NeedsRestart, "the server stays unhealthy until it restarts")
 	}
@@ -147,6 +148,33 @@ func (d *Datastore) cleanUp(ctx context.Context, status *serverStatus) {
 	})
 }
 
+// mend lets the driver repair the server's files. While Finish is pending, the driver's warning stays in the notes for that call.
+func (d *Datastore) mend(ctx context.Context, status *serverStatus) {
+	if len(d.file.Allow) == 0 || !status.answers() && status.Status != wire.StatusUnavailable || !d.acting.TryLock() {
+		return
+	}
+	defer d.acting.Unlock()
+	err := d.server.with(func(dr driver.Driver) error {
+		mender, mends := dr.(driver.Mender)
+		if !mends {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
+		defer cancel()
+		return mender.Mend(ctx, d.pending)
+	})
+	if todo, _ := d.pending.read(); !todo.Finish && todo.Notes[driver.NoteWarning] != "" {
+		w := d.notedWarning()
+		err = errors.Join(err, d.pending.change(func(p *pendingWork) {
+			p.Warnings = withWarning(p.Warnings, w)
+			p.clearNotes()
+		}))
+	}
+	if err != nil && status.answers() { // nothing may keep a server that is down from being started
+		status.Mark(driver.Unsafe, reason.From(record.ReasonUnfinished, err))
+	}
+}
+
 // finish calls the driver's Finish. If that succeeds, it clears the driver's notes, and keeps their warning. The caller must hold d.acting.
 func (d *Datastore) finish(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
@@ -154,18 +182,28 @@ func (d *Datastore) finish(ctx context.Context) error {
 	if err := d.server.with(func(dr driver.Driver) error { return dr.Finish(ctx, d.pending) }); err != nil {
 		return err
 	}
+	w := d.notedWarning()
+	return d.pending.change(func(p *pendingWork) {
+		w.RunID = p.FinishFor
+		p.Finish, p.Warnings = false, withWarning(p.Warnings, w)
+		p.clearNotes()
+	})
+}
+
+// notedWarning logs and returns what driver.Warn has noted. The text may be empty.
+func (d *Datastore) notedWarning() warning {
 	text := d.pending.Get(driver.NoteWarning)
 	lines := func(key string) []string {
 		return strings.FieldsFunc(d.pending.Get(key), func(r rune) bool { return r == '\n' })
 	}
-	parts := savedParts{Advice: lines(driver.NoteAdvice), Members: lines(driver.NoteMembers)}
 	if text != "" {
 		d.log.Warn(text)
 	}
-	return d.pending.change(func(p *pendingWork) {
-		p.Finish, p.Warnings = false, withWarning(p.Warnings, warning{Text: text, savedParts: parts, At: time.Now(), RunID: p.FinishFor})
-		maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.PersistentPrefix) })
-	})
+	return warning{Text: text, savedParts: savedParts{Advice: lines(driver.NoteAdvice), Members: lines(driver.NoteMembers)}, At: time.Now()}
+}
+
+func (p *pendingWork) clearNotes() {
+	maps.DeleteFunc(p.Notes, func(key, value string) bool { return value == "" || !strings.HasPrefix(key, driver.PersistentPrefix) })
 }
 
 // handsOver reports whether the server is a primary whose role is handed over before a stop.

@@ -80,6 +80,14 @@ type Cleaner interface {
 	CleanUp(ctx context.Context) error
 }
 
+// Mender is a Driver whose server may damage its own files when another node hands its role over.
+type Mender interface {
+	Driver
+	// Mend undoes such damage. The agent calls it after periodic status checks, also of a server that is down or held, unless the agent's
+	// file allows no action. It never overlaps with HandOver, Prepare or Finish. An error makes the node unsafe to stop.
+	Mend(ctx context.Context, notes Notes) error
+}
+
 // LogFinder is a Driver whose server logs to a file that is neither its standard error nor a file that it keeps open.
 type LogFinder interface {
 	Driver

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -149,24 +150,6 @@ func TestDebiansFileShowsNoChangeEvenAfterAFailover(t *testing.T) {
 	}})
 }
 
-func TestAFailoverThatWouldRepeatAModuleIsAnnounced(t *testing.T) {
-	t.Parallel()
-	in := drivertest.NewLab(t)
-	include := "include " + in.WriteFile("modules.conf", loadModule(in)+"\n")
-	l := replicated(in, testenv.Redis(t), "", include, include+"\nreplica-priority 1", include).watch()
-	f := l.attach()
-	defer f.ShowIfFailed()
-	says(f, 0, "plan "+drivertest.Quick, "not checked", "copies loadmodule from "+l.Dir+"/modules.conf")
-	says(f, 0, quickly, "cannot start again")
-	says(f, 1, "plan "+drivertest.Quick, "loads a module for the second time")
-	l.WriteFile("modules.conf", "")
-	l.appendToFile(0, loadModule(in))
-	says(f, 0, quickly)
-	if printed := f.Do("plan", drivertest.Quick); strings.Contains(printed, "ot checked") {
-		t.Errorf("want a failover to be harmless once the main files load the module; got:\n%s", printed)
-	}
-}
-
 func TestTheAdvisedUserSurvivesARestart(t *testing.T) {
 	t.Parallel()
 	for _, settings := range []string{"", "aclfile users.acl"} {
@@ -279,25 +262,12 @@ func TestEditsBehindALinkSurviveALateRewrite(t *testing.T) {
 	l.Must(os.Symlink(path+".target", path))
 	f, checkFile := l.attach(), l.editPrimary()
 	f.Apply(once("hand_over"))
-	says(f, 0, "run start once --node redis-1 --yes --wait", "symbolic link", "repeat the edit")
+	says(f, 0, "run start once --node redis-1 --yes --wait", "symbolic link")
 	checkFile()
-	l.Must(follow(t.Context(), l.clients[0], l.client(l.Primaries(t.Context())[0]).Options().Addr)) // as a Sentinel does
-	l.Must(l.clients[0].ConfigRewrite(t.Context()).Err())
+	l.reconfigure(0, slices.Index(l.servers, l.Primaries(t.Context())[0]))
 	f.AwaitHealthy()
 	says(f, 0, quickly+" --node redis-1")
 	checkFile()
-}
-
-func TestAHoldOfThePrimaryWarnsThatSentinelUndoesAnEditOfAReplica(t *testing.T) {
-	t.Parallel()
-	l := underSentinel(patient)(drivertest.NewLab(t)).(*lab)
-	f := l.attach()
-	defer f.ShowIfFailed()
-	l.appendToFile(0, "databases 32")
-	l.appendToFile(2, "databases 32")
-	says(f, 0, "node hold redis-1")
-	says(f, 0, "run get last", "replica "+l.servers[2].Name, "repeat the edit")
-	f.Timeout.Until(t, "Sentinel has undone the edit", func() bool { return !strings.Contains(l.file(2), "databases 32") })
 }
 
 func TestAServerThatWouldFollowItselfIsRefused(t *testing.T) {

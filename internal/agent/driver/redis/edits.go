@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -29,7 +28,8 @@ import (
 )
 
 // A failover under Sentinel ends with CONFIG REWRITE on the old primary, which replaces the edits in its file with the running values.
-// So the driver saves the file before the hand-over, and puts it back afterwards with the new replicaof.
+// So the driver saves the file before the hand-over, and puts it back afterwards with the new replicaof. mend.go does the same for the
+// rewrites that Sentinel orders.
 
 // noteFile holds a savedFile as JSON.
 const noteFile = "file"
@@ -95,7 +95,7 @@ func (f *savedFile) rewrittenSince(own *server) bool {
 	return own.Info.text("run_id") == f.RunID && own.calls("config|rewrite") > f.Rewrites
 }
 
-var errEditedSince = errors.New("somebody has changed the file since the hand-over began")
+var errEditedSince = errors.New("somebody has changed the file since the driver copied it")
 
 // settingsDigest changes if somebody changes a setting or a user of the running server. The role does not count.
 func settingsDigest(own *server) string {
@@ -135,14 +135,22 @@ func (f *savedFile) putBack(own *server) error {
 
 // writeWithPrimary replaces the file with the saved text, in which replicaof names the given address.
 func (f *savedFile) writeWithPrimary(address string) error {
-	host, port, err := net.SplitHostPort(address)
+	line, err := replicaOfLine(address)
 	if err != nil {
 		return err
 	}
-	if !plainAddress.MatchString(address) {
-		return errors.New("the primary's address has unusual characters")
+	return f.write(conf.Restore(f.Text, line, nil))
+}
+
+func replicaOfLine(address string) ([]byte, error) {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return nil, err
 	}
-	return f.write(conf.Restore(f.Text, fmt.Appendf(nil, "replicaof %s %s\n", host, port), nil))
+	if !plainAddress.MatchString(address) {
+		return nil, errors.New("the primary's address has unusual characters")
+	}
+	return fmt.Appendf(nil, "replicaof %s %s\n", host, port), nil
 }
 
 var plainAddress = regexp.MustCompile(`^[\w.:%\[\]-]+$`)
@@ -204,50 +212,7 @@ func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 	if f.read() != nil || !conf.HasSettings(p.own.version(), f.Text) {
 		return nil
 	}
-	return errors.Join(f.note(notes, p.own), r.warnOfReplicas(ctx, notes, p), p.warnOfRepeats(notes))
-}
-
-// expectRepeats says if a failover would leave a file with which the server cannot start. Sentinel makes every server rewrite its
-// file, and the driver restores only the file of the old primary.
-func (p *prediction) expectRepeats() {
-	if names, first := p.files.Repeated(); len(names) > 0 {
-		p.addNotChecked("a failover by Sentinel copies %s from %s into %s, and a replica cannot start with both; move the lines with %[1]s into %[3]s",
-			strings.Join(names, " and "), cmp.Or(first.File, first.String()), p.launch.File)
-	}
-}
-
-// warnOfRepeats warns that the hand-over breaks the files of the replicas, if they are like the files of this primary.
-func (p *prediction) warnOfRepeats(notes driver.Notes) error {
-	names, first := p.files.Repeated()
-	if len(names) == 0 {
-		return nil
-	}
-	return driver.Warn(notes, reason.Errorf("the failover copies %s into the main file of each replica; a replica that also has those lines in %s cannot start again "+
-		"until you remove one of the copies", strings.Join(names, " and "), cmp.Or(first.File, first.String())).Advise("replictl plan names the line"))
-}
-
-// warnOfReplicas warns if a replica has yet to apply a setting that was edited in the primary's files. Sentinel rewrites the file of
-// that replica too, and the replica's agent takes no part in the hand-over.
-func (r *redis) warnOfReplicas(ctx context.Context, notes driver.Notes, p *prediction) error {
-	edited := slices.DeleteFunc(changedNames(p.changes()), func(name string) bool { return !p.next[name].Set })
-	if len(edited) == 0 {
-		return nil
-	}
-	ctx, cancel := briefContext(ctx)
-	defer cancel()
-	var errs []error
-	for _, address := range p.own.replicaAddresses() {
-		replica, err := readSettings(ctx, r.servers.Get(address))
-		if err != nil {
-			continue
-		}
-		theirs := replica.values()
-		if pending := slices.DeleteFunc(slices.Clone(edited), func(name string) bool { return theirs[name].Text != p.now[name].Text }); len(pending) > 0 {
-			errs = append(errs, driver.Warn(notes, reason.Errorf("Sentinel rewrites the file of replica %s, which still has the old value of %s",
-				reason.Named(address), machine.Some(pending)).Advise("if you have edited that file too, repeat the edit")))
-		}
-	}
-	return errors.Join(errs...)
+	return f.note(notes, p.own)
 }
 
 // rewriteFile makes the server write its new role into its file. If the server cannot, the driver tries to add the line itself.
@@ -283,16 +248,6 @@ func (r *redis) rewriteFile(ctx context.Context, successor string, notes driver.
 	return nil
 }
 
-// restoredFile is a file that the driver has put back.
-type restoredFile struct {
-	savedFile
-	RoleChanges int64
-	At          time.Time
-}
-
-// noteRestored holds a restoredFile as JSON, from a hand-over until the next stop.
-const noteRestored = driver.PersistentPrefix + "restored"
-
 // restoreFile puts the saved file back. Call it after the pause has ended, because a Sentinel's CONFIG REWRITE may be waiting for that.
 func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
 	f := notedJSON[savedFile](notes, noteFile)
@@ -305,59 +260,30 @@ func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
 	} else if err == nil {
 		err = f.putBack(own)
 	}
-	if err != nil {
-		return errors.Join(r.leaveFile(f, err, notes), notes.Set(noteRestored, ""))
+	switch {
+	case err == nil:
+		r.copyFile(ctx, own, notes)
+		return f.warnOfLostLink(notes)
+	case len(f.Edited) > 0 || errors.Is(err, errEditedSince):
+		return r.keepCopy(f, err, notes)
 	}
-	f.Rewrites = own.calls("config|rewrite")
-	if err := noteJSON(notes, noteRestored, restoredFile{*f, own.calls("replicaof", "slaveof"), time.Now()}); err != nil {
-		return err
-	}
+	return nil
+}
+
+func (f *savedFile) warnOfLostLink(notes driver.Notes) error {
 	if _, err := os.Readlink(f.Path); err != nil && f.Link {
 		return driver.Warn(notes, reason.Errorf("CONFIG REWRITE has replaced the symbolic link %s with a file; that file has your edits", f.Path))
 	}
 	return nil
 }
 
-// leaveFile keeps the saved text of a file that the driver does not put back, and warns. The copy is named after its content, so that
+// keepCopy keeps the saved text of a file that the driver does not put back, and warns. The copy is named after its content, so that
 // it replaces no other copy.
-func (r *redis) leaveFile(f *savedFile, why error, notes driver.Notes) error {
-	if len(f.Edited) == 0 && !errors.Is(why, errEditedSince) {
-		return nil
-	}
+func (r *redis) keepCopy(f *savedFile, why error, notes driver.Notes) error {
 	kept := filepath.Join(r.config.DataDir, fmt.Sprintf("%s.saved-%.4x", filepath.Base(f.Path), sha256.Sum256(f.Text)))
 	if err := atomicfile.Write(kept, f.Text, 0o600); err != nil {
 		return fmt.Errorf("keep the saved copy of %s: %w", f.Path, err)
 	}
 	return driver.Warn(notes, reason.Errorf("the driver has not put %s back after the failover (%s), and has kept its copy as %s", f.Path, why, kept).
 		Advise("check %s in both files", cmp.Or(machine.Some(f.Edited), "your edits")))
-}
-
-// restoreAgain puts the file back once more if a Sentinel has rewritten it since the hand-over. It forgets the saved text only after
-// a success, so that a retry can still restore the file.
-func (r *redis) restoreAgain(ctx context.Context, notes driver.Notes) error {
-	const lateRewrites = 10 * time.Minute
-	f := notedJSON[restoredFile](notes, noteRestored)
-	if f == nil {
-		return nil
-	}
-	if time.Since(f.At) <= lateRewrites {
-		if err := r.undoLateRewrite(ctx, f, notes); err != nil {
-			return err
-		}
-	}
-	return notes.Set(noteRestored, "")
-}
-
-// undoLateRewrite leaves an operator's rewrite alone. Unlike an operator, a Sentinel sends REPLICAOF together with CONFIG REWRITE.
-func (r *redis) undoLateRewrite(ctx context.Context, f *restoredFile, notes driver.Notes) error {
-	own, err := readSettings(ctx, r.own())
-	if err != nil || !f.rewrittenSince(own) || own.calls("replicaof", "slaveof")-f.RoleChanges < own.calls("config|rewrite")-f.Rewrites {
-		return err
-	}
-	if err := f.putBack(own); errors.Is(err, errEditedSince) {
-		return r.leaveFile(&f.savedFile, err, notes)
-	} else if err != nil {
-		return fmt.Errorf("put %s back after Sentinel's rewrite: %w", f.Path, err)
-	}
-	return nil
 }

@@ -17,11 +17,20 @@ func (r *redis) handsOver(f *driver.Facts) bool {
 }
 
 func (r *redis) HandOver(ctx context.Context, notes driver.Notes) error {
-	return r.SwitchOver(ctx, notes, "")
+	return r.handOver(ctx, notes, "")
 }
 
 // SwitchOver implements driver.Switcher.
 func (r *redis) SwitchOver(ctx context.Context, notes driver.Notes, to string) error {
+	if r.sentinel != nil {
+		if err := r.refuseRepeats(ctx); err != nil {
+			return driver.NotBegun(err)
+		}
+	}
+	return r.handOver(ctx, notes, to)
+}
+
+func (r *redis) handOver(ctx context.Context, notes driver.Notes, to string) error {
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	own, err := readInfo(asking, r.own())

@@ -159,6 +159,20 @@ func TestAPlanSaysIfEditsCannotBePutBack(t *testing.T) {
 	}
 }
 
+func TestAHandOverIsRefusedIfNobodyCouldRemoveTheLinesThatItRepeats(t *testing.T) {
+	dir := t.TempDir()
+	main, users := filepath.Join(dir, "redis.conf"), filepath.Join(dir, "users.conf")
+	if err := errors.Join(os.WriteFile(main, []byte("include "+users), 0o600), os.WriteFile(users, []byte("user app on"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for path, harms := range map[string]int{main: 0, filepath.Join(dir, "out-of-reach"): 1} {
+		p := prediction{own: &server{Info: fields{"config_file": path}}, files: conf.Read(conf.Start{Version: conf.Version{Major: 7}, File: main})}
+		if p.expectRepeats(true, true, true); len(p.report.Harms) != harms || p.report.NotChecked != "" {
+			t.Errorf("%s: want %d harms; got %+v", path, harms, p.report)
+		}
+	}
+}
+
 func TestAServerMustNotFollowItself(t *testing.T) {
 	for _, row := range []struct {
 		source, bind string

@@ -66,6 +66,9 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	if restart.HandsOver && r.sentinel != nil {
 		p.expectRewrite()
 	}
+	if r.sentinel != nil {
+		p.expectRepeats(restart.HandsOver, r.config.DataDir != "", r.copied.Load() != nil)
+	}
 	inPlace := p.own.isPrimary() && !restart.HandsOver
 	covered, lists := p.covered(), r.listNeeds(ctx, p, r.returningRole(p.own, inPlace)) // before the values from the control plane
 	p.applySeen(restart.Seen)
@@ -126,9 +129,6 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 		Lenient: replaced || unedited && len(p.launch.Options) == 0 && p.launch.File == own.Info.text("config_file")})
 	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(own.pid()))
 	p.reportOpaque(recall(r.config).Loaded, machine.StartedExactly(own.pid()))
-	if r.sentinel != nil {
-		p.expectRepeats()
-	}
 	return p, nil
 }
 

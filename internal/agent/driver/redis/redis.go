@@ -74,10 +74,12 @@ type redis struct {
 	otherSentinels driver.Pool[*goredis.Client]
 	// quietSince is when a requested failover first seemed to be over. Only HandOver and Finish use it, and they never overlap.
 	quietSince time.Time
+	copied     atomic.Pointer[fileCopy] // caches the note; see lastCopy
 }
 
 var (
 	_ driver.Switcher         = (*redis)(nil)
+	_ driver.Mender           = (*redis)(nil)
 	_ driver.LogFinder        = (*redis)(nil)
 	_ driver.Predictor        = (*redis)(nil)
 	_ driver.Snapshotter      = (*redis)(nil)
@@ -218,7 +220,7 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 	case err != nil || own.Info.is("cluster_enabled"):
 		return err
 	case r.sentinel != nil:
-		if err := r.restoreAgain(ctx, notes); err != nil {
+		if err := r.Mend(ctx, notes); err != nil {
 			return err
 		}
 		return r.prepareReturn(ctx, own, notes)

@@ -173,7 +173,7 @@ func TestAReturningAgentPutsAFileBackOnlyIfNobodyHasChangedIt(t *testing.T) {
 			theirs := l.file(0)
 			f.StartAgentOf(s)
 			if change == nil {
-				sees(f, "doctor", "repeat the edit") // the warning about the replicas, from before the crash
+				f.AwaitHealthy()
 				checkFile()
 				return
 			}

@@ -9,7 +9,7 @@ import (
 func TestWrittenByEachReleaseTheMemoryAndNotesAreRead(t *testing.T) {
 	stored.Values(t, map[string]any{
 		"memory":  &past{},
-		noteGroup: &pause{}, noteElection: &election{}, noteFile: &savedFile{}, noteRestored: &restoredFile{}, noteDemotion: &demotion{},
+		noteGroup: &pause{}, noteElection: &election{}, noteFile: &savedFile{}, noteCopy: &fileCopy{}, noteDemotion: &demotion{},
 		notePaused: "", noteAsked: "", noteRunID: "", noteDemoted: "", noteFollows: "", noteReplicas: "",
 	})
 }

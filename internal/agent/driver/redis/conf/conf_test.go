@@ -173,6 +173,16 @@ func TestARewriteRepeatsTheModulesAndUsersOfOtherFiles(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLinesThatARewriteHasRepeatedAreRemoved(t *testing.T) {
+	const kept = "include other\nuser b on >mine\nuser c on #00 -@all\nloadmodule c.so\n"
+	const main = kept + "user a on #00 ~* +@all\nloadmodule a.so 1\nloadmodule b.so\n"
+	dir := writeFiles(t, map[string]string{"main": main, "other": "user a on >pw\nuser b on\nloadmodule a.so 1\n"})
+	files := Read(Start{Version: redis7, File: "main", Dir: dir, Options: []string{"--loadmodule", "b.so"}})
+	if got := string(files.WithoutRepeats([]byte(main))); got != kept {
+		t.Errorf("want %q; got %q", kept, got)
+	}
+}
+
 func TestAFutureReleaseMayHaveNewChoices(t *testing.T) {
 	if got := evaluate(t, Version{Major: 99}, t.TempDir(), "loglevel loud\nrename-command new ''").Problems; len(got) != 2 || got[0].Fatal || got[1].Fatal {
 		t.Errorf("want two doubts; got %#v", got)

@@ -78,17 +78,3 @@ func isSavedUser(args []string) bool {
 	return len(args) > 1 && (args[1] == "on" || args[1] == "off") && (slices.Contains(args, "+@all") || slices.Contains(args, "-@all")) &&
 		!slices.ContainsFunc(args, func(word string) bool { return strings.HasPrefix(word, ">") })
 }
-
-// Repeated returns the directives that CONFIG REWRITE would repeat in the main file, although the server accepts them only once. It
-// returns their names, and the place of the first such directive.
-func (f *Files) Repeated() (names []string, first Place) {
-	for _, d := range f.directives {
-		if (d.name == "loadmodule" || d.name == "user") && f.version.Major >= 7 && f.main != "" && d.File != f.main && !slices.Contains(names, d.name) {
-			names = append(names, d.name)
-			if len(names) == 1 {
-				first = d.Place
-			}
-		}
-	}
-	return names, first
-}

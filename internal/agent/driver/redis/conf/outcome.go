@@ -135,10 +135,7 @@ func (e *evaluation) apply(d directive) {
 }
 
 func (e *evaluation) loadModule(d directive) {
-	path := d.args[0]
-	if resolved, err := e.files.view.Resolve(path); err == nil {
-		path = resolved
-	}
+	path := e.files.modulePath(d.args[0])
 	switch {
 	case e.files.view.Missing(path):
 		e.Problems = append(e.Problems, Problem{Place: d.Place, Setting: d.name, What: "loads a module that does not exist", Fatal: true})

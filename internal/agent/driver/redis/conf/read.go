@@ -31,6 +31,8 @@ type Start struct {
 	Dir     string   // the working directory, or "" if it is unknown
 	// View is that of the server's process, through which all files are read.
 	View machine.View
+	// MainText, if not nil, replaces the content of the main file.
+	MainText []byte
 }
 
 // Place is a line of a file, or a whole file if Line is 0. The zero Place is the command line.
@@ -80,6 +82,7 @@ type Files struct {
 
 	sought                []string // see Sought
 	main                  string   // the path of the main file, or ""
+	mainText              []byte   // see Start
 	version               Version
 	view                  machine.View
 	directives            []directive
@@ -91,7 +94,7 @@ type Files struct {
 
 // Read reads the main file, the files that it includes, and the command line.
 func Read(start Start) *Files {
-	f := &Files{version: start.Version, view: start.View, Dir: filepath.Clean(start.Dir), swallowed: map[string]Place{}}
+	f := &Files{version: start.Version, view: start.View, mainText: start.MainText, Dir: filepath.Clean(start.Dir), swallowed: map[string]Place{}}
 	included := false
 	if start.File != "" {
 		f.main = f.path(start.File)
@@ -179,6 +182,9 @@ func (f *Files) content(path string, from Place) string {
 	}
 	f.sought = append(f.sought, path)
 	text, _, err := f.view.ReadFile(path)
+	if path == f.main && f.mainText != nil {
+		text, err = f.mainText, nil
+	}
 	switch {
 	case err == nil:
 		f.Paths, f.bytes = append(f.Paths, path), f.bytes+len(text)
