@@ -49,7 +49,8 @@ var stageKeys = &keys.Mapping{
 		{Name: "max_failures", Type: limitValue, Default: 0,
 			About: "How many nodes may end `FAILED` or `UNKNOWN` before `on_failure` applies. A percentage refers to all nodes of the stage, and " +
 				"is rounded down. For example, `\"10%\"` of 25 nodes tolerates two failures, and the third triggers `on_failure`.\n\n" +
-				"A run with failed nodes still ends `FAILED`, unless `pick` has replaced them.",
+				"A run with failed nodes still ends `FAILED`, unless `pick` has replaced them. A node that " +
+				"[restarts badly](config-checks.md#after-the-start) triggers `on_failure` at once.",
 			Example: `max_failures: "10%"`},
 		{Name: "max_unavailable", Type: sizeValue, Unset: "a limit that follows from `batch` and `max_failures`",
 			About: "How many nodes of the cluster may be out of service when a batch starts, counting the nodes of that batch. For example, with " +
@@ -98,7 +99,7 @@ var stageKeys = &keys.Mapping{
 			Unset: "`abort`; `continue` in a stage with `always`",
 			About: "What happens when more nodes have failed than `max_failures` allows.\n\n" +
 				"- `abort`: no new action starts, and the run ends `FAILED`.\n" +
-				"- `continue`: the stage ignores `max_failures`.\n" +
+				"- `continue`: the stage ignores `max_failures`. It still ends if a node [restarts badly](config-checks.md#after-the-start).\n" +
 				"- `pause`: the run pauses, and an operator decides. If the operator resumes the run, the failures so far are accepted. If the " +
 				"run was paused for another reason, resuming it does not accept the failures.\n" +
 				"- `rollback`: this stage is rolled back, and the run ends `FAILED`.\n" +

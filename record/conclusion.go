@@ -37,6 +37,14 @@ type OmissionReason struct {
 	Forgotten bool `json:"forgotten,omitempty"`
 }
 
+// Undone reports whether the nodes needed the run's work, and no user has left them out.
+func (why OmissionReason) Undone() bool { return why.Code == CodeNoHandOver || why.Code == CauseNeededLater }
+
+// Undone reports whether the run has left out a node that needed its work. The receiver may be nil.
+func (c *Conclusion) Undone() bool {
+	return c != nil && slices.ContainsFunc(c.LeftOut, Omission.Undone)
+}
+
 // Add adds a node that was left out.
 func (c *Conclusion) Add(node string, why OmissionReason) {
 	at := slices.IndexFunc(c.LeftOut, func(o Omission) bool { return o.OmissionReason == why })

@@ -141,6 +141,8 @@ type ScheduleResult struct {
 	RunID string      `json:"run_id,omitempty"`
 	// RunState is the run's current state, added by the API. In list responses, it is set only for the last run.
 	RunState RunState `json:"run_state,omitempty"`
+	// RunUndone is true if the run is DONE, but has skipped a node that needed its work. The API adds it together with RunState.
+	RunUndone bool `json:"run_undone,omitempty"`
 	// Reason is why no run was started: see the constants. Its Message is made by the API.
 	Reason *Error `json:"reason,omitempty"`
 	// Untold lists the hooks that have not been notified of this result yet.

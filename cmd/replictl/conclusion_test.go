@@ -15,10 +15,23 @@ func TestADoneRunSaysWhatItLeftOut(t *testing.T) {
 	c.Add("node-1", record.OmissionReason{Code: record.CodeNoHandOver})
 	d.Move(id, apitest.Change{State: record.RunDone, Event: record.EventRunFinished, Conclusion: c})
 	const message = "left out node-1 (cannot hand over); the primary is node-1"
+	codes := map[string]int{"watch " + id: 7}
 	for command, want := range map[string]string{"watch " + id: message + "\n", "get " + id: message, "report " + id: message, "list": "1 (cannot hand over)"} {
-		if s := d.run(strings.Fields("run " + command)...); s.code != 0 || !strings.Contains(s.out, want) {
+		if s := d.run(strings.Fields("run " + command)...); s.code != codes[command] || !strings.Contains(s.out, want) {
 			t.Errorf("run %s: want %q; got %+v", command, want, s)
 		}
+	}
+}
+
+func TestWaitingSucceedsIfTheUserHasLeftNodesOutOrTheyNeededNothing(t *testing.T) {
+	d := newOperator(t)
+	id, c := d.start().ID, &record.Conclusion{}
+	for _, code := range []string{record.CauseSubset, record.CauseNoStage, record.CauseDisabled, record.CauseNotNeeded} {
+		c.Add("node-1", record.OmissionReason{Code: code})
+	}
+	d.Move(id, apitest.Change{State: record.RunDone, Event: record.EventRunFinished, Conclusion: c})
+	if s := d.run("run", "watch", id); s.code != 0 {
+		t.Errorf("want the exit code 0; got %+v", s)
 	}
 }
 

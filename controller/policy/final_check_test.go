@@ -256,13 +256,21 @@ func TestARunNamesALateNodeThatItMayNotTake(t *testing.T) {
 func TestARunAndItsPlanNameAPrimaryThatCannotHandOver(t *testing.T) {
 	for _, name := range []string{"restart", "reboot", "patch"} {
 		w := copyOf(t, name)
-		w.set("node-1", cannotHandOver)
+		w.set("node-1", cannotHandOver, needsReboot)
 		const want = "left out node-1 (cannot hand over)"
 		if got := text.ForPlan(w.planned()).Conclusion; got == nil || got.Message != want {
 			t.Errorf("%s: want the plan to say %q; got %+v", name, want, got)
 		}
 		w.endsAs(record.RunDone, want+"; the primary is node-1")
+		w.want("node-1", record.NodeSkipped)
 	}
+}
+
+func TestAPrimaryThatCannotHandOverIsDoneIfItHasNothingToInstall(t *testing.T) {
+	w := copyOf(t, "patch")
+	w.set("node-1", cannotHandOver)
+	w.endsAs(record.RunDone, "the primary is node-1")
+	w.want("node-1", record.NodeDone)
 }
 
 func TestOnlyNeededTakesANodeInDoubtAndNamesNodesWithoutWatchedFiles(t *testing.T) {

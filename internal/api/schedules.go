@@ -94,15 +94,16 @@ func (r *documentRoutes) addRunStates(ctx context.Context, schedules []record.Sc
 	if err != nil {
 		return fmt.Errorf("read the runs of schedules: %w", err)
 	}
-	states := map[string]record.RunState{}
+	states, undone := map[string]record.RunState{}, map[string]bool{}
 	for i := range runs {
-		states[runs[i].ID] = runs[i].State
+		states[runs[i].ID], undone[runs[i].ID] = runs[i].State, runs[i].Conclusion.Undone()
 	}
 	for i := range schedules {
 		schedules[i].LastRunState = states[schedules[i].LastRunID]
 		schedules[i].Results = slices.Clone(schedules[i].Results)
 		for j := range schedules[i].Results {
-			schedules[i].Results[j].RunState = states[schedules[i].Results[j].RunID]
+			result := &schedules[i].Results[j]
+			result.RunState, result.RunUndone = states[result.RunID], undone[result.RunID]
 		}
 	}
 	return nil

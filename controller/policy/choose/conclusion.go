@@ -6,6 +6,7 @@ import (
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/internal/release"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -15,7 +16,8 @@ var needs = []record.Effect{record.EffectRestart, record.EffectReboot}
 // whyExcluded returns why the stages that a node has not passed do not target it. It returns nil if the reason is unknown, or if the
 // playbook has no final_check. The argument seen may be nil.
 //
-// It finds the reason by evaluating `targets` again: first as if the node had no caveat, and then as if it also had each need.
+// It finds the reason by evaluating `targets` again: first as if the node had no caveat, and then as if it also had each need. A stage
+// that would have had nothing to do on the node gives no reason.
 func whyExcluded(v *View, n *ledger.Node, seen *Facts) *record.Error {
 	upkeep := n.Fact.Upkeep
 	if v.Spec.FinalCheck == 0 || upkeep == nil {
@@ -37,8 +39,12 @@ func whyExcluded(v *View, n *ledger.Node, seen *Facts) *record.Error {
 		}
 		if caveat >= 0 {
 			node["caveats"] = []any{}
-			if c := upkeep.Caveats[caveat]; targeted() {
+			switch c := upkeep.Caveats[caveat]; {
+			case !targeted():
+			case hasWork(stage, vars):
 				return &record.Error{Code: c.Code, Data: record.Document{"node": n.ID()}.WithNodeReason("why", c.AsReason())}
+			default:
+				continue
 			}
 		}
 		for _, need := range needs {
@@ -49,6 +55,17 @@ func whyExcluded(v *View, n *ledger.Node, seen *Facts) *record.Error {
 		}
 	}
 	return nil
+}
+
+// hasWork reports whether a stage would run a step with these variables, or might.
+func hasWork(stage *playbook.Stage, vars playbook.Vars) bool {
+	return slices.ContainsFunc(stage.Steps, func(step playbook.Step) bool {
+		if step.When == nil {
+			return !step.IsFollowUp()
+		}
+		runs, err := step.When.Bool(vars)
+		return runs || err != nil
+	})
 }
 
 func notNeeded(need record.Effect, upkeep *record.Upkeep) *record.Error {
@@ -105,7 +122,7 @@ func Conclusion(r *ledger.Records) *record.Conclusion {
 	for _, n := range r.Nodes {
 		why := omissionReason(cmp.Or(NeededLater(n), n.LastCause()))
 		why.Forgotten = why.Code == record.CauseDisabled && n.Forgotten()
-		// A node is DONE if it has passed any stage, such as a download. Its cause shows that it has missed another stage.
+		// A node is DONE if it has passed one stage, and did not need another. Its cause says so.
 		missedStage := n.State == record.NodeDone && why.Code != "" && why.Code != record.CauseResolved
 		if missedStage || n.State == record.NodeSkipped || n.State == record.NodeRemoved {
 			c.Add(n.ID(), why)

@@ -116,6 +116,8 @@ func withDone(n *ledger.Node, err *record.Error) *record.Error {
 // The argument seen may be nil.
 func (v *View) Untaken(n *ledger.Node, seen *Facts) (record.NodeState, *record.Error) {
 	switch entry, excluded := n.LastWork(), whyExcluded(v, n, seen); {
+	case omissionReason(excluded).Undone(): // whatever else the node has passed, such as a download
+		return record.NodeSkipped, excluded
 	case entry != nil && entry.Cause != nil && entry.Cause.Code == record.CauseRoleChanged:
 		return record.NodeSkipped, entry.Cause
 	case n.State != record.NodePending:

@@ -2141,6 +2141,7 @@ export interface ScheduleResult {
   reason?: Error
   run_id?: string
   run_state?: string
+  run_undone?: boolean
   state: string
   ts: string
   untold?: string[]

@@ -125,6 +125,9 @@ func lastResult(s *record.Schedule) string {
 // resultText names the run that a schedule started at one due time, or says why no run started.
 func resultText(r record.ScheduleResult) string {
 	text := string(r.State) + optional(" run ", r.RunID) + optional(", which is ", string(r.RunState))
+	if r.RunUndone {
+		text += ", but has skipped a node that needed the work"
+	}
 	if r.Reason != nil {
 		text += ": " + layout.OneLine(r.Reason.Explained().Summary())
 	}

@@ -73,3 +73,21 @@ func TestAPlayThatChangesASettingRestartsEachNodeOnce(t *testing.T) {
 
 	p.start("typo.yml", strings.Replace(play, "io-threads", "io-thraeds", 1), args...)(2, "bad_start", "local.conf")
 }
+
+func TestAPlayNamesAPrimaryThatItsRunHasSkippedAndGoesOn(t *testing.T) {
+	t.Parallel()
+	l := drivertest.NewLab(t)
+	include := func(name string) string { return "include " + l.WriteFile(name+"/local.conf", "") }
+	servers := replicated(l, testenv.Redis(t), "", include("redis-1"), include("redis-2"), include("redis-3"))
+	for _, s := range servers.servers {
+		s.Datastore += ", watch_files: [" + l.Dir + "/" + s.Name + "/local.conf]"
+	}
+	p := playsOn(t, servers)
+	defer p.ShowIfFailed()
+	p.env = append(p.env, "RCTL_SERVER="+strings.Join(p.Servers(), ","), "RCTL_CONFIG="+l.Dir+"/none")
+	blocks, err := walkthrough.Blocks("reference/watched-files.md")
+	l.Must(err)
+	play := strings.Replace(blocks[len(blocks)-1].Text, "/etc/redis/local.conf", `"`+l.Dir+`/{{ inventory_hostname }}/local.conf"`, 1)
+	p.start("change.yml", play, "-e", "replicante_restart_cluster="+drivertest.ClusterID, "-e", "replicante_restart_playbook="+drivertest.Quick)(
+		0, "has skipped a node that needs a restart", "redis-1 (cannot hand over)")
+}

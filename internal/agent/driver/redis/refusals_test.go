@@ -59,7 +59,8 @@ func TestAPrimaryWithoutAHandOverIsLeftOutUnlessTheFileNamesOne(t *testing.T) {
 	f := l.attach()
 	primary, replica := l.runID(0), l.runID(1)
 	says(f, 0, "plan builtin.restart", "node redis-1 is left out", "primary: in_place")
-	says(f, 0, quickly, "node redis-1 is left out")
+	says(f, 7, quickly, "node redis-1 is left out")
+	says(f, 0, quickly+" --node redis-2")
 	says(f, 1, "node hold redis-1", "cannot be held", "primary: in_place")
 	f.Apply(once("restart"))
 	says(f, 3, "run start once --node redis-1 --yes --wait", "cannot hand its role over")
@@ -68,7 +69,7 @@ func TestAPrimaryWithoutAHandOverIsLeftOutUnlessTheFileNamesOne(t *testing.T) {
 	}
 	l.WriteFile("password", "a-wrong-one")
 	f.AwaitNode(l.servers[0], "cannot be queried", func(n record.Node) bool { return strings.Contains(n.StatusReason, "datastore.password") })
-	says(f, 0, quickly+" --node redis-1 -p even_unknown=true", "node redis-1 is left out")
+	says(f, 7, quickly+" --node redis-1 -p even_unknown=true", "node redis-1 is left out")
 	l.WriteFile("password", drivertest.Password)
 	f.AwaitHealthy()
 	says(f, 1, "run start builtin.upgrade --yes", "do not allow upgrade", "datastore.allow")
