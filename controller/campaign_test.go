@@ -415,6 +415,31 @@ func TestRightsAreCheckedWhenEachChildStarts(t *testing.T) {
 	})
 }
 
+func TestACampaignIsRefusedForALabelThatNoClusterHas(t *testing.T) {
+	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
+		h.label("k1", "env: production")
+		for keys, refused := range map[string]bool{
+			`targets: 'cluster.labels.evn != "production"'`:                             true,
+			`targets: 'cluster.labels["evn"] != "production"'`:                          true,
+			`targets: 'has(cluster.labels.skip) || cluster.labels.evn != "production"'`: true,
+			`order_by: cluster.labels.evn`:                                              true,
+			`targets: 'cluster.labels.env != "production"'`:                             false,
+			`targets: '!has(cluster.labels.skip) || cluster.labels.skip != "yes"'`:      false,
+			`targets: '!("skip" in cluster.labels) || cluster.labels["skip"] != "yes"'`: false,
+		} {
+			h.document("Campaign", "all", `stages: [{name: s, run: {playbook: test}, `+keys+`}]`)
+			_, err := h.current.Start(t.Context(), record.Request{}, everywhere)
+			if rejected, is := errors.AsType[*record.RejectedError](err); refused != (err != nil) || refused && (!is || rejected.Data["meant"] != "env") {
+				t.Errorf("%s: want refused %t; got %v", keys, refused, err)
+			}
+		}
+		_, err := h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "*", Where: `cluster.labels.evn != "production"`})
+		if rejected, is := errors.AsType[*record.RejectedError](err); !is || rejected.Data["label"] != "evn" {
+			t.Errorf("want the label in where refused; got %v", err)
+		}
+	})
+}
+
 func TestACampaignThatCannotWorkIsRefusedBeforeAnyClusterIsTouched(t *testing.T) {
 	withCampaigns(t, 2, func(t *testing.T, h *campaigns) {
 		h.label("ghost", "env: staging")
@@ -424,7 +449,7 @@ func TestACampaignThatCannotWorkIsRefusedBeforeAnyClusterIsTouched(t *testing.T)
 			`run: {playbook: all}`:                                             record.CodeNotForCampaign,
 			`run: {playbook: test, params: {version: "7"}}`:                    record.CodeBadParams,
 			`run: {playbook: test}, targets: 'cluster.labels.env == "stagin"'`: record.CodeNoClusters,
-			`run: {playbook: test}, order_by: int(cluster.labels.tier)`:        record.CodeExpression,
+			`run: {playbook: test}, order_by: int(cluster.labels.env)`:         record.CodeExpression,
 		} {
 			h.document("Campaign", "all", `stages: [{name: first, targets: 'cluster.id == "k1"', run: {playbook: test}}, {name: second, `+stage+`}]`)
 			_, err := h.current.Start(t.Context(), record.Request{}, everywhere)

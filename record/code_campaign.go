@@ -9,7 +9,9 @@ const (
 	// After the cluster passed a stage, one of its nodes stopped being `HEALTHY`. Data: stage, timeout, node, nodes (the number of
 	// nodes), status, status_reason.
 	CodeClusterWorse = "cluster_worse"
-	CodeNoClusters   = "no_clusters" // A stage of the campaign selects no cluster. Data: stage, targets.
+	// A stage of the campaign selects no cluster, or an expression reads a label that no cluster has. Data: stage, targets, label, meant (a
+	// similar label).
+	CodeNoClusters = "no_clusters"
 	// Clusters have failed. Data: failed (the number of failed clusters), named (a sample of them), stage and max_failures (if a stage's
 	// limit was exceeded).
 	CodeClustersFailed = "clusters_failed"

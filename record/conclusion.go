@@ -38,7 +38,9 @@ type OmissionReason struct {
 }
 
 // Undone reports whether the nodes needed the run's work, and no user has left them out.
-func (why OmissionReason) Undone() bool { return why.Code == CodeNoHandOver || why.Code == CauseNeededLater }
+func (why OmissionReason) Undone() bool {
+	return why.Code == CodeNoHandOver || why.Code == CauseNeededLater
+}
 
 // Undone reports whether the run has left out a node that needed its work. The receiver may be nil.
 func (c *Conclusion) Undone() bool {

@@ -16,6 +16,10 @@ func campaignExplainers() map[string]explainer {
 				cause("The cluster did not recover within {timeout}.").advice("Check whether the campaign's change is the cause before you go on.")
 		},
 		record.CodeNoClusters: func(v values) draft {
+			if v.text("label") != "" {
+				return v.headline("no cluster has the label {label}").cause("Stage {stage} reads it.", "A missing label counts as an empty text, so the wrong clusters could be selected.").
+					advice("Did you mean {meant}?", "If the label is optional, test for it with has(cluster.labels.NAME).")
+			}
 			return v.headline("stage {stage} selects no cluster").cause(when(v.text("targets") != "", "No cluster matches the stage's targets.")).
 				advice(v.forAuthor(`Check the labels of the clusters, or give the stage "allow_empty: true".`)).defaultAdvice("Check the names and labels of the clusters.")
 		},

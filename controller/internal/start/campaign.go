@@ -19,7 +19,7 @@ import (
 func (s *Starter) prepareCampaign(ctx context.Context, d *Draft) error {
 	req, name := &d.req, d.applied.Name
 	about := record.Campaign{Selector: req.Selector, Implicit: !d.Spec.IsCampaign()}
-	err := s.checkClusters(req.RunRequest)
+	err := cmp.Or(s.checkClusters(req.RunRequest), s.checkLabels(d.Spec, req.Where))
 	var shares map[string]share
 	switch {
 	case err != nil:
