@@ -250,6 +250,16 @@ func TestAFailedRunSaysWhatItLeavesBehind(t *testing.T) {
 	s.wantEnd(record.RunFailed, "the server on node-3 is down", "Left behind for node-3: allocation is limited.", "Installed on node-3 and node-2: db 1.0 -> 1.1.")
 }
 
+func TestARunThatIsCancelledWhileANodeSettlesSaysThatItHasRestartedIt(t *testing.T) {
+	w := copyOf(t, "restart")
+	w.after("node-2/restart")
+	w.apply(policy.Command{Command: record.Command{Verb: record.VerbCancel}})
+	w.moveUntil(func() bool { return w.run.State.Final() })
+	if got := text.Error(w.run.Error); !strings.Contains(got, "has restarted node-2,") {
+		t.Errorf("want node-2 named as restarted; got %q", got)
+	}
+}
+
 func TestAWaitThatNoWaitingEndsNeedsAPerson(t *testing.T) {
 	for key, needed := range map[record.ReasonKey]bool{record.ReasonNotMember: true, record.ReasonSyncing: false} {
 		w := copyOf(t, "restart")

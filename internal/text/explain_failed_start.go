@@ -33,6 +33,7 @@ func leftBehindLines(left values) (lines []string) {
 	} else {
 		lines = down.sentences("Left behind: the server on {Nodes} is down.")
 	}
+	lines = append(lines, nodes(left.object("restarted")).sentences("The run has restarted {Nodes}, and has ended before it had checked the result.")...)
 	for _, pending := range left.objects("pending") {
 		lines = append(lines, pending.sentences("Left behind for {node}: {what}.")...)
 	}

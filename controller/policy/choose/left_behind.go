@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
+	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -27,19 +28,21 @@ func LastStatusDue(v *View) []*ledger.Node {
 	})
 }
 
-// WithLeftBehind returns the error of a run that ends, together with what the run leaves behind: the servers that it has stopped, the
+// WithLeftBehind returns the error of a run that ends, together with what the run leaves behind: the servers that it has stopped or restarted, the
 // changes that its agents have yet to undo, and the packages that it has replaced. The error may be nil.
 func WithLeftBehind(r *ledger.Records, err *record.Error) *record.Error {
 	if err == nil || TraitsOf(r).ExternalWork {
 		return err
 	}
 	left := map[string]any{}
-	var down record.SomeNodes
+	var down, unchecked record.SomeNodes
 	var pending []any
 	open := r.Filter(unfinished)
 	for _, n := range open {
 		if currentStatus(n).Status == record.StatusUnavailable && (tookOut(r, n) || startStep(r, n, n.LastBatch()) >= 0) {
 			down.Add(n.ID())
+		} else if restartedUnchecked(r, n) {
+			unchecked.Add(n.ID())
 		}
 		if u := n.Fact.Upkeep; u != nil && u.LeftBehind != "" && len(pending) < MaxNamed {
 			pending = append(pending, map[string]any{"node": n.ID(), "what": u.LeftBehind})
@@ -47,6 +50,9 @@ func WithLeftBehind(r *ledger.Records, err *record.Error) *record.Error {
 	}
 	if down.Count > 0 {
 		left["down"] = someNodes(down)
+	}
+	if unchecked.Count > 0 {
+		left["restarted"] = someNodes(unchecked)
 	}
 	if pending != nil {
 		left["pending"] = pending
@@ -59,6 +65,20 @@ func WithLeftBehind(r *ledger.Records, err *record.Error) *record.Error {
 	with.Data = record.Document{"left_behind": left}
 	maps.Copy(with.Data, err.Data)
 	return &with
+}
+
+// restartedUnchecked reports whether the run has restarted or rebooted a node, and has ended before the node could pass or fail its stage.
+func restartedUnchecked(r *ledger.Records, n *ledger.Node) bool {
+	entry := n.LastWork()
+	if entry == nil || entry.Pass.AfterOutcome() || n.State != record.NodeCancelled && n.State != record.NodeIncomplete || entry.State == record.NodeStageDone {
+		return false
+	}
+	return slices.ContainsFunc(r.SpecOf(entry.Name).Steps, func(step playbook.Step) bool {
+		effect, guessed := EffectOf(&step, &n.Fact)
+		return !guessed && (effect == record.EffectRestart || effect == record.EffectReboot) && slices.ContainsFunc(n.Actions, func(a record.Action) bool {
+			return a.Stage == entry.Name && a.Step == step.Name && n.Stands(&a) && (a.State == record.ActionDone || a.State == record.ActionUnknown && step.Reboots())
+		})
+	})
 }
 
 // addPackages lists the first package changes of the nodes, each with its nodes. It also names the nodes on which a user's command has
