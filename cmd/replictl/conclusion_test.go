@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
@@ -43,6 +44,19 @@ func TestABadStartSuggestsItsOverride(t *testing.T) {
 		Error: &record.Error{Code: record.CodeMaxFailures, Data: record.Document{"named": named}}})
 	if s := d.run("run", "watch", id); !strings.Contains(s.out+s.err, "run retry "+id+" --override bad_start") {
 		t.Errorf("want the override suggested; got %+v", s)
+	}
+}
+
+func TestTheOfferToOverrideAnObjectionSaysWhatItCosts(t *testing.T) {
+	for key, want := range map[record.ReasonKey]string{record.ReasonReplicationStopped: "can start the replication", record.ReasonProbe: "can lose writes"} {
+		d := newOperator(t)
+		id := d.start().ID
+		data := record.WaitData(record.Document{"next": "node-1"}.WithNodeReason("why", record.NodeReason{Key: key, Cause: "it objects"}), record.KeyCause.Is(record.CauseUnsafeToStop))
+		d.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventRunWaiting,
+			Waiting: &record.Wait{For: record.WaitNode, Node: "node-1", Since: record.Now(), Until: new(record.Now().Add(time.Hour)), Data: data}})
+		if s := d.run("run", "get", id); !strings.Contains(s.out+s.err, want) || !strings.Contains(s.out+s.err, "--override unsafe_to_stop") {
+			t.Errorf("want an offer with %q; got %+v", want, s)
+		}
 	}
 }
 

@@ -43,7 +43,7 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 	case c.OverrideLimit:
 		return left + working, pastLimit(run)
 	case len(c.Override) > 0:
-		return left + working, pastRule(c.Override[0])
+		return left + working, pastRule(run.Run, c.Override[0])
 	case c.Verb == record.VerbResume && run.Error != nil && run.Error.Code == record.CodeUnpredicted:
 		return left + working, "the run accepts the change that nobody predicted, also on later nodes, and continues" + leftText(run)
 	case c.Verb == record.VerbResume && run.PausedForGone() != "":
@@ -68,7 +68,7 @@ func forRetry(run command.Run, c record.Command) (int, string) {
 	case c.OverrideLimit:
 		return nodes, pastLimit(run)
 	case len(c.Override) > 0:
-		return nodes, pastRule(c.Override[0])
+		return nodes, pastRule(run.Run, c.Override[0])
 	case nodes == 0 && run.FailedFinalCheck():
 		return 0, "the run repeats its final check; nodes that are done are left alone"
 	case nodes == 0:
@@ -105,7 +105,7 @@ var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleLimit:         {"Ignore the limit", "takes nodes out of service however many are down, which can stop the datastore"},
 	record.RuleCopies:        {"Ignore missing copies", "takes nodes out of service although their shards lack copies, which can lose writes"},
 	record.RuleFailover:      {"Ignore the failover", "does not wait for the failover of a primary that is down, which can lose writes"},
-	record.RuleUnsafeToStop:  {"Ignore objections", "stops nodes that object to it, which can lose writes"},
+	record.RuleUnsafeToStop:  {"Ignore objections", "stops nodes that object to it"},
 	record.RuleGuard:         {"Ignore the guard", "goes on although the guard of the cluster is not true"},
 	record.RuleWindow:        {"Ignore the window", "goes on outside the windows of the cluster"},
 	record.RuleDataLoss:      {"Accept the loss of data", "stops nodes that lose their data by it"},
@@ -120,8 +120,8 @@ var overrides = map[record.Rule]struct{ name, does string }{
 // Override returns the label of the command that overrides a rule, such as "Ignore the window".
 func Override(rule record.Rule) string { return overrides[rule].name }
 
-func pastRule(rule record.Rule) string {
-	return "from now until its end, the run " + overrides[rule].does + "; no other rule is lifted"
+func pastRule(run *record.Run, rule record.Rule) string {
+	return "from now until its end, the run " + overrides[rule].does + when(rule == record.RuleUnsafeToStop, ", which "+UnsafeStopCost(run)) + "; no other rule is lifted"
 }
 
 func pastLimit(run command.Run) string {

@@ -109,12 +109,13 @@ func ForPlan(plan record.Plan) record.Plan {
 	plan.Error, plan.Campaign = a.ForError(plan.Error), forCampaignPlan(plan.Campaign)
 	plan.Changes, plan.WouldWait = forChanges(plan.Changes), a.ForWait(plan.WouldWait)
 	plan.Conclusion = ForConclusion(plan.Conclusion)
-	rule, _ := (&record.Run{Waiting: plan.WouldWait}).HeldBy()
+	waiting := &record.Run{Waiting: plan.WouldWait}
+	rule, _ := waiting.HeldBy()
 	if plan.Refused() {
 		rule = record.RuleBadStart
 	}
 	if rule != "" {
-		plan.Override = &record.PlanOverride{Rule: rule, Label: Override(rule), Consequence: pastRule(rule)}
+		plan.Override = &record.PlanOverride{Rule: rule, Label: Override(rule), Consequence: pastRule(waiting, rule)}
 	}
 	if plan.Rules != nil && plan.Rules.Guard != nil {
 		rules, guard := *plan.Rules, *plan.Rules.Guard

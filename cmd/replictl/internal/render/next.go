@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
 	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/internal/escape"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -158,9 +159,9 @@ func suggestNext(run *record.Run, next command.Next) Suggestion {
 	case command.ResumeWithoutFailedNodes:
 		return Suggest("resume the run without the failed nodes", "run resume "+id)
 	case command.ResumeWithOverride:
-		return Suggest(overridePurposes[next.Rule], "run resume "+id+" --override "+string(next.Rule)+why)
+		return Suggest(overridePurpose(run, next.Rule), "run resume "+id+" --override "+string(next.Rule)+why)
 	case command.RetryWithOverride:
-		return Suggest(overridePurposes[next.Rule], "run retry "+id+" --override "+string(next.Rule)+why)
+		return Suggest(overridePurpose(run, next.Rule), "run retry "+id+" --override "+string(next.Rule)+why)
 	case command.CancelForWrites:
 		return Suggest("end the run, if only a restart can bring writes back", "run cancel "+id)
 	case command.CancelHandOver:
@@ -228,12 +229,19 @@ func suggestNext(run *record.Run, next command.Next) Suggestion {
 	return Suggest("see the run", "run get "+id)
 }
 
+func overridePurpose(run *record.Run, rule record.Rule) string {
+	if rule == record.RuleUnsafeToStop {
+		return "stop the node anyway, which " + text.UnsafeStopCost(run)
+	}
+	return overridePurposes[rule]
+}
+
 // overridePurposes describes the effect of overriding each rule, for use in suggestions.
 var overridePurposes = map[record.Rule]string{
 	record.RuleLimit:         "continue although nodes are down",
 	record.RuleCopies:        "continue although copies are missing",
 	record.RuleFailover:      "continue without a failover, which can lose writes",
-	record.RuleUnsafeToStop:  "continue although nodes report that they are unsafe to stop",
+	record.RuleUnsafeToStop:  "continue although nodes report that they are unsafe to stop, which can lose writes",
 	record.RuleGuard:         "continue despite the cluster's guard",
 	record.RuleWindow:        "continue outside the cluster's windows",
 	record.RuleBadStart:      "continue and accept the harm",
