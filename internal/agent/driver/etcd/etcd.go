@@ -56,8 +56,9 @@ type etcd struct {
 }
 
 var (
-	_ driver.Switcher  = (*etcd)(nil)
-	_ driver.Predictor = (*etcd)(nil)
+	_ driver.Switcher    = (*etcd)(nil)
+	_ driver.Predictor   = (*etcd)(nil)
+	_ driver.Snapshotter = (*etcd)(nil)
 )
 
 func open(c driver.Config) (driver.Driver, error) {

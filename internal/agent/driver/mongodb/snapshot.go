@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -19,6 +20,9 @@ const (
 	factHasData      = "has_data"      // the server has data on disk
 	factStartedEmpty = "started_empty" // the member has needed an initial sync, or the standalone server has no database
 )
+
+// factDatabases is the number of a standalone server's own databases.
+const factDatabases = "databases"
 
 // startAnswers holds the responses for a snapshot. A response is empty if the server has refused the command.
 type startAnswers struct {
@@ -106,7 +110,8 @@ func (a *startAnswers) snapshot() driver.Snapshot {
 	syncs, _ := a.serverStatus.Lookup("metrics", "repl", "initialSync", "completed").AsInt64OK()
 	empty := a.progress.InitialSync != nil || syncs > 0
 	if a.own.standalone() {
-		hasData = slices.ContainsFunc(a.listed.Databases, func(d database) bool { return !slices.Contains([]string{"admin", "config", "local"}, d.Name) })
+		own := slices.DeleteFunc(slices.Clone(a.listed.Databases), func(d database) bool { return slices.Contains([]string{"admin", "config", "local"}, d.Name) })
+		hasData, s.Facts[factDatabases] = len(own) > 0, strconv.Itoa(len(own))
 		empty = len(a.listed.Databases) > 0 && !hasData
 	}
 	if hasData && s.Options["storage.engine"].Text != "inMemory" {
@@ -151,10 +156,17 @@ func eachField(prefix string, document bson.D, visit func(name string, value any
 
 // Review implements driver.Snapshotter.
 func (*mongodb) Review(before, after driver.Snapshot) []record.Harm {
-	if before.Facts[factHasData] == "" || after.Facts[factStartedEmpty] == "" {
+	was, _ := strconv.Atoi(before.Facts[factDatabases]) // a missing number is 0
+	is, _ := strconv.Atoi(after.Facts[factDatabases])
+	cause := "The server had data on disk before the stop, but has started empty."
+	switch {
+	case before.Facts[factHasData] == "":
+		return nil
+	case is > 0 && 2*is < was:
+		cause = fmt.Sprintf("The server has started with %d of its %d databases.", is, was)
+	case after.Facts[factStartedEmpty] == "":
 		return nil
 	}
-	return []record.Harm{{Kind: record.HarmLosesData, Setting: "storage.dbPath",
-		Cause:  "The server had data on disk before the stop, but has started empty.",
+	return []record.Harm{{Kind: record.HarmLosesData, Setting: "storage.dbPath", Cause: cause,
 		Advice: "Check storage.dbPath in its configuration, and check that the data volume is mounted."}}
 }

@@ -54,6 +54,8 @@ func TestAnEmptyStartIsAHarmOnlyIfItIsProved(t *testing.T) {
 		{"the data was in memory", secondary + `, "parsed": {"storage": {"engine": "inMemory"}}`, syncing, 0},
 		{"a standalone server keeps its databases", filled, filled, 0},
 		{"a standalone server loses its databases", filled, empty, 1},
+		{"a standalone server loses most databases", `"databases": [{"name": "a"}, {"name": "b"}, {"name": "shop"}]`, filled, 1},
+		{"a standalone server drops a database", `"databases": [{"name": "a"}, {"name": "shop"}]`, filled, 0},
 		{"a standalone server was empty", empty, empty, 0},
 		{"the databases may not be listed", filled, "", 0},
 	} {

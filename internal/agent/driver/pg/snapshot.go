@@ -14,10 +14,14 @@ import (
 const (
 	factSystem  = "system"
 	factPrimary = "primary"
+	factWritten = "written" // a primary's position in its WAL, up to which commits may have been acknowledged
 	factLowest  = "lowest " // followed by the name of a limit: its lowest value among the standbys
 	// FactForeign is the address of a server that the standby replicates from, and that has another database.
 	FactForeign = "foreign"
 )
+
+const writtenQuery = `SELECT (CASE current_setting('synchronous_commit') WHEN 'off' THEN pg_current_wal_insert_lsn()
+ ELSE pg_current_wal_flush_lsn() END - '0/0')::text`
 
 // Snapshot reads the server's settings, except for the named settings. It calls standbys() only for a primary.
 func (c *Client) Snapshot(ctx context.Context, except []string, standbys func() []Peer) (driver.Snapshot, error) {
@@ -34,7 +38,8 @@ func (c *Client) Snapshot(ctx context.Context, except []string, standbys func() 
 	}
 	facts := values{factSystem: own.System}
 	if !own.Standby {
-		facts[factPrimary] = "yes"
+		written, _ := c.Run(ctx, writtenQuery) // after an error, the position is unknown
+		facts[factPrimary], facts[factWritten] = "yes", string(written)
 		for _, standby := range standbys() {
 			for name, has := range standby.Limits {
 				if key := factLowest + name; facts[key] == "" || has < facts.number(key) {
@@ -52,6 +57,9 @@ func Review(before, after driver.Snapshot) []record.Harm {
 	if before.Facts[factSystem] != after.Facts[factSystem] {
 		found.Harm(record.HarmLosesData, "data_directory", "It has started with another database than it had before.",
 			"Check data_directory, and whether the volume with the data is mounted.")
+	} else if is := values(after.Facts).number(factWritten); is > 0 && is < values(before.Facts).number(factWritten) {
+		found.Harm(record.HarmLosesData, "data_directory", "It has started without its latest writes: its WAL ends earlier than before the stop.",
+			"Check in its log whether it was killed, and check that data_directory is not an earlier copy.")
 	}
 	if source := after.Facts[FactForeign]; source != "" && source != before.Facts[FactForeign] {
 		found.Harm(record.HarmForeignSource, "primary_conninfo", "Its primary_conninfo names "+source+", which has another database.",

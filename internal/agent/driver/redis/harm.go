@@ -183,15 +183,24 @@ func (d data) rejections(now, next driver.Settings, as role) (found []rejection)
 	return found
 }
 
-// cameBackEmpty reports whether a restarted primary has loaded none of the data d. Clients may have written to it since.
-func (d data) cameBackEmpty(after data) bool {
+// lasting returns how many keys a restart must bring back, or 0 if their absence would prove nothing.
+func (d data) lasting() int64 {
 	const few = 100 // clients may delete this many keys between the snapshot and the stop, for example by draining queues
 	lasting := d.Keys - d.Expiring
-	if !d.AOF && !d.SavesAtStop || lasting == 0 || d.Removes && lasting < few {
-		return false
+	if !d.AOF && !d.SavesAtStop || d.Removes && lasting < few {
+		return 0
 	}
-	onlyNewKeys := after.Keys <= after.Writes && after.Keys <= lasting/2
-	return after.LoadedNothing || onlyNewKeys && (!after.Removes || after.Keys+after.Writes <= lasting/2)
+	return lasting
+}
+
+// lostMost reports whether a restarted primary has at most half of the keys of d, and clients have not deleted the others since.
+func (d data) lostMost(after data) bool {
+	return d.lasting() > 0 && after.Keys <= d.lasting()/2 && (!after.Removes || after.Keys+after.Writes <= d.lasting()/2)
+}
+
+// cameBackEmpty reports whether a restarted primary has loaded none of the data d. Clients may have written to it since.
+func (d data) cameBackEmpty(after data) bool {
+	return d.lasting() > 0 && after.LoadedNothing || after.Keys <= after.Writes && d.lostMost(after)
 }
 
 func (p *prediction) harm(kind record.HarmKind, setting, cause, advice string) {

@@ -105,7 +105,7 @@ func TestAReplicaThatWouldRefuseWritesMayNotTakeOver(t *testing.T) {
 	}
 }
 
-func TestOnlyAPrimaryThatHasLoadedNothingCountsAsEmpty(t *testing.T) {
+func TestAPrimaryIsHarmedIfItHasNotLoadedMostOfItsKeys(t *testing.T) {
 	snapshot := func(as role, holds data) driver.Snapshot {
 		encoded, _ := json.Marshal(state{Role: as, Data: holds})
 		return driver.Snapshot{Settings: settingsOf(valuesWith("")), Facts: map[string]string{factState: string(encoded)}}
@@ -119,6 +119,8 @@ func TestOnlyAPrimaryThatHasLoadedNothingCountsAsEmpty(t *testing.T) {
 		"empty":                  {asPrimary, full, data{}, true},
 		"a few new keys":         {asPrimary, full, data{Keys: 9, Writes: 9}, true},
 		"many new keys":          {asPrimary, full, data{Keys: 900, Writes: 900, LoadedNothing: true}, true},
+		"an old dump":            {asPrimary, full, data{Keys: 100}, true},
+		"a few keys less":        {asPrimary, full, data{Keys: 480}, false},
 		"all keys":               {asPrimary, full, data{Keys: 509, Writes: 900}, false},
 		"deleted after its load": {asPrimary, full, data{Writes: 500, Removes: true}, false},
 		"expired":                {asPrimary, data{Keys: 500, Expiring: 500, SavesAtStop: true}, data{}, false},

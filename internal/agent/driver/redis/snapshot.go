@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -89,6 +91,7 @@ type state struct {
 	Source, Members []string // endpoints; nil if they are unknown
 	Login           login    // set only for a replica that is not connected
 	FollowsItself   bool
+	Dump            string // changes when the server saves its RDB file; empty if the agent cannot see that file
 }
 
 const factState = "state"
@@ -113,9 +116,24 @@ func (r *redis) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 	if !own.isPrimary() && !own.streams() {
 		now.Login, now.FollowsItself = r.tryLogin(ctx, own.upstream(), values), followsItself(ctx, values)
 	}
-	now.Members = r.members(ctx, own)
+	now.Members, now.Dump = r.members(ctx, own), r.dumpStamp(own)
 	encoded, err := json.Marshal(now)
 	return driver.Snapshot{Settings: settingsOf(values), Facts: map[string]string{factState: string(encoded)}}, err
+}
+
+// dumpStamp returns the value of state.Dump.
+func (r *redis) dumpStamp(own *server) string {
+	known, dir := r.process(own), own.Settings["dir"]
+	if known.process.PID == 0 || known.view.Missing(dir) || !filepath.IsAbs(dir) {
+		return ""
+	}
+	switch info, err := known.view.Stat(filepath.Join(dir, own.Settings["dbfilename"])); {
+	case err == nil:
+		return fmt.Sprint(info.ModTime().UnixNano(), info.Size())
+	case machine.IsAbsent(err):
+		return "none"
+	}
+	return ""
 }
 
 // Review implements driver.Snapshotter.
@@ -134,6 +152,7 @@ func (r *redis) Review(before, after driver.Snapshot) (harms []record.Harm) {
 		is.Role = was.Role
 	}
 	const rescue = "Copy its old data files to a safe place before the server overwrites them."
+	evicted := was.Data.evictedBy(before.Settings, after.Settings, is.Role)
 	switch name, empty := was.Data.hiddenBy(before.Settings, after.Settings), was.Data.cameBackEmpty(is.Data); {
 	case is.Role != asPrimary: // a replica copies its primary's data
 	case name != "" && (empty || is.Data.Keys < was.Data.Keys-was.Data.Expiring || name == "appendonly" && was.Data.AOF):
@@ -141,9 +160,15 @@ func (r *redis) Review(before, after driver.Snapshot) (harms []record.Harm) {
 	case empty:
 		add(record.HarmLosesData, "", fmt.Sprintf("It has started empty, although it keeps its data on disk. Its number of keys was %d.", was.Data.Keys),
 			"Read the server's log, and restore its data files.")
+	case was.Data.SavesAtStop && !was.Data.AOF && was.Data.Writes > 0 && was.Dump != "" && was.Dump == is.Dump:
+		add(record.HarmLosesData, "", fmt.Sprintf("It has not saved its data when it stopped, and has lost at least %d writes.", was.Data.Writes),
+			"Find out what has killed the server, and give its stop more time, for example with TimeoutStopSec.")
+	case evicted == "" && was.Data.lostMost(is.Data):
+		add(record.HarmLosesData, "", fmt.Sprintf("It has come back with %d of its %d keys.", is.Data.Keys, was.Data.Keys),
+			"Read the server's log, and restore its data files.")
 	}
-	if name := was.Data.evictedBy(before.Settings, after.Settings, is.Role); name != "" {
-		add(record.HarmLosesData, name, fmt.Sprintf("It held %s, and has started with %s.", was.Data.size(), eviction(after.Settings, is.Role)), correct(name))
+	if evicted != "" {
+		add(record.HarmLosesData, evicted, fmt.Sprintf("It held %s, and has started with %s.", was.Data.size(), eviction(after.Settings, is.Role)), correct(evicted))
 	}
 	for _, r := range was.Data.rejections(before.Settings, after.Settings, is.Role) {
 		add(r.kind, r.setting, "It has started with "+r.what, correct(r.setting))
