@@ -58,7 +58,7 @@ func (s *Starter) prepareCampaign(ctx context.Context, d *Draft) error {
 	d.Commit.Events[0].Data["nodes"] = int64(d.Commit.Run.Counts[record.NodePending])
 	policy.AwaitApproval(d.Commit, d.Spec, nil)
 	addShares(d.CampaignPlan, shares)
-	if err := cmp.Or(s.checkChildParams(ctx, d), s.checkChildAgents(d)); err != nil {
+	if err := cmp.Or(s.checkChildParams(ctx, d), s.checkChildAgents(d), s.checkShards(ctx, d)); err != nil {
 		return err
 	}
 	return s.checkChildSeries(ctx, d)

@@ -122,6 +122,7 @@ func TestTheCampaignUpgradesAShardedMongoDB(t *testing.T) {
 	s.initiate("a", shard)
 	s.do(router, "start_mongos")
 	s.mongoCommand(router, "addShard", "a/"+shard.Address+":27017")
+	s.mongoCommand(router, "balancerStop", 1)
 	s.join("orders-config", joinMongo, config)
 	s.join("orders-a", joinMongo, shard)
 	s.join("orders-routers", "--driver service --packages mongodb"+allowed, router)

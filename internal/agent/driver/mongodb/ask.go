@@ -27,6 +27,7 @@ type answers struct {
 	OwnLag    measuredLag      `json:",omitzero"`  // measured only for a secondary without a delay
 	Delayed   reply            `json:",omitzero"`  // for a delayed secondary: its response to a second hello, sent after the primary has responded
 	Voters    map[string]reply `json:",omitempty"` // the other voters, by host
+	ShardSets string           `json:",omitempty"` // set only on a config server
 	Activity  activity         `json:",omitzero"`
 
 	Concern    concern          `json:",omitzero"`
@@ -119,6 +120,9 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	}
 	if own.Writable || own.Secondary {
 		a.FCV = m.askCompatibility(peers)
+	}
+	if (own.Writable || own.Secondary) && a.View.ClusterRole == configServer {
+		a.ShardSets = m.shardSets.read(peers, m.own())
 	}
 	var asking sync.WaitGroup // a hung member uses up all the time of askMembers
 	asking.Go(func() { a.Activity = m.askActivity(peers, own, newSet(a.View.Config, own.Me)) })

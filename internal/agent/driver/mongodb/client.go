@@ -141,13 +141,20 @@ func (c *client) runOnce(ctx context.Context, answer any, name string, value any
 	return err
 }
 
+// databaseKey may be the last field of a command, to run it in another database than admin.
+const databaseKey = "$db"
+
 func (s *session) run(ctx context.Context, answer any, command bson.D) error {
 	asking, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.alive, cancel)()
+	database := "admin"
+	if last := command[len(command)-1]; last.Key == databaseKey {
+		database, command = fmt.Sprint(last.Value), command[:len(command)-1]
+	}
 	var result *mongo.SingleResult
 	switch err := driver.Bounded(asking, s.address, command[0].Key, func() error {
-		result = s.client.Database("admin").RunCommand(asking, command)
+		result = s.client.Database(database).RunCommand(asking, command)
 		return result.Err()
 	}); {
 	case err != nil && ctx.Err() != nil:

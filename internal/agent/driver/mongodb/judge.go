@@ -40,6 +40,9 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 		f.HandOverMode, f.Shards = driver.Alone, []agent.Shard{{ID: "data", Role: f.Role, Lag: driver.Seconds(0)}}
 	default:
 		s.describe(own, &f)
+		if a.View.ClusterRole == configServer {
+			f.Attributes["shard_sets"] = a.ShardSets
+		}
 		cause := reportedCause(a.View.Status)
 		judgeState(own, a.View.Status, cause.Value().Key, &f)
 		s.judgeReplication(a, c.MaxLag, cause.Value().Key, &f)

@@ -30,8 +30,9 @@ db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "repli
 // optional action: "getParameter" shows changed parameters and the feature compatibility version, and an upgrade to another series needs it
 // optional action: "serverStatus" (standalone: "listDatabases") detects an empty start
 // optional action: "inprog" lets a run wait for mongodump, for backup cursors and for chunk migrations
-// in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard; from MongoDB 8.0, also on the config servers`,
-		actions, authSource(c), cmp.Or(c.User, "replicante"))
+// in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard; from MongoDB 8.0, also on the config servers
+// on the config servers, so that a campaign knows all shards and the balancer's state: %s`,
+		actions, authSource(c), cmp.Or(c.User, "replicante"), configRights)
 }
 
 const (
@@ -51,6 +52,7 @@ type mongodb struct {
 	membership          membership                              // only Status uses it
 	concernRefused      time.Time                               // only Status uses it; see askConcern
 	fcv                 compatibility                           // only Status uses it
+	shardSets           shardSets                               // only Status uses it
 	fcvRefused          time.Time                               // only Status uses it
 
 	reportedWork      atomic.Pointer[[]record.NodeReason] // from the last status check

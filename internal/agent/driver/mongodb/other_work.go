@@ -115,7 +115,7 @@ func (m *mongodb) readOperations(ctx context.Context) (found []operation, refuse
 func (a *answers) holdsChunks() bool {
 	var major int
 	_, _ = fmt.Sscanf(a.Version, "%d", &major) // an unknown version counts as old
-	return a.View.ClusterRole == "shardsvr" || a.View.ClusterRole == "configsvr" && major >= 8
+	return a.View.ClusterRole == "shardsvr" || a.View.ClusterRole == configServer && major >= 8
 }
 
 const unlockAdvice = "If no backup is running, run db.fsyncUnlock() on the locked server until its lockCount is 0. " +

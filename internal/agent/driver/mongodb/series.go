@@ -112,6 +112,9 @@ func (m *mongodb) CheckUpgrade(ctx context.Context, f driver.Facts, _ release.Re
 	if u := cmp.Or(f.Unfinalized, finalizing(now.Series(), false)); err == nil && (fcv.Target != "" || fcv.Version != now.Series()) {
 		return reason.Errorf("%s is not %s yet, or a change of it has not finished", fcvName, now.Series()).Advise("first run %s: %s", u.Where, u.Command)
 	}
+	if _, onConfigServer := f.Attributes["shard_sets"]; onConfigServer && err == nil {
+		return m.checkShardedUpgrade(ctx)
+	}
 	return err
 }
 

@@ -66,7 +66,25 @@ func TestACampaignRestartsAShardedClusterWithoutAnError(t *testing.T) {
 	for _, seeds := range shards {
 		l.do(router, &root, "addShard", seeds, nil)
 	}
+	config := l.open(l.Servers[0])
+	wantUpgrade := func(refusal string) {
+		wait.For(t, "the check of an upgrade says "+refusal, func() error {
+			f := l.await(config, "answers", func(f driver.Facts) bool { return f.Attributes["shard_sets"] != nil })
+			if err := config.(driver.Upgrader).CheckUpgrade(t.Context(), f, at("")); !strings.Contains(fmt.Sprint(err), refusal) {
+				return fmt.Errorf("it says %v", err)
+			}
+			return nil
+		})
+	}
+	l.do(l.Servers[0], &root, "grantPrivilegesToRole", "replicante", privilege("getParameter"))
+	wantUpgrade("may not read config.shards")
+	for _, collection := range []string{"shards", "settings"} {
+		l.do(l.Servers[0], &root, "grantPrivilegesToRole", "replicante",
+			bson.M{"privileges": bson.A{bson.M{"resource": bson.M{"db": "config", "collection": collection}, "actions": bson.A{"find"}}}})
+	}
+	wantUpgrade("the balancer is on")
 	l.do(router, &root, "balancerStop", 1, nil)
+	wantUpgrade("<nil>")
 	l.do(router, &root, "enableSharding", "test", bson.M{"primaryShard": "a"})
 	l.do(router, &root, "shardCollection", "test.numbers", bson.M{"key": bson.M{"_id": "hashed"}})
 	l.do(router, &root, "shardCollection", "test.moving", bson.M{"key": bson.M{"_id": 1}})
@@ -116,6 +134,19 @@ func TestACampaignRestartsAShardedClusterWithoutAnError(t *testing.T) {
 	l.Must(os.WriteFile(campaign, []byte(strings.ReplaceAll(string(text), "builtin.restart", drivertest.Quick)), 0o644))
 	const heading = "Restart all of it"
 	labels := l.WriteFile("clusters.yaml", l.Blocks(shardedPage, heading, "yaml", "orders-routers", drivertest.ClusterID)[0])
+	f.Apply(strings.Replace(l.Blocks(shardedPage, heading, "yaml", "orders-routers", drivertest.ClusterID)[0], "orders-b, labels: {mongodb: orders,", "orders-b, labels: {", 1))
+	f.Do("apply", "-f", campaign)
+	const leftOut = "leaves out these shards of orders-config: b"
+	plan := func() string {
+		return strings.Join(strings.Fields(f.Do("plan", "restart-sharded-mongodb", "--cluster", "*", "-p", "name=orders")), " ")
+	}
+	if printed := plan(); !strings.Contains(printed, leftOut) {
+		t.Errorf("want the shard without a label named; got:\n%s", printed)
+	}
+	f.Do("apply", "-f", labels)
+	if printed := plan(); strings.Contains(printed, "leaves out these shards") {
+		t.Errorf("want no warning if all shards have labels; got:\n%s", printed)
+	}
 	run := f.FollowCommands(l.Blocks(shardedPage, heading, "", "clusters.yaml", labels, "run start", "run start --cluster *")[0])
 	f.Timeout.Until(t, "the first shard waits for the migration", func() bool {
 		if now := f.Run(run); now.State.Final() {
