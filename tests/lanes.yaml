@@ -133,7 +133,7 @@
     - {part: releases, budget: 1m, cores: 0.8, run: tools/test-deps releases}
 
     # Booted machines.
-    - {part: apt-dnf, budget: 21m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt]}
+    - {part: apt-dnf, budget: 21m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt, internal/agent/installer/dnf/edited_test.go]}
     - {part: systemd, budget: 14m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
     - {part: survival, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
     - {part: packages, budget: 8m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}

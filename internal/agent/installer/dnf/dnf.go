@@ -131,6 +131,9 @@ func (d *Dnf) Install(ctx context.Context, plan installer.Plan) ([]installer.Cha
 		return nil, nil
 	}
 	before, err := d.consistentPackages(ctx)
+	if err == nil {
+		err = d.saveEdited(ctx, plan.Changes)
+	}
 	if err != nil {
 		return nil, err
 	}
