@@ -1,6 +1,7 @@
 # Replaces a lost primary: promotes the replica that has received the most WAL, and points the other replicas to it.
 # Writes that reached no replica are lost. Before you start, make sure that the old primary cannot come back as a second
-# primary, and that all remaining replicas answer.
+# primary. The run waits for a replica that does not answer, because that replica may have the most WAL. To go on without it,
+# disable its node.
 apiVersion: replicante.io/v1
 kind: Playbook
 metadata:
@@ -11,6 +12,18 @@ spec:
   description: Replace a lost primary with the replica that has received the most WAL.
   together: [[promote, repoint]]
   stages:
+    - name: all_answer                                    # a stage of its own, so that the next one chooses among all replicas
+      targets: has(node.role) && node.role == "SECONDARY"
+      batch: "100%"
+      steps:
+        - name: await_replicas
+          wait_for: >-                                    # only the server that the replicas follow may be silent
+            nodes.filter(n, n.status == "UNREACHABLE" || !has(n.role)).size() <= 1 &&
+            nodes.all(n, n.status != "UNREACHABLE" && has(n.role) ||
+              nodes.exists(r, has(r.attributes.upstream) && r.attributes.upstream == n.attributes.address))
+          timeout: 10m
+      health: none
+
     - name: promote
       targets: >-
         has(node.role) && node.role == "SECONDARY" && node.id ==

@@ -3,6 +3,7 @@
 package postgresql_test
 
 import (
+	"errors"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -26,8 +27,18 @@ func TestTheReplicaThatHasReceivedMostReplacesALostPrimary(t *testing.T) {
 	server("pg-3", `until_true 60 is "count(*) = 2 FROM written"`)
 	server("pg-1", `as_postgres pg_ctl stop --mode immediate --pgdata "$data"`)
 	server("pg-2", "start_server")
+	server("pg-3", "stop_server")
 
 	x.Start("failover.yaml", "postgresql-failover", nil)
+	x.Await("the run waits for pg-3", func() error {
+		for _, n := range x.Nodes() {
+			if n.Node == "pg-2" && n.State == record.NodeRunning {
+				return nil
+			}
+		}
+		return errors.New("it has not begun")
+	})
+	server("pg-3", "start_server")
 	x.Done(1)
 	x.Start("rejoin.yaml", "postgresql-rejoin", record.Document{"server": "pg-1"})
 	x.Done(1)

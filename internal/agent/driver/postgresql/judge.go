@@ -175,6 +175,10 @@ func judgeStandby(a *answers, f *driver.Facts) {
 		f.Mark(driver.Unsafe, a.pause().Objection(f))
 	}
 	if len(chain) == 0 {
+		// A malformed primary_conninfo can have a piece of the password in place of a host, so the address must be in the reason already.
+		if sources := own.upstreams(); len(sources) == 1 && strings.Contains(a.ChainError, sources[0]) {
+			f.Attributes["upstream"] = sources[0]
+		}
 		f.Degrade(wire.StatusUnhealthy, a.chainError())
 		if own.Receiver == nil && own.Waits != waitsForDelay && slices.ContainsFunc(a.ChainFault.Members, isMerelyNamed) && a.ChainFault.Key == record.ReasonPrimaryLost {
 			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from its primary"))
