@@ -16,14 +16,16 @@ import (
 const (
 	usualInterval    = time.Hour
 	expiringInterval = 5 * time.Minute  // while a certificate expires soon
-	harmInterval     = 30 * time.Second // while there is a harm, an unmet need or an expired certificate, which may be fixed without a change of any file
+	harmInterval     = 30 * time.Second // while there is a harm, an unmet need, an expired certificate or a pending edit, which may end without a change of any file
 	firstRetry       = 5 * time.Second  // doubles with each failure
 	lastRetry        = 10 * time.Minute
 )
 
 // predictionCache keeps the latest prediction and the server's certificates for status checks. refresh.go keeps them fresh.
 type predictionCache struct {
-	mu sync.Mutex // no other lock is taken, and no I/O is done, while mu is held
+	edits editWatch
+
+	mu sync.Mutex // guards the fields below; no other lock is taken, and no I/O is done, while mu is held
 
 	predicting schedule
 	predicted  bool             // true once a prediction has had a result
@@ -58,13 +60,15 @@ func (s *schedule) advance(asked time.Time, interval time.Duration, failed bool)
 // keepPrediction records the prediction of an ordinary restart, unless a later one is known. A known harm stays if the prediction
 // has failed, or could not judge that harm.
 func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, p *prediction) {
+	o.edits.note(began, status, p)
+	waits := len(o.edits.latest().pending()) > 0
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if began.Before(o.predicting.asked) {
 		return
 	}
-	_, unable := errors.AsType[driver.UnableError](p.err)
-	failed := p.err != nil && !unable
+	failed := p.failed()
+	unable := p.err != nil && !failed
 	o.machine = p.machine.after(o.machine, (failed || p.machine.Unfinished) && o.process == status.last)
 	if failed {
 		o.next.NotChecked = true
@@ -85,10 +89,16 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 		o.files = p.Files
 	}
 	interval := usualInterval
-	if len(o.next.Harms)+len(o.machine.harms)+len(o.machine.caveats) > 0 {
+	if len(o.next.Harms)+len(o.machine.harms)+len(o.machine.caveats) > 0 || waits {
 		interval = harmInterval
 	}
 	o.predicting.advance(began, interval, failed || len(p.Undecided) > 0 || p.machine.Unfinished)
+}
+
+// failed reports whether the driver has not predicted, although it may be able to.
+func (p *prediction) failed() bool {
+	_, unable := errors.AsType[driver.UnableError](p.err)
+	return p.err != nil && !unable
 }
 
 // raisesLimit reports whether a primary's harm comes from a limit that it raises. That is the ordinary state after the limit has been
@@ -123,6 +133,13 @@ func (o *predictionCache) keepPorts(began time.Time, ports []port) []port {
 	o.ports = ports
 	o.reading.advance(began, interval, failed)
 	return ports
+}
+
+// predictSoon makes the prediction due.
+func (o *predictionCache) predictSoon() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.predicting.due = time.Time{}
 }
 
 // dueTimes returns when the prediction and the certificates are due, and what the prediction depends on.

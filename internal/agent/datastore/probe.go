@@ -67,6 +67,7 @@ func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Up
 	u.Members, u.MemberCount = neighbours(status.MemberID, status.Members), len(status.Members)
 	u.UnfinishedPackages, u.NeedsReboot, u.Updates = packages.Unfinished, packages.NeedsReboot, d.updates.Latest()
 	u.WatchesFiles, u.RestartUnknown = len(d.file.WatchFiles) > 0, status.files.Unknown
+	d.checkEdits(ctx, status).report(&u)
 	u.Switchover, u.StopsInPlace = d.switchoverLimits(status), status.Role == record.RolePrimary && d.stopsInPlace(status)
 	// A server that only rejects the driver still serves its clients, so its restart makes no second primary. A failed probe does not show that.
 	serves := status.answers() || status.rejectsDriver() && d.server.probe == nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
@@ -17,6 +18,14 @@ type Prediction struct {
 	record.StartReport
 	// Compared is true if the driver has compared the server's files with the running server.
 	Compared bool
+	// Unsure is true if the driver cannot tell whether a value in an edited file differs from the running one.
+	Unsure bool
+	// Uncompared identifies the options in the files that the server does not report, so that the agent notices their edits.
+	Uncompared string
+	// OnlyEdits is true if the server has no settings at run time, so that each change comes from an edit.
+	OnlyEdits bool
+	// Reloaded is when the server last read its files, if it can do so while it runs, and tells.
+	Reloaded time.Time
 	// Covered has the values that the server will certainly start with, spelled as in a Snapshot. A run pauses if the server comes back
 	// with another value. So Covered leaves out what is in doubt, what follows from the role, and what the server computes. A value has
 	// a File and a Line only if a line of a file sets it.

@@ -65,6 +65,48 @@ func (all variables) filtersFrom(origins ...origin) map[string]string {
 	return hashes
 }
 
+// dropsFilter reports whether a restart is certain to undo what a command has done to a filter. An edit of the files is no such harm.
+func (n *nextStart) dropsFilter(name string) bool {
+	v, options := n.variables[name], n.options
+	if n.own.link() == nil || options.err != nil || n.readOnly.unknown != nil || v.origin != fromSQL && (v.origin != fromUnknown || options.anyEdited) ||
+		slices.ContainsFunc(options.unknown, func(o namedOption) bool { return strings.HasSuffix(o.name, "."+name) }) { // a filter of a named connection
+		return false
+	}
+	o, set := options.values[name]
+	if !set {
+		return v.value != ""
+	}
+	// A server respells the rules for a channel, and those that rewrite a database.
+	result, _ := v.compare(name, o)
+	return result == differs && v.origin == fromSQL && name != "replicate_rewrite_db" && !strings.Contains(o.value, ":")
+}
+
+// judgeFilters adds a harm for each filter that a restart drops. Replication would apply what the filter keeps out, such as a DELETE of
+// rows that only this replica has. If the server does not start its replication itself, the driver leaves it stopped.
+func (n *nextStart) judgeFilters(report *record.StartReport) {
+	waits := false
+	for _, name := range []string{"skip_slave_start", "skip_replica_start"} {
+		o, set := n.options.values[name]
+		if value, saved := n.persisted[name]; saved {
+			o, set = option{value: value}, true
+		}
+		on, _ := o.flagValue()
+		waits = waits || set && on
+	}
+	for _, name := range filterNames {
+		harm := record.Harm{Kind: record.HarmLosesData, Setting: name,
+			Cause:  "Its replication would start without the filter " + name + " that was set by command, and its data would change accordingly.",
+			Advice: "Write the present rules of " + name + " into an option file, or undo the command."}
+		switch {
+		case !n.dropsFilter(name), waits && !n.own.link().is("replica_sql_running"):
+			continue
+		case waits:
+			harm.Kind, harm.Cause = record.HarmCannotFollow, "Its replication would stay stopped, because the restart drops the filter "+name+" that was set by command."
+		}
+		report.Harms = append(report.Harms, harm)
+	}
+}
+
 // judgeFilters returns a problem if the restart has dropped a filter that may have been set by command. The result "blocks" is true
 // if replication must stay stopped.
 func (was savedState) judgeFilters(own *server) (blocks bool, problem error) {

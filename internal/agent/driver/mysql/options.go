@@ -80,6 +80,24 @@ func readAllOptions(p process, own *server, all variables, plugins []string) *st
 	return o
 }
 
+// uncompared returns a hash of the options that set no variable.
+func (o *startOptions) uncompared(all variables) string {
+	var lines []string
+	for name, value := range o.values {
+		if _, isVariable := all[name]; !isVariable {
+			lines = append(lines, name+"="+value.value)
+		}
+	}
+	for _, library := range o.libraries {
+		lines = append(lines, library.value)
+	}
+	for _, other := range o.unknown {
+		lines = append(lines, other.name+"="+other.value)
+	}
+	slices.Sort(lines)
+	return driver.Private(strings.Join(lines, "\n")).Hash
+}
+
 // resolveName returns the variable or the other option that a name means, or "". It applies prefixes such as "skip" to the value.
 func resolveName(name string, o option, all variables, known []string, maria bool) (string, option) {
 	for _, spelling := range []string{name, newWords.Replace(name), otherNames[name]} {

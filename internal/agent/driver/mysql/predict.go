@@ -28,6 +28,7 @@ type nextStart struct {
 	readOnly  readOnlyOptions
 	options   *startOptions
 	handsOver bool
+	respells  bool // set by judge() if an edited option may or may not change its variable
 }
 
 // Predict implements driver.Predictor.
@@ -76,6 +77,7 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 		next.readOnly = readReadOnlyOptions(p, next.own)
 	}
 	predicted := driver.Prediction{StartReport: next.judge(), Compared: next.options.err == nil, Covered: next.covered(), Files: files}
+	predicted.Unsure, predicted.Uncompared = next.respells, next.options.uncompared(next.variables)
 	if found != nil {
 		l := next.listNeeds(found, files)
 		var doubt string
@@ -134,6 +136,7 @@ func (n *nextStart) judge() record.StartReport {
 		report.NotChecked = "edits of option files show only after the restart, because " + n.options.err.Error()
 	}
 	n.judgeReadOnly(&report)
+	n.judgeFilters(&report)
 	now := n.variables.settings()
 	var unclear, respelled []string
 	for _, name := range slices.Sorted(maps.Keys(now)) {
@@ -149,7 +152,7 @@ func (n *nextStart) judge() record.StartReport {
 			report.Changes = append(report.Changes, driver.Diff(now, driver.Settings{name: n.variables.export(name, spelled).At(o.file, o.line)})...)
 		case byOption == inDoubt && source == fromStart:
 			respelled = append(respelled, name)
-		case source == fromUnknown:
+		case source == fromUnknown && !n.dropsFilter(name):
 			report.NotChecked = agent.JoinReasons(report.NotChecked, "the restart drops the filter "+name+" unless an option file sets it")
 		case source == fromAnyScope:
 			unclear = append(unclear, name)
@@ -157,7 +160,7 @@ func (n *nextStart) judge() record.StartReport {
 			report.Changes = append(report.Changes, record.SettingChange{Name: name, Before: now[name].Text, Hidden: now[name].Hash != "", AfterUnknown: true})
 		}
 	}
-	if len(respelled) > 0 {
+	if n.respells = len(respelled) > 0; n.respells {
 		report.NotChecked = agent.JoinReasons(report.NotChecked, "the server adjusts "+machine.Some(respelled)+", so the agent cannot tell whether an edit has changed that")
 	}
 	report.NotChecked = agent.JoinReasons(report.NotChecked, n.notChecked(unclear))

@@ -103,7 +103,7 @@ func resumeReplication(t *testing.T, f flavor) {
 	w.sees(healthy)
 	w.finish("")
 	w.warned(filter)
-	if after, err := m.Snapshot(t.Context()); err != nil || harmOf(m.Review(before, after)) != record.HarmCannotFollow {
+	if after, err := m.Snapshot(t.Context()); err != nil || harmOf(m.Review(before, after)) != record.HarmLosesData {
 		t.Errorf("want the lost filter to be a harm; got %+v, %v", m.Review(before, after), err)
 	}
 

@@ -118,7 +118,7 @@ func (*mysql) Review(before, after driver.Snapshot) []record.Harm {
 	}
 	for name := range strings.FieldsSeq(was[factFilters]) {
 		if is.is(factApplies) && after.Settings[name] != before.Settings[name] {
-			harms = append(harms, record.Harm{Kind: record.HarmCannotFollow, Setting: name,
+			harms = append(harms, record.Harm{Kind: record.HarmLosesData, Setting: name,
 				Cause:  "Its replication has started without the filter " + name + " that was set by command.",
 				Advice: "Stop its replication, set the filter again, and check its data. Add the filter to the option files of the replicas that need it."})
 		}

@@ -39,7 +39,8 @@ const (
 	rulesQuery = `SELECT pg_catalog.json_agg(r) FROM pg_catalog.pg_hba_file_rules r`
 	slotsQuery = `SELECT pg_catalog.json_agg(s ORDER BY name) FROM (SELECT slot_name AS name, datoid IS NOT NULL AS logical
  FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s`
-	startQuery = `SELECT pg_catalog.to_json(pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()))`
+	timesQuery = `SELECT pg_catalog.to_json(ARRAY[pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time()),
+ pg_catalog.date_part('epoch', pg_catalog.pg_conf_load_time())])`
 )
 
 // line is a row of pg_file_settings. Error can quote the file, and so can the Name of an unknown setting.
@@ -67,6 +68,7 @@ type Server struct {
 	rules    []rule
 	slots    []SavedSlot
 	started  time.Time
+	reloaded time.Time
 	edited   map[string]time.Time // when each file was last written, if that was after the server's start
 	oldLines map[string]bool      // see FirstLines
 	paths    []string             // see files()
@@ -153,11 +155,11 @@ func (c *Client) readSettings(ctx context.Context, files bool) (*Server, error) 
 		s.failed = s.failed || err != nil
 	}
 	if files {
-		var started float64
-		if err := cmp.Or(read(slotsQuery, &s.slots), read(startQuery, &started)); err != nil {
+		var times [2]float64
+		if err := cmp.Or(read(slotsQuery, &s.slots), read(timesQuery, &times)); err != nil {
 			return nil, unread("pg_replication_slots", err)
 		}
-		s.started = time.UnixMicro(int64(started * 1e6))
+		s.started, s.reloaded = time.UnixMicro(int64(times[0]*1e6)), time.UnixMicro(int64(times[1]*1e6))
 	}
 	var all []setting // read last, so that pending_restart covers the files as they are now
 	if err := read(settingsQuery, &all); err != nil {

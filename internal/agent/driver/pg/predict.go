@@ -94,7 +94,7 @@ func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 			p.next[name] = strconv.FormatInt(limit, 10)
 		}
 	}
-	p.Compared = s.noLines == ""
+	p.Compared, p.Reloaded, p.OnlyEdits = s.noLines == "", s.reloaded, m.Name == ""
 	p.cover()
 	p.byFiles = maps.Clone(p.next)
 	p.applySeen(seen)
@@ -134,6 +134,7 @@ func (p *Prediction) nextValue(name string) (value string, known bool) {
 	offset := name == "timezone" && (number.MatchString(value) || strings.HasPrefix(value, "interval"))
 	if !known || relative || offset {
 		p.AddNotChecked("the agent cannot interpret " + s.Name + " in " + p.place(l))
+		p.Unsure = true
 		return "", false
 	}
 	return value, true

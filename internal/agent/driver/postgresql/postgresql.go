@@ -98,6 +98,9 @@ func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
 	if f.Role == record.RolePrimary && len(a.Own.standbys()) > 0 {
 		p.hadStandby = now
 	}
+	if a.Own != nil {
+		f.Revision = a.Own.Reloaded
+	}
 	p.source.note(a)
 	f.Remember(memory{driver.SeenAt(p.hadStandby, now), p.primary, p.source})
 	return f, nil

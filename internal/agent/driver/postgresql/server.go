@@ -21,7 +21,7 @@ var statusQuery = `SELECT json_build_object(
  'Allowed', pg_has_role('pg_read_all_stats', 'usage') AND pg_has_role('pg_read_all_settings', 'usage'),
  'System', (SELECT system_identifier::text FROM pg_control_system()),
  'Started', extract(epoch FROM pg_postmaster_start_time())::text, 'Uptime', extract(epoch FROM now() - pg_postmaster_start_time()),
- 'Standby', standby,
+ 'Standby', standby, 'Reloaded', extract(epoch FROM pg_conf_load_time())::text,
  'Flushed', CASE WHEN standby THEN greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) ELSE pg_current_wal_flush_lsn() END - '0/0',
  'Timeline', CASE WHEN NOT standby THEN ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int END,
  'Replayed', pg_last_wal_replay_lsn() - '0/0', 'ReplayedAge', extract(epoch FROM now() - pg_last_xact_replay_timestamp()),
@@ -62,6 +62,7 @@ const oldest = 12
 // server is the result of statusQuery.
 type server struct {
 	Version, Started string
+	Reloaded         string `json:",omitempty"`
 	Major            int
 	Uptime           float64 // seconds
 	Allowed          bool    // true if the user has the required roles; without them, the statistics views show NULLs
