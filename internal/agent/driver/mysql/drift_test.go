@@ -167,8 +167,10 @@ func TestARestartOfGaleraHoldsNoSurprise(t *testing.T) {
 				})
 			})
 		}}
+	off := drivertest.Drift{Name: "Galera is turned off", Start: start, PartlyChecked: true, Harm: record.HarmOwnCluster, Names: []string{"wsrep_on"},
+		Apply: func(_ *drivertest.Fleet, c drivertest.Copies) { c.(lastNodeWrites).nodes[1].addOptions("wsrep_on=OFF") }}
 	drivertest.RunDrifts(t, drivertest.Drift{Name: "untouched", Start: start, PartlyChecked: true, Then: drivertest.AllCompared},
-		empty, empty.Advised(listAllNodes), forced, forced.Advised(removeOption))
+		empty, empty.Advised(listAllNodes), forced, forced.Advised(removeOption), off)
 }
 
 func TestAGaleraFounderIsRestartedOnceItsFileListsTheNodes(t *testing.T) {

@@ -243,5 +243,24 @@ func (n *nextStart) galeraHarms() (harms []record.Harm) {
 			Cause:  "The option " + newCluster + " is set in " + o.place() + "." + result,
 			Advice: "Remove " + newCluster + " from " + o.place() + "."})
 	}
+	for _, name := range []string{"wsrep_on", "wsrep_provider"} {
+		if n.turnsOff(name) {
+			return append(harms, record.Harm{Kind: record.HarmOwnCluster, Setting: name,
+				Cause:  "It would start without Galera, because its options no longer turn " + name + " on. Its writes would not reach the other nodes.",
+				Advice: "Restore " + name + " in its option files."})
+		}
+	}
 	return harms
+}
+
+// turnsOff reports whether an edit of the options has disabled or removed a variable that Galera needs. Only MariaDB has to be told wsrep_on.
+func (n *nextStart) turnsOff(name string) bool {
+	if !n.own.isGalera() || n.options.err != nil || !n.options.anyEdited {
+		return false
+	}
+	if o, set := n.options.values[name]; set {
+		on, known := o.flagValue()
+		return known && !on || strings.EqualFold(o.value, "none")
+	}
+	return n.variables[name].fromFile && len(n.options.closed) == 0 && (name != "wsrep_on" || n.own.isMaria())
 }

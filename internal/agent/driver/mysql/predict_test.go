@@ -93,6 +93,25 @@ func TestABootstrapIsAHarmOnlyIfTheClusterHasOtherMembers(t *testing.T) {
 	}
 }
 
+func TestAnEditThatTurnsGaleraOffIsAHarm(t *testing.T) {
+	const library = "/usr/lib/libgalera_smm.so"
+	for name, c := range map[string]struct {
+		values map[string]option
+		harm   record.HarmKind
+	}{
+		"another edit":     {map[string]option{"wsrep_on": {value: "1"}, "wsrep_provider": {value: library}}, ""},
+		"switched off":     {map[string]option{"wsrep_on": {value: "OFF"}, "wsrep_provider": {value: library}}, record.HarmOwnCluster},
+		"no provider":      {map[string]option{"wsrep_on": {}, "wsrep_provider": {value: "none"}}, record.HarmOwnCluster},
+		"its file is gone": {nil, record.HarmOwnCluster},
+	} {
+		next := nextStart{own: &server{Variables: fields{"wsrep_on": "ON", "wsrep_provider": library, "wsrep_cluster_size": "3"}}, options: &startOptions{values: c.values, anyEdited: true},
+			variables: variables{"wsrep_on": {value: "ON", fromFile: true}, "wsrep_provider": {value: library, fromFile: true}}}
+		if got := next.galeraHarms(); harmOf(got) != c.harm {
+			t.Errorf("%s: want the harm %q; got %+v", name, c.harm, got)
+		}
+	}
+}
+
 func TestAReviewReportsOnlyProvenHarms(t *testing.T) {
 	galera := func(uuid, size, view string) driver.Snapshot {
 		return driver.Snapshot{Facts: fields{factGaleraUUID: uuid, factGaleraSize: size, factGaleraView: view}}

@@ -17,7 +17,7 @@ const (
 	factGaleraUUID = "galera_uuid" // set only in a primary component
 	factGaleraView = "galera_view" // counts the changes of membership since the bootstrap, starting at 1
 	factLSN        = "lsn"         // InnoDB's log sequence number, which only grows
-	factCheckpoint = "checkpoint"  // the log sequence number that survives even a crash
+	factCheckpoint = "checkpoint"  // the log sequence number that the next start reaches unless it has lost data
 	factSources    = "sources"     // the marks of the servers from which this server replicates, directly or not
 	factRelatives  = "relatives"   // the marks of this server, of its sources, and of the direct replicas of all these servers
 	factFilters    = "filters"     // the names of the replication filters that were set by command
@@ -51,6 +51,9 @@ func (m *mysql) Snapshot(ctx context.Context) (none driver.Snapshot, err error) 
 	}
 	s.Facts = fields{factLSN: cmp.Or(counters["innodb_lsn_current"], counters["innodb_redo_log_current_lsn"]),
 		factCheckpoint: cmp.Or(counters["innodb_lsn_last_checkpoint"], counters["innodb_redo_log_checkpoint_lsn"])}
+	if all["innodb_flush_log_at_trx_commit"].value == "0" { // commits are acknowledged before their log is written
+		s.Facts[factCheckpoint] = s.Facts[factLSN]
+	}
 	maps.Copy(s.Facts, m.askRelatives(ctx, own))
 	s.Settings[settingSource] = driver.Public("")
 	if own.link() != nil {
@@ -107,7 +110,7 @@ func (*mysql) Review(before, after driver.Snapshot) []record.Harm {
 	if lsn := is.number(factLSN); lsn > 0 && lsn < was.number(factCheckpoint) {
 		harms = append(harms, record.Harm{Kind: record.HarmLosesData, Setting: "datadir",
 			Cause:  "The server has started with empty or older data: InnoDB's log sequence number is lower than before the stop.",
-			Advice: "Check datadir in its option files, and check that the data volume is mounted."})
+			Advice: "Check in its log whether it was killed, check datadir in its option files, and check that the data volume is mounted."})
 	}
 	source, relatives := after.Settings[settingSource], strings.Fields(was[factRelatives])
 	related := slices.ContainsFunc(strings.Fields(is[factSources]), func(mark string) bool { return slices.Contains(relatives, mark) })
