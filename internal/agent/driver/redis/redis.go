@@ -7,7 +7,6 @@ package redis
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"regexp"
@@ -115,32 +114,17 @@ func open(c driver.Config) (driver.Driver, error) {
 func newClient(c driver.Config, login driver.Login, names renames) *goredis.Client {
 	client := goredis.NewClient(&goredis.Options{
 		Addr: login.Address, Username: login.User, Password: login.Password, Protocol: 2, DisableIdentity: true,
-		Dialer:     func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, c, address) },
+		Dialer:     func(ctx context.Context, _, address string) (net.Conn, error) { return c.Dial(ctx, address) },
 		MaxRetries: 2, MinRetryBackoff: -1, MaxRetryBackoff: -1, DialerRetries: 1, DialerRetryTimeout: time.Millisecond, ContextTimeoutEnabled: true, ReadTimeout: 30 * time.Second,
 		// The pool is large because go-redis slows down to one dial per second after PoolSize consecutive dials have failed.
 		PoolSize:                 1000,
+		MaxConcurrentDials:       3, // a handshake with a hung server outlasts the command that has begun it
 		MaxIdleConns:             2,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
+	client.AddHook(bounded(login.Address))
 	client.AddHook(names)
 	return client
-}
-
-// dial returns a connection that drops its unsent data when it is closed. Otherwise the kernel could deliver a request that has timed
-// out minutes later, when the network is back.
-func dial(ctx context.Context, c driver.Config, address string) (net.Conn, error) {
-	conn, err := c.Dial(ctx, address)
-	if err != nil {
-		return nil, err
-	}
-	plain := conn
-	if secure, is := conn.(*tls.Conn); is {
-		plain = secure.NetConn()
-	}
-	if tcp, is := plain.(*net.TCPConn); is {
-		_ = tcp.SetLinger(0) // this fails only if the connection is already broken
-	}
-	return conn, nil
 }
 
 func (r *redis) own() *goredis.Client { return r.servers.Get(r.config.Address) }

@@ -177,7 +177,7 @@ func TestAReturningAgentPutsAFileBackOnlyIfNobodyHasChangedIt(t *testing.T) {
 				checkFile()
 				return
 			}
-			kept := sees(f, "doctor", `kept its copy as (\S+);`)
+			kept := sees(f, "doctor", `kept its copy as (\S+-[0-9a-f]{8})`)
 			text, info, err := machine.ReadFile(kept)
 			if err != nil || string(text) != saved || info.Mode().Perm() != 0o600 || l.file(0) != theirs {
 				t.Errorf("want the file left alone, and the saved text in %s with mode 0600; got %v, %v, and the file\n%s", kept, info, err, l.file(0))
