@@ -45,6 +45,10 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 		if status != wire.StatusJoining { // a joining server may not answer CLUSTER commands yet
 			a.Cluster, err = r.askCluster(ctx)
 		}
+		if a.Cluster != nil && err == nil {
+			a.past.Slots = a.past.Slots.with(a.Cluster, a.toldOfMoves, time.Now())
+			r.askWitness(ctx, own, a.Cluster)
+		}
 	case r.sentinel != nil:
 		a.Sentinel = r.askSentinel(ctx, a, status)
 	}
@@ -67,6 +71,7 @@ func (r *redis) readFiles(ctx context.Context, a *answers) *conf.Files {
 	if err == nil {
 		own := &server{Info: parseFields(statistics, "\n", ":")}
 		maps.Copy(own.Info, a.Own.Info)
+		a.toldOfMoves = own.calls("cluster|setslot") > 0
 		a.past.Loaded = a.past.Loaded.with(own, machine.StartedExactly(own.pid()), files.Opaque())
 	}
 	return files
@@ -230,6 +235,36 @@ func (r *redis) askCluster(ctx context.Context) (*cluster, error) {
 		}
 	}
 	return c, nil
+}
+
+// listing says when another member has last listed one process of the server under its ID.
+type listing struct {
+	runID, id string
+	at        time.Time
+}
+
+// askWitness sets c.UnknownTo if another member does not list the server. A server that the others have forgotten keeps its own view, and
+// even goes on replicating. A replica asks its primary, and a primary asks the member with the next ID.
+func (r *redis) askWitness(ctx context.Context, own *server, c *cluster) {
+	const askEvery = time.Minute
+	now := listing{own.Info.text("run_id"), c.self.id, time.Now()}
+	others := c.where(func(m *member) bool {
+		return m.id != now.id && !m.down() && !m.has("handshake") && (!c.self.has("slave") || m.id == c.self.primary)
+	})
+	if len(others) == 0 || r.listed.runID == now.runID && r.listed.id == now.id && now.at.Sub(r.listed.at) < askEvery {
+		return
+	}
+	slices.SortFunc(others, func(a, b member) int { return strings.Compare(a.id, b.id) })
+	witness := others[max(slices.IndexFunc(others, func(m member) bool { return m.id > now.id }), 0)]
+	ctx, cancel := briefContext(ctx)
+	defer cancel()
+	switch theirs, err := readCluster(ctx, r.servers.Get(witness.address)); {
+	case err != nil || theirs.self.id != witness.id: // a witness that has lost its own ID proves nothing
+	case slices.ContainsFunc(theirs.members, func(m member) bool { return m.id == now.id }):
+		r.listed = now
+	default:
+		c.UnknownTo = witness.address
+	}
 }
 
 func readCluster(ctx context.Context, client *goredis.Client) (*cluster, error) {

@@ -23,7 +23,7 @@ type member struct {
 	id, address, primary string
 	flags                []string
 	firstSlot            int // -1 if the member has no slots
-	rangeStarts          []int
+	ranges               []slotRange
 	moving               string // an open slot, such as [3300->-ID]; only the server's own line has it
 	lastContact          int64  // the first unanswered ping, or else the last answer, in Unix milliseconds
 }
@@ -57,6 +57,7 @@ type cluster struct {
 	Nodes []string // the lines of CLUSTER NODES
 	// Priorities holds the replica-priority of this server's promotable replicas, by address. Unreachable replicas are absent.
 	Priorities map[string]string `json:",omitempty"`
+	UnknownTo  string            `json:",omitempty"` // the address of a member that does not list this server
 
 	// parse() derives the fields below from Info and Nodes.
 	members  []member
@@ -94,15 +95,17 @@ func parseMember(words []string) member {
 	pong, _ := strconv.ParseInt(words[5], 10, 64)
 	m.lastContact = max(ping, pong)
 	for _, slots := range words[memberColumns:] {
-		from, _, _ := strings.Cut(slots, "-")
-		if slot, err := strconv.Atoi(from); err != nil {
+		from, to, _ := strings.Cut(slots, "-")
+		first, err := strconv.Atoi(from)
+		if err != nil {
 			m.moving = slots
-		} else {
-			m.rangeStarts = append(m.rangeStarts, slot)
+			continue
 		}
-	}
-	if len(m.rangeStarts) > 0 {
-		m.firstSlot = slices.Min(m.rangeStarts)
+		last, _ := strconv.Atoi(to) // a single slot has no end
+		m.ranges = append(m.ranges, slotRange{first, max(first, last)})
+		if m.firstSlot < 0 || first < m.firstSlot {
+			m.firstSlot = first
+		}
 	}
 	return m
 }
@@ -114,6 +117,14 @@ func (c *cluster) where(matches func(*member) bool) (found []member) {
 		}
 	}
 	return found
+}
+
+// owner returns the primary of the server's shard, or nil if the server belongs to no shard.
+func (c *cluster) owner() *member {
+	if at := slices.IndexFunc(c.members, func(m member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) }); at >= 0 {
+		return &c.members[at]
+	}
+	return nil
 }
 
 func (c *cluster) epoch() int64 { return c.Info.number("cluster_current_epoch") }
@@ -173,17 +184,21 @@ func judgeCluster(c *cluster, f *driver.Facts) (missing downReplicaSet) {
 		f.Shards[0].Role, f.Shards[0].Lag = roleSecondary, nil
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it is not connected to its primary yet"))
 	}
-	owners := c.where(func(m *member) bool { return m.firstSlot >= 0 && (m.id == c.self.id || m.id == c.self.primary) })
-	if len(owners) == 0 {
+	if c.UnknownTo != "" {
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotListed, "the member %s does not list this server", reason.Named(c.UnknownTo)).
+			Advise("if it was removed by mistake, add it again with CLUSTER MEET"))
+	}
+	owner := c.owner()
+	if owner == nil {
 		f.Shards, f.HandOverMode = []agent.Shard{}, driver.NoHandOverNeeded
 		f.Remove(driver.Loss)
 		return downReplicaSet{}
 	}
-	f.Shards[0].ID = "slot-" + strconv.Itoa(owners[0].firstSlot)
+	f.Shards[0].ID = "slot-" + strconv.Itoa(owner.firstSlot)
 	if c.self.firstSlot >= 0 {
 		c.judgeOwner(f)
 	}
-	return c.downReplicaSet(owners[0].id)
+	return c.downReplicaSet(owner.id)
 }
 
 // downReplicas returns the replicas of an owner's shard that are down.

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -62,14 +63,16 @@ func (r *redis) CheckHandOver(ctx context.Context) error {
 // awaitCandidate waits briefly for a replica to catch up with this primary.
 func (r *redis) awaitCandidate(ctx context.Context, own *server, address string) (c candidate) {
 	const timeout = 2 * time.Second // short, because a hand-over pauses writes until the replica has caught up
+	slots := recall(r.config).Slots
+	var unfit error // waiting does not end it
 	err := driver.Await(ctx, timeout, func(ctx context.Context) error {
 		replica, err := readInfo(ctx, r.servers.Get(address))
 		if err != nil {
 			return unreachable("replica", address, err)
 		}
-		c = judgeCandidate(own, replica, address)
+		c, unfit = judgeCandidate(own, replica, address), slots.check(replica, address, time.Now())
 		return c.err
 	})
-	c.err = err
+	c.err = cmp.Or(unfit, err)
 	return c
 }

@@ -37,6 +37,8 @@ type answers struct {
 
 	Stray bool `json:",omitempty"` // see detectStray
 	past  past
+	// toldOfMoves is explained at shardSlots.with.
+	toldOfMoves bool
 }
 
 // primary returns the answers of the primary, which may be this server. It returns nil if the primary is unreachable.

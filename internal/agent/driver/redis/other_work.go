@@ -182,7 +182,9 @@ func shiftedBorder(a, b []int) (slot int, found bool) {
 
 func (c *cluster) borders() (all []int) {
 	for _, m := range c.members {
-		all = append(all, m.rangeStarts...)
+		for _, r := range m.ranges {
+			all = append(all, r[0])
+		}
 	}
 	slices.Sort(all)
 	return all

@@ -127,7 +127,7 @@ func (r *redis) CheckSuccessors(ctx context.Context) error {
 		return err
 	}
 	replicas, err := r.readReplicas(ctx, own, nil)
-	return cmp.Or(driver.Strands(release.MayStrand(own.release(), replicas, release.ByCommand)), err)
+	return cmp.Or(driver.Strands(release.MayStrand(own.release(), replicas, release.ByCommand)), err, r.checkAllAfterResharding(ctx, own))
 }
 
 // dumpFormats has the version of the dump's format that some series of Redis write. None reads a later one.

@@ -16,6 +16,7 @@ type past struct {
 	Peers      []string      // the last known primary or replicas
 	Source     driver.Source `json:",omitzero"`
 	Loaded     loaded        `json:",omitzero"`
+	Slots      shardSlots    `json:",omitzero"`
 	RivalSince time.Time     `json:",omitzero"` // see detectStray
 	// SentinelsNeeded is how many Sentinels a failover needed when the node's Sentinel last answered. It is 0 if that
 	// Sentinel did not list this server.
@@ -88,7 +89,7 @@ func judgeSide(a *answers, f *driver.Facts) {
 			known.SentinelsNeeded = s.Group.needed()
 		}
 	}
-	if len(known.Marks) > 0 || known.Loaded.RunID != "" || known.SentinelsNeeded > 0 || known.Source.Address != "" || a.Former != nil {
+	if len(known.Marks) > 0 || known.Loaded.RunID != "" || known.SentinelsNeeded > 0 || known.Source.Address != "" || a.Former != nil || a.Cluster != nil {
 		f.Remember(known)
 	}
 	var direct driver.Facts // f.Writes is nil if Sentinel sends clients elsewhere
