@@ -107,3 +107,12 @@ func TestAnOwnUpgradeIsNotNeededByAServerThatRunsTheRequestedVersion(t *testing.
 		}
 	}
 }
+
+func TestAnOwnUpgradeWithoutAVersionSaysIfItHasChangedNothing(t *testing.T) {
+	n := newNode(t)
+	for _, want := range []bool{false, true} {
+		if end, _ := n.run(record.ActionUpgrade, ""); end.Phase != wire.PhaseDone || strings.Contains(end.Warning, "at version 2.0") != want {
+			t.Errorf("want DONE, with a warning %t; got %s, %q", want, end.Phase, end.Warning)
+		}
+	}
+}

@@ -151,7 +151,9 @@ func (a *attempt) upgrade(ctx context.Context) error {
 
 // upgradeByCommand runs the replace.upgrade command instead of the installer.
 func (a *attempt) upgradeByCommand(ctx context.Context, name string) error {
+	var old string // stays empty if an earlier attempt has restarted the server
 	after, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
+		old = before.StoreVersion
 		return a.installAndRestart(ctx, before, func() error { return a.installByCommand(ctx, name) })
 	})
 	if err != nil {
@@ -159,6 +161,8 @@ func (a *attempt) upgradeByCommand(ctx context.Context, name string) error {
 	}
 	if asked := a.args.Version; asked != "" && a.upgradable(&after).Version == "" {
 		a.call.Warn("the datastore reports no version, so the agent has not checked that it runs " + asked)
+	} else if asked == "" && old != "" && old == after.StoreVersion {
+		a.call.Warn("action " + name + " has left the datastore at version " + old + ", and the run names no version to check")
 	}
 	return a.checkVersion(installer.Plan{}, &after, &after)
 }
