@@ -297,7 +297,7 @@ func TestANodeThatIsDownIsGrantedUnlessItAwaitsItsFailover(t *testing.T) {
 		h.report("node-1", "UNAVAILABLE", "", "")
 		primary := h.hold("ann", "node-1")
 		h.pass(70 * time.Minute)
-		h.want(primary, record.HoldWaiting, "before its failover")
+		h.want(primary, record.HoldWaiting, "may lack writes")
 		h.report("node-2", "HEALTHY", "PRIMARY", "")
 		h.pass(10 * time.Second)
 		h.want(primary, record.HoldGranted)

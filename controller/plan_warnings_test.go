@@ -63,11 +63,9 @@ func TestPlanAndStartSayWhatARunMayCostTheCluster(t *testing.T) {
 		if codes := codesOf(run.Warnings); !slices.Equal(codes, []string{record.CodePrimaryDown, record.CodeNoSpareCopy}) {
 			t.Errorf("want primary_down before no_spare_copy; got %v", codes)
 		}
-		for _, want := range []int{0, 1} {
-			time.Sleep(65 * time.Second)
-			if _, byNode := h.fleet.starts(); byNode["node-1"] != want {
-				t.Errorf("want %d starts on the dead primary by now; got %v", want, byNode)
-			}
+		time.Sleep(30 * time.Minute)
+		if _, byNode := h.fleet.starts(); len(byNode) > 0 {
+			t.Errorf("want no timer to start the dead primary; got %v", byNode)
 		}
 	})
 }

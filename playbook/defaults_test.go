@@ -57,7 +57,7 @@ func TestARunOfAWithdrawnRevisionGetsTheChecks(t *testing.T) {
 		t.Errorf("want start_check and final_check; got %+v, %v", spec, err)
 	}
 	run.Playbook.Name = "restart"
-	if spec, err := playbook.LoadCopy(&run); err != nil || spec.StartCheck || spec.FinalCheck != 0 {
+	if spec, err := playbook.LoadCopy(&run); err != nil || spec.FinalCheck != 0 {
 		t.Errorf("want revision 1 of a user's playbook as it is written; got %+v, %v", spec, err)
 	}
 }

@@ -181,12 +181,13 @@ var specKeys = &keys.Mapping{
   enter: {steps: [{name: pause, action: pause-failover, wait_for: 'nodes.all(n, n.attributes.paused)'}], pick: 1}
   exit: {steps: [{name: resume, action: resume-failover}], pick: 1}`,
 			See: "[Maintenance](maintenance.md#maintenance)"},
-		{Name: "start_check", Type: keys.Bool{}, Default: false,
-			About: "Whether the built-in actions check what a restart does to each server. The plan then shows the settings that will change, and " +
-				"the rule `bad_start` refuses to stop a server that would not restart correctly.",
-			Example: "start_check: true",
+		{Name: "start_check", Type: keys.Bool{}, Default: true,
+			About: "Whether the rule `bad_start` refuses to stop a server that would not restart correctly. It covers every step that stops a node " +
+				"with a driver, also your own commands. Write `false` if one command repairs the server and restarts it. A restart that would " +
+				"lose data is refused even then.",
+			Example: "start_check: false",
 			See:     "[What a restart changes](config-checks.md)"},
-		{Name: "final_check", Type: timeValue, Unset: "no check",
+		{Name: "final_check", Type: timeValue, Unset: "`1m` if the run stops a node with a driver and expects it back, and otherwise no check",
 			About: "The time limit for a final check of the cluster. The check runs after the last stage, but before the stages marked `always`. " +
 				"The run fails (`final_check`) if a node that was healthy at the start is no longer healthy. It also fails if a restarted or " +
 				"rebooted node still reports that it needs a restart or reboot, if a shard is split, or if a shard that took writes at the start takes none. " +

@@ -59,8 +59,8 @@ func (o *object) Text(key string) (string, bool) {
 }
 
 func (o *object) Bool(key string) bool {
-	b, _ := o.walk.Bool(o.Get(key))
-	return b
+	b, given := o.walk.Bool(o.Get(key))
+	return b || !given && o.table.Key(key).Default == true
 }
 
 func (o *object) Int(key string) int {
@@ -106,7 +106,11 @@ func (o *object) Amount(key string) Amount {
 
 // List calls item() for each element of the list under the given key.
 func (o *object) List(key string, item func(i int, v yamltree.Value)) {
-	o.walk.list(o.Get(key), keys.As[keys.List](o.table.Key(key)), item)
+	list := keys.As[keys.List](o.table.Key(key))
+	if o.walk.stored && list.Items == stepsValue.Items {
+		list.Most++ // a run may have added a comparison to its copy; see Checks
+	}
+	o.walk.list(o.Get(key), list, item)
 }
 
 func (w *walk) list(v yamltree.Value, t keys.List, item func(i int, v yamltree.Value)) {

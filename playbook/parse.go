@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/internal/keys"
 	"github.com/replicante-io/playbooks/internal/yamltree"
@@ -150,14 +149,11 @@ func Load(spec record.Document) (*Spec, error) {
 	return loaded, nil
 }
 
-// LoadCopy compiles a run's copy of its playbook. A copy of a withdrawn revision gets the checks that the later revisions have.
+// LoadCopy compiles a run's copy of its playbook. A copy of a withdrawn revision gets the final check that the later revisions have.
 func LoadCopy(run *record.Run) (*Spec, error) {
 	spec, err := Load(run.Playbook.Spec)
-	if err == nil && !spec.IsCampaign() && record.Withdrawn(run.Playbook.Name, run.Playbook.Revision) {
-		spec.StartCheck = true
-		if run.Hold == nil {
-			spec.FinalCheck = time.Minute
-		}
+	if err == nil && !spec.IsCampaign() && record.Withdrawn(run.Playbook.Name, run.Playbook.Revision) && run.Hold == nil {
+		spec.FinalCheck = defaultFinalCheck
 	}
 	return spec, err
 }

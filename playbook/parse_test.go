@@ -96,6 +96,7 @@ func TestEveryKeyIsRead(t *testing.T) {
 func TestDefaultsAreThoseOfTheReference(t *testing.T) {
 	spec := parse(t, "STAGE\n")[0].Spec
 	want := &playbook.Spec{
+		StartCheck:  true,
 		Concurrency: record.Exclusive,
 		Membership:  playbook.MembershipPolicy{Added: playbook.AddedInclude, Removed: playbook.RemovedPause},
 		Stages: []playbook.Stage{{

@@ -40,7 +40,7 @@ type Spec struct {
 	Timeout     time.Duration // the time limit of the run; 0 means no limit
 	Together    [][]string    // lists of consecutive stages between which the run never stops
 	Maintenance *Maintenance  // nil if the playbook has no maintenance steps
-	StartCheck  bool          // true if the built-in actions check what a restart does to the server
+	StartCheck  bool          // false if only a loss of data refuses a stop
 	FinalCheck  time.Duration // how long the check at the end of the run may take; 0 means no check
 
 	warnings record.Problems

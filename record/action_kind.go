@@ -10,6 +10,9 @@ import (
 // IsTestAction reports whether kind is one of the built-in test actions, which change nothing on a node.
 func IsTestAction(kind string) bool { return strings.HasPrefix(kind, "agent.replicante.io/test.") }
 
+// IsCommand reports whether kind runs a command of the agent's file.
+func IsCommand(kind string) bool { return strings.HasPrefix(kind, CommandPrefix) }
+
 // ResultLost reports whether the node's agent has forgotten work that the action left pending. Such work is lost if the agent gets a
 // new journal. Only a rejoin leaves work pending.
 func (a *Action) ResultLost(node *Node) bool {
@@ -34,6 +37,9 @@ func (c *Caveat) ExcludesNode() bool { return c.Code == CodeNoHandOver }
 func StartsServer(kind string) bool {
 	return kind == ActionRestart || kind == ActionUpgrade || kind == ActionUpgradeSeries || kind == ActionReboot
 }
+
+// LeavesStartUnchecked reports whether a built-in action ends before the start that it causes, so that a later step has to compare it.
+func LeavesStartUnchecked(kind string) bool { return kind == ActionReboot }
 
 // Installed returns the package changes that the action has made, such as "libssl3 3.0.15 -> 3.0.17". The second result is true if a
 // user's command has taken the place of the installer, so that the changes are unknown.
@@ -60,6 +66,11 @@ func (a *Action) LastingPayload() Document {
 
 // Postponed reports whether the agent has postponed the action, and so has not stopped its server.
 func (a *Action) Postponed() bool { return a.Error != nil && a.Error.Code == CodePostponed }
+
+// Refused reports whether the agent has postponed or refused the action before it stopped its server.
+func (a *Action) Refused() bool {
+	return a.Error != nil && slices.Contains([]string{CodePostponed, CodeBadStart}, a.Error.Code)
+}
 
 // HasDowntime reports whether a stop of the node is known to interrupt clients.
 func (n *Node) HasDowntime() bool {

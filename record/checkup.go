@@ -188,6 +188,7 @@ const (
 	FindingNodeWithoutHealth  FindingCode = "node_without_health"
 	FindingNodeDisabled       FindingCode = "node_disabled"
 	FindingHoldOverdue        FindingCode = "hold_overdue"
+	FindingHoldRefused        FindingCode = "hold_refused"
 	FindingNodeWarns          FindingCode = "node_warns"
 	FindingUnfinishedPackages FindingCode = "unfinished_packages"
 	FindingNodeTwice          FindingCode = "node_claimed_twice"

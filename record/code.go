@@ -178,7 +178,7 @@ const (
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeSharedReboot = "shared_reboot"
 	// A primary is down or may be down, and no other node has its role. Data: nodes (a sample of the nodes), count (their total number),
-	// wait (how long the run waits for a failover, if a person starts it), uncertain (a sample of the nodes that are not known to be
+	// uncertain (a sample of the nodes that are not known to be
 	// down, each with `node`, `status`, `status_reason`, `hangs`).
 	CodePrimaryDown = "primary_down"
 	// A stage takes a primary out of service before the other nodes. Data: stage, node.
@@ -195,9 +195,12 @@ const (
 	// An action succeeded, but skipped part of its work or could not verify it. This warning is added during the run.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeActionWarns = "action_warns"
+	// The plan of the run shows a failure, which an earlier step, an earlier run or waiting could still remove. Data: error.
+	CodeMayFail = "may_fail"
 	// The playbook revision was stored with `defaults: 1`, or is revision 1 of a built-in playbook. It now runs with today's rules.
-	// A run that began under the earlier rules pauses once with this code.
-	// Data: playbook, revision, used (the built-in revision whose rules apply), pauses (until the run has paused for the change).
+	// A run that began under the earlier rules pauses once with this code. An open run whose stops were not checked only warns.
+	// Data: playbook, revision, used (the built-in revision whose rules apply), pauses (until the run has paused for the change), checks
+	// (only the checks of its stops are new).
 	CodeRulesChanged = "rules_changed"
 )
 
@@ -256,7 +259,7 @@ const (
 	// `status_reason`, `disabled`, `run`).
 	CauseCopies = "copies"
 	// A primary is down or may be down, and its failover has not happened. Data: primary, status, status_reason, hangs, shard, next (the
-	// node to take out), goes_on_ts (when the run goes on without a failover).
+	// node to take out).
 	CauseFailover = "failover"
 	// A shard [is split](../tasks/split-brain.md): it takes writes on several sides. Data: shard, sides (each with the `nodes` that
 	// take writes, and their `count`), stray (a node of the smallest side), tie (true if no side is the largest), repair, unsettled (true while the cause may
@@ -317,8 +320,10 @@ const (
 	// Restarting a server [would cause a problem](config-checks.md). If the risk arises during a run, the node fails
 	// before its server is stopped. `--override bad_start` turns the refusal into a warning.
 	// Data: node, harm (the kind of problem), setting, cause, advice, others (a sample of other nodes with this problem), count (the
-	// number of affected nodes), step (during a run).
+	// number of affected nodes), step (during a run), at_stop (in a warning: an earlier step may repair it, and otherwise the stop is refused).
 	CodeBadStart = "bad_start"
+	// The run is [certain to fail](../tasks/plan.md#the-verdict), so it was not created. No override lifts this. Data: error.
+	CodeWouldFail = "would_fail"
 	// A built-in upgrade, patch or reboot would affect another node or instance on the same machine. For example, two PostgreSQL
 	// instances share their packages. `--override shared_machine` turns the refusal into a warning.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).

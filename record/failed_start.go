@@ -55,3 +55,16 @@ func (n *Node) NeedsPerson() bool {
 
 // ReturnsAsPrimary reports whether the node's server does not answer, and would start as a primary even if another member has been promoted.
 func (n *Node) ReturnsAsPrimary() bool { return n.Upkeep != nil && n.Upkeep.ReturnsAsPrimary }
+
+// CrashSafe reports whether the node's server is down or hangs, and no other copy can lose writes when it starts again. The second result
+// is false if its agent cannot tell.
+func (n *Node) CrashSafe() (safe, known bool) {
+	switch u := n.Upkeep; {
+	case u == nil || n.Status != StatusUnavailable && !n.Hangs:
+		return false, false
+	case u.CrashSafe != nil:
+		return *u.CrashSafe, true
+	default:
+		return u.Elects, u.Elects
+	}
+}

@@ -138,7 +138,8 @@ type HoldRequest struct {
 	Reboot  bool   `json:"reboot,omitempty" doc:"The next boot of the machine releases the hold."`
 	ByNode  bool   `json:"by_node,omitempty" doc:"The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate."`
 	Inside  string `json:"inside,omitempty" maxLength:"64" doc:"The ID of a run, if the caller is running inside that run's action or hold. If that run already has the node, no new hold is created."`
-	// OverrideFreeze and Override work as in RunRequest. A node that requests its own hold may not set them.
+	// OverrideFreeze and Override work as in RunRequest. A node that requests its own hold may override only bad_start, and
+	// a loss of data still refuses that hold.
 	OverrideFreeze bool   `json:"override_freeze,omitempty"`
 	Override       []Rule `json:"override,omitempty"`
 }
@@ -166,4 +167,19 @@ type HoldStatus struct {
 	// Activity and Writes are those of the run.
 	Activity Activity   `json:"activity,omitempty"`
 	Writes   *RunWrites `json:"writes,omitempty"`
+}
+
+// RefusedHold is the last hold that a node has requested for itself without a terminal, and has not got.
+type RefusedHold struct {
+	TS     time.Time `json:"ts"`
+	Holder string    `json:"holder"`
+	Why    string    `json:"why"`
+}
+
+// Storable returns a copy that is truncated to the store's limits. The receiver may be nil.
+func (h *RefusedHold) Storable() *RefusedHold {
+	if h == nil {
+		return nil
+	}
+	return &RefusedHold{Time(h.TS), CleanText(h.Holder, MaxName), CleanText(h.Why, maxSentences)}
 }

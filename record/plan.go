@@ -67,7 +67,7 @@ type Plan struct {
 	Untouched []string        `json:"untouched,omitempty"` // nodes that no stage selects
 	Disabled  []DisabledNode  `json:"disabled,omitempty"`  // the run leaves them out, and no guard, check or limit counts them
 	NoProbe   []string        `json:"no_probe,omitempty"`  // nodes without a probe, whose health is unknown
-	// Forecast says which settings the run would change. It is set if the playbook has start_check, and restarts any node.
+	// Forecast says which settings the run would change. It is set if the playbook restarts any node with a driver.
 	Forecast *Forecast `json:"forecast,omitempty"`
 	// Conclusion says which nodes the run would leave out, and why. It names no primaries. It is set if the playbook has final_check.
 	Conclusion *Conclusion `json:"conclusion,omitempty"`
@@ -79,6 +79,10 @@ type Plan struct {
 
 // Refused reports whether the rule bad_start would refuse the run. Other refusals are errors of the request, and have no plan.
 func (p *Plan) Refused() bool { return p.Error != nil && p.Error.Code == CodeBadStart }
+
+// KeyUncertain is true in the data of a plan's failure that an earlier step, an earlier run or waiting could remove. Such a failure is
+// only a warning.
+var KeyUncertain = plainKey[bool]("may_pass")
 
 // KeyExplainedBy is in the data of a plan's objection, and of its wait for one, if the repair of other problems would end the objection.
 // It lists those problems. Each is an object with the code of a "finding", and one "node" of that finding.
@@ -92,7 +96,7 @@ const (
 	VerdictReady      Verdict = "ready"
 	VerdictWouldWait  Verdict = "would_wait"
 	VerdictRefused    Verdict = "refused"
-	VerdictWouldFail  Verdict = "would_fail" // the run would start, but not complete
+	VerdictWouldFail  Verdict = "would_fail" // the run is certain to fail, so it would be refused too
 	VerdictIncomplete Verdict = "incomplete" // the plan cannot tell
 )
 

@@ -11,7 +11,7 @@ const (
 	// With a limit of 1, `db-2` is not stopped while `db-1` is down.
 	RuleLimit         Rule = "limit"
 	RuleCopies        Rule = "copies"         // Keeps enough healthy copies of each shard. If a shard needs 2 of its 3 copies and one is down, the other two are not stopped.
-	RuleFailover      Rule = "failover"       // Waits for a failover if a primary is down. If the primary `db-1` crashes during a run, the run restarts neither `db-1` nor its live replicas until there is a new primary.
+	RuleFailover      Rule = "failover"       // Waits for a failover if a primary is down. If the primary `db-1` crashes during a run, the run stops no live replica until there is a new primary, and starts `db-1` only if no other copy can lose writes by it.
 	RuleUnsafeToStop  Rule = "unsafe_to_stop" // Waits while a node's driver or probe reports that the node is not safe to stop, for example while its only replica lags.
 	RuleGuard         Rule = "guard"          // Waits until the `guard` in the cluster's document is true, for example until replication lag is low.
 	RuleWindow        Rule = "window"         // Opens batches only during the `windows` in the cluster's document, for example only at night.

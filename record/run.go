@@ -195,7 +195,7 @@ type Run struct {
 	// Warnings are for the operator who started the run. They are collected when the run is created, except for CodeRanDifferently,
 	// CodeActionWarns and CodeRulesChanged, which can be added later. The API builds their messages.
 	Warnings []Error `json:"warnings,omitempty"`
-	// Forecast is the prediction from when the run was created. It is set if the playbook has start_check, and restarts any node.
+	// Forecast is the prediction from when the run was created. It is set if the playbook restarts any node with a driver.
 	Forecast *Forecast `json:"forecast,omitempty"`
 	// FinalCheck is set while the playbook's final_check waits for nodes. Conclusion is set once such a run is DONE.
 	FinalCheck *Wait       `json:"final_check,omitempty"`

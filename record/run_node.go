@@ -205,9 +205,6 @@ type RunNode struct {
 	LostTS *time.Time `json:"lost_ts,omitempty"`
 	// DisabledDead is true if the node is a primary that was disabled while it was down. The run still waits for a failover.
 	DisabledDead bool `json:"disabled_dead,omitempty"`
-	// FailoverUntil is when the run stops waiting for this primary to fail over. It is set if an operator started the run despite a
-	// warning that the primary was down.
-	FailoverUntil *time.Time `json:"failover_until,omitempty"`
 	// Absent is true if the node was known at the start of the run, but has had no live key in etcd since.
 	Absent bool `json:"absent,omitempty"`
 	// Before is the node's outcome from before its current rollback or cleanup stage. It is nil outside such stages.
@@ -337,6 +334,11 @@ type Action struct {
 	// Effect is the effect that the agent declared for the command when the action was saved. It is empty if the agent declared
 	// none.
 	Effect Effect `json:"effect,omitempty"`
+	// StartCheck is set if the action is a user's command that stops a server with a driver. It says which harms refuse that stop.
+	StartCheck StartCheck `json:"start_check,omitempty"`
+	// SeenUp is true if the action stops a server that the run did not know to be down. If a primary has crashed since, its agent
+	// postpones the action, so that the run decides again.
+	SeenUp bool `json:"seen_up,omitempty"`
 	// Facts has the node's facts that the step's condition has read, if the step takes the node out of service.
 	Facts Document `json:"facts,omitempty"`
 	// Warning is the agent's description of what the action skipped or could not verify.

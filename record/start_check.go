@@ -3,6 +3,7 @@ package record
 import (
 	"cmp"
 	"slices"
+	"strings"
 )
 
 // StartReport describes a restart of one node's server. Before the restart, it is a prediction. After the restart, it lists what
@@ -64,6 +65,8 @@ const (
 	HarmExpiredCertificate HarmKind = "expired_certificate" // The server starts with an expired certificate, which its peers verify.
 	HarmUnmetNeed          HarmKind = "unmet_need"          // The server does not start, because the machine lacks something that it needs.
 	HarmOtherVersion       HarmKind = "other_version"       // The server does not start, because the installed version cannot take over its data or its plugins.
+	HarmOtherSeries        HarmKind = "other_series"        // The server starts in another release series, without the checks of an upgrade.
+	HarmUnchecked          HarmKind = "unchecked"           // A check that has worked before keeps timing out, so any harm is possible.
 )
 
 // PreventsStart reports whether the server stays down with this harm.
@@ -109,16 +112,24 @@ const (
 	WarnOnly       StartCheck = "warn"
 )
 
-// StartCheck returns the level for the run. A node that holds itself is often about to reboot unattended, and nobody could
-// override a refusal. So only a loss of data blocks such a hold.
+// StartCheck returns the level that the run's overrides allow. Only a person's override accepts a loss of data, and not that of a node
+// which holds itself.
 func (r *Run) StartCheck() StartCheck {
 	switch {
-	case r.Overrides(RuleBadStart):
-		return WarnOnly
+	case !r.Overrides(RuleBadStart):
+		return RefuseAll
 	case r.Hold != nil && r.Hold.ByNode:
 		return RefuseDataLoss
 	}
-	return RefuseAll
+	return WarnOnly
+}
+
+// Lenient returns the level for a stop that may be the cure of a harm, so that at most a loss of data refuses it.
+func (c StartCheck) Lenient() StartCheck {
+	if c == RefuseAll {
+		return RefuseDataLoss
+	}
+	return c
 }
 
 // Refuses reports whether a harm blocks the run. A foreign source counts as data loss, because it can replace the server's data.
@@ -160,6 +171,25 @@ func (r *StartReport) Storable() *StartReport {
 
 func storableHarm(h Harm) Harm {
 	return Harm{HarmKind(CleanText(string(h.Kind), maxSettingText)), CleanText(h.Setting, maxSettingText), CleanCause(h.Cause, maxSentences), CleanCause(h.Advice, maxSentences)}
+}
+
+// HarmsOf returns the harms of a prediction for a stop by the given action. Another release series is a harm unless the action
+// upgrades to that series.
+func (r *StartReport) HarmsOf(action string) []Harm {
+	at := slices.IndexFunc(r.Caveats, func(c Caveat) bool { return c.Key == ReasonOtherSeries })
+	if at < 0 || action == ActionUpgradeSeries || action == ActionHandOver {
+		return r.Harms
+	}
+	why := r.Caveats[at].AsReason()
+	return append(slices.Clip(r.Harms), Harm{Kind: HarmOtherSeries, Setting: "version", Cause: AsSentence(why.Cause), Advice: AsSentence(why.Advice)})
+}
+
+// AsSentence turns a clause, which may be empty, into a sentence.
+func AsSentence(clause string) string {
+	if clause == "" {
+		return ""
+	}
+	return strings.ToUpper(clause[:1]) + clause[1:] + "."
 }
 
 // LowersLimit reports whether the restart lowers any ReplicaLimit.

@@ -62,6 +62,8 @@ type Upkeep struct {
 	UnfinishedPackages string `json:"unfinished_packages,omitempty" urgent:"set"`
 	// LeftFor is the run ID of the hold that took the node out of service. It is empty once the node has rejoined.
 	LeftFor string `json:"left_for,omitempty" urgent:"value"`
+	// RefusedHold is set from a refusal of the node's own hold until it gets one.
+	RefusedHold *RefusedHold `json:"refused_hold,omitempty" urgent:"value"`
 	// Marks identify the datastore that the node belongs to. Members of the same datastore share at least one mark. Marks is empty
 	// if the node's membership is in doubt.
 	Marks []string `json:"marks,omitempty" urgent:"no"`
@@ -101,6 +103,10 @@ type Upkeep struct {
 	StopsInPlace bool `json:"stops_in_place,omitempty" urgent:"no"`
 	// ReturnsAsPrimary is true while a primary that cannot hand its role over does not answer. Nothing would make it a replica at its start.
 	ReturnsAsPrimary bool `json:"returns_as_primary,omitempty" urgent:"set"`
+	// CrashSafe is set while the server does not answer. It is true if no other copy can lose writes when the server starts again, because
+	// the members elect the newest copy, or because its disk has every acknowledged write. It is false for any other primary that had
+	// replicas, whether or not they have agents.
+	CrashSafe *bool `json:"crash_safe,omitempty" urgent:"set"`
 	// FailedStart is set while the agent has proof that the server is down after a restart by a built-in action.
 	FailedStart *FailedStart `json:"failed_start,omitempty" urgent:"set"`
 	// LeftBehind says what the agent has changed for a stop, and will undo once the server is back. It changes only texts.

@@ -57,6 +57,7 @@ func (c *Caveat) urgency() string            { return c.Code }
 func (r *WritesReport) urgency() string      { return string(r.State) }
 func (c *UnpredictedChange) urgency() string { return c.Name + "=" + c.Seen }
 
+func (h *RefusedHold) urgency() string { return h.TS.String() }
 func (o *Obstacle) urgency() string    { return string(o.Kind) }
 func (c *Certificate) urgency() string { return fmt.Sprint(c.NotAfter.Unix(), c.Renewed) }
 
@@ -100,7 +101,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.VotingShard, stored.MemberID, stored.LeftFor = storableID(u.VotingShard), storableID(u.MemberID), storableID(u.LeftFor)
 	stored.MemberCount = min(max(u.MemberCount, 0), maxMemberCount)
 	stored.Side, stored.Switchover, stored.Writes, stored.Updates = u.Side.storable(), u.Switchover.storable(), u.Writes.storable(), u.Updates.storable()
-	stored.FailedStart, stored.Unfinalized = u.FailedStart.Storable(), u.Unfinalized.storable()
+	stored.FailedStart, stored.Unfinalized, stored.RefusedHold = u.FailedStart.Storable(), u.Unfinalized.storable(), u.RefusedHold.Storable()
 	stored.OtherWork, stored.Unpredicted = storableWork(u.OtherWork), StorableUnpredicted(u.Unpredicted)
 	stored.Individual, stored.Marks = storableList(u.Individual, maxIndividual, storableID), storableList(u.Marks, MaxMarks, storableID)
 	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })

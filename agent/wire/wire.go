@@ -78,6 +78,10 @@ const (
 	// MetaEffect is the effect that the sender expects the command to have. The agent rejects the action if the sender expects the
 	// effect "none", but the command now takes the node out of service.
 	MetaEffect = "replicante.io/effect"
+	// MetaStartCheck marks a command that stops the server. Its value says which predicted harms refuse that stop.
+	MetaStartCheck = "replicante.io/start-check"
+	// MetaSeenUp is "true" if the sender believes that the server runs, and so has not decided whether a crashed primary may start.
+	MetaSeenUp = "replicante.io/seen-up"
 	// MetaTraceParent is the trace that the action belongs to, in the W3C traceparent format.
 	MetaTraceParent = "replicante.io/traceparent"
 	// MetaRun, MetaStage and MetaStep are the run, the stage and the step that the action belongs to.

@@ -55,7 +55,8 @@ func TestAWrongDatastoreIsRefusedWithItsCure(t *testing.T) {
 }
 
 func TestNothingIsAllowedByDefault(t *testing.T) {
-	for part, want := range map[string]int{"": 0, "allow: [restart]": 4, "allow: [patch], packages: [none]": 2} {
+	const checks = 2 // leave and check_start, which change nothing unless a stop is allowed
+	for part, want := range map[string]int{"": checks, "allow: [restart]": checks + 3, "allow: [patch], packages: [none]": checks + 2} {
 		c, err := loadPart(t, "datastore: {driver: redis, address: /nowhere/redis.sock, unit: r, "+part+"}")
 		if err != nil {
 			t.Fatal(err)

@@ -20,6 +20,8 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/flags"
 	"github.com/replicante-io/playbooks/cmd/internal/holder"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/held"
+	"github.com/replicante-io/playbooks/internal/agent"
+	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -27,6 +29,7 @@ import (
 // The exit codes of hold and release follow sysexits.h, timeout(1) and the shell, so they rarely clash with a held command's codes.
 const (
 	exitNoServer    = 69
+	exitServerDown  = 70
 	exitBusy        = 75
 	exitTimeout     = 124
 	exitRefused     = 125
@@ -64,6 +67,7 @@ type holdFlags struct {
 	file, holder, reason string
 	timeout              time.Duration
 	noWait               bool
+	config               config.Agent // set by connect
 }
 
 func (f *holdFlags) add(cmd *cobra.Command, waitsFor string) {
@@ -84,6 +88,7 @@ func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Hol
 	if err != nil {
 		return nil, err
 	}
+	f.config = c
 	if len(c.Replicas) == 0 {
 		return nil, fmt.Errorf("%s lacks the setting \"replicas\"; set REPLIAGENT_REPLICAS to the URLs of the control plane", f.file)
 	}
@@ -102,21 +107,55 @@ func (f *holdFlags) connect(cmd *cobra.Command, defaultName string) (*holder.Hol
 		Say: say, OnTerminal: term.IsTerminal(int(os.Stderr.Fd()))}, err
 }
 
-// checkReboot runs the local checks that can refuse a reboot. The control plane checks whether other nodes share this machine.
-func (f *holdFlags) checkReboot(cmd *cobra.Command) error {
-	c, err := config.LoadAgent(f.file, cmd.Flags())
-	if err != nil || c.Datastore == nil {
-		return err
+// withDatastore calls do() with the node's datastore, if it has one.
+func (f *holdFlags) withDatastore(do func(*datastore.Datastore) error) error {
+	if f.config.Datastore == nil {
+		return nil
 	}
-	store, err := datastoreBesideAgent(c)
+	store, err := datastoreBesideAgent(f.config)
 	if err != nil {
 		return err
 	}
 	defer store.Close()
-	if err := store.CheckReboot(cmd.Context()); err != nil {
-		return fmt.Errorf("--reboot is refused on node %s: %w", c.Node.ID, err)
+	return do(store)
+}
+
+// checkReboot runs the local checks that can refuse a reboot. The control plane checks whether other nodes share this machine.
+func (f *holdFlags) checkReboot(ctx context.Context) error {
+	return f.withDatastore(func(store *datastore.Datastore) error {
+		if err := store.CheckReboot(ctx); err != nil {
+			return fmt.Errorf("--reboot is refused on node %s: %w", f.config.Node.ID, err)
+		}
+		return nil
+	})
+}
+
+// checkServer returns an error with exitServerDown if the command, which began at the given time, has left the server down.
+func (f *holdFlags) checkServer(ctx context.Context, began time.Time) error {
+	if f.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, f.timeout)
+		defer cancel()
+	}
+	if err := f.withDatastore(func(store *datastore.Datastore) error { return store.AwaitServer(ctx, began) }); err != nil {
+		return &exitError{exitServerDown, fmt.Errorf("the command has succeeded, but the server of node %s is down: %w", f.config.Node.ID, err)}
 	}
 	return nil
+}
+
+// noteHold lets the agent report a hold that was not granted, unless a person has seen that, or has asked not to wait. The argument
+// failed is nil for a granted hold, which ends that report.
+func (f *holdFlags) noteHold(h *holder.Holder, name string, failed error) {
+	var refused *record.RefusedHold
+	if failed != nil {
+		if h.OnTerminal || errors.Is(failed, holder.ErrBusy) || errors.Is(failed, context.Canceled) {
+			return
+		}
+		refused = &record.RefusedHold{TS: record.Now(), Holder: name, Why: failed.Error()}
+	}
+	if err := agent.NoteHold(f.config.DataDir, refused); err != nil {
+		h.Say("warning: the agent cannot be told how the request has ended: %s", err)
+	}
 }
 
 // userName returns the name of the calling user. Under sudo, this is the user who ran sudo.
@@ -132,6 +171,7 @@ func holdCommand() *cobra.Command {
 	var f holdFlags
 	var lasts time.Duration
 	var reboot bool
+	var override []string
 	cmd := &cobra.Command{Use: "hold [flags] [-- COMMAND [ARG...]]", Short: "Wait until this node can be taken out of service, then run a command",
 		Long: `Wait until the cluster can spare this node, and hand over its role if it is a primary. Then run the command, and release
 the node.
@@ -139,36 +179,62 @@ the node.
 Without a command, the node stays held until repliagent release. If hold is called from an action or from another hold
 on this node, it runs the command immediately.
 
-Exit: the command's own code. If it was not run: 69 no control plane, 75 --no-wait, 124 --timeout, 125 refused, 127 no such command.`,
+The hold is refused if the server would not start again. If your command repairs that, give --override bad_start and a
+--reason. A restart that would lose data is refused even then.
+
+Exit: the command's own code, or 70 if it has succeeded but left the server down.
+If it was not run: 69 no control plane, 75 --no-wait, 124 --timeout, 125 refused, 127 no such command.`,
 		Example: `  repliagent hold -- apt-get -y dist-upgrade
   repliagent hold --reboot -- systemctl reboot`}
 	f.add(cmd, "the hold to be granted")
 	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold is reported as overdue; the node stays held")
 	cmd.Flags().BoolVar(&reboot, "reboot", false, "keep the hold until the machine has rebooted")
+	cmd.Flags().StringSliceVar(&override, "override", nil, "ignore this `rule` (only bad_start), unless data would be lost; requires --reason")
 	cmd.Flags().SetInterspersed(false)
 	flags.AcceptDays(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		ask := record.HoldRequest{Reason: f.reason, For: lasts.String(), Reboot: reboot, ByNode: true}
+		for _, rule := range override {
+			if rule != string(record.RuleBadStart) {
+				return withExitCode(fmt.Errorf("a node may override only bad_start, not %q; a person can use replictl node hold", rule))
+			}
+			ask.Override = []record.Rule{record.RuleBadStart}
+		}
+		if ask.Override != nil && f.reason == "" {
+			return withExitCode(errors.New("--override requires --reason"))
+		}
 		name := userName()
+		process := ""
 		if len(args) > 0 {
 			if _, err := exec.LookPath(args[0]); err != nil {
 				return &exitError{exitNoCommand, err}
 			}
-			name = fmt.Sprintf("%s of %s under repliagent[%d]@%s", filepath.Base(args[0]), name, os.Getpid(), time.Now().UTC().Format("150405"))
+			name = filepath.Base(args[0]) + " of " + name
+			process = fmt.Sprintf(" under repliagent[%d]@%s", os.Getpid(), time.Now().UTC().Format("150405"))
 		}
 		environment := os.Environ() // copied now, because reading the datastore's secrets changes the environment
-		h, err := f.connect(cmd, name)
-		if err == nil && reboot && !held.InAction() {
-			err = f.checkReboot(cmd)
-		}
+		h, err := f.connect(cmd, name+process)
 		if err != nil {
 			return withExitCode(err)
 		}
-		ask := record.HoldRequest{Reason: f.reason, For: lasts.String(), Reboot: reboot, ByNode: true}
-		code, err := held.Run(cmd.Context(), h, held.Request{Hold: ask, Command: args, Env: environment, Config: f.file, Timeout: f.timeout, NoWait: f.noWait})
-		if err == nil && code != 0 {
-			return &exitError{code: code}
+		if reboot && !held.InAction() {
+			err = f.checkReboot(cmd.Context())
 		}
-		return withExitCode(err)
+		var ended held.Result
+		if err == nil {
+			ended, err = held.Run(cmd.Context(), h, held.Request{Hold: ask, Command: args, Env: environment, Config: f.file, Timeout: f.timeout, NoWait: f.noWait,
+				Granted: func() { f.noteHold(h, name, nil) }})
+		}
+		switch {
+		case err != nil:
+			f.noteHold(h, cmp.Or(f.holder, name), err)
+			return withExitCode(err)
+		case ended.Code != 0:
+			return &exitError{code: ended.Code}
+		case ended.Freed:
+			return f.checkServer(cmd.Context(), ended.Began)
+		}
+		return nil
 	}
 	return cmd
 }

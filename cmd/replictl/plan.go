@@ -33,7 +33,8 @@ func (t *tool) plan() *cobra.Command {
 		},
 		Long: `Show whether a run of a playbook on a cluster is ready, would wait or is refused, and why. The plan then lists the settings
 that change, the order of the nodes, what clients notice, and who is left out. With -o wide, it adds the arguments, conditions
-and limits. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored.
+and limits. The plan assumes that nothing fails and that the nodes stay as they are. Nothing is started or stored. The exit
+code is 0 if the run is ready or would wait, and 1 if it is refused, would fail, or if the plan is incomplete.
 
 PLAYBOOK may be a campaign, which covers all clusters by default. To narrow it, pass a pattern to --cluster, or cluster
 names to --node. A campaign ignores RCTL_CLUSTER and the cluster of the context.
@@ -96,11 +97,16 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	if err != nil {
 		return t.refusedPlan(ctx, c, start, flags.file, err)
 	}
-	if err := t.printPlan(plan); err != nil || !plan.Refused() {
+	switch err := t.printPlan(plan); {
+	case err != nil:
 		return err
+	case plan.Refused():
+		t.Note("")
+		return &exit.Status{Code: exit.Error, Next: []render.Suggestion{render.OverrideAtStart(start, record.RuleBadStart)}}
+	case slices.Contains([]record.Verdict{record.VerdictRefused, record.VerdictWouldFail, record.VerdictIncomplete}, plan.Verdict):
+		return &exit.Status{Code: exit.Error}
 	}
-	t.Note("")
-	return &exit.Status{Code: exit.Error, Next: []render.Suggestion{render.OverrideAtStart(start, record.RuleBadStart)}}
+	return nil
 }
 
 // refusedPlan handles the error of a request for a plan. After a refusal, scripts get a plan that has only the verdict and the error,

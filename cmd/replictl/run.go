@@ -88,7 +88,7 @@ func (t *tool) showRun(ctx context.Context, c *client.Client, runID string) erro
 		}
 		shown.Disabled, shown.NoProbe = text.CreatedWithout(&created)
 	}
-	if t.ForPeople() && run.Playbook.Spec["start_check"] == true {
+	if t.ForPeople() && run.Playbook.Spec["start_check"] != nil {
 		const maxCompared = 500
 		nodes, err := c.RunNodes(ctx, runID, nil, maxCompared)
 		if err != nil {

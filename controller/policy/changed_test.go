@@ -1,7 +1,6 @@
 package policy_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -289,7 +288,7 @@ func TestOnlyTheShardsOfADeadPrimaryWaitForIt(t *testing.T) {
 	}
 }
 
-func TestAClusterThatIsAllDownIsRepairedFromItsPrimary(t *testing.T) {
+func TestAClusterThatIsAllDownIsRepairedFromItsPrimaryOnceAPersonAgrees(t *testing.T) {
 	w := replicated(t, 2, upgrade(""))
 	w.becomes("node-1", "SECONDARY")
 	w.becomes("node-2", record.RolePrimary)
@@ -297,6 +296,8 @@ func TestAClusterThatIsAllDownIsRepairedFromItsPrimary(t *testing.T) {
 	w.crashes("node-2")
 	w.members(true)
 	w.admit()
+	w.does("-")
+	w.apply(policy.Command{Command: record.Command{Verb: record.VerbResume, Override: []record.Rule{record.RuleFailover}, Reason: "its disk has all"}})
 	if node := w.does("get restart"); node != "node-2" {
 		t.Errorf("want the last primary first; got %s", node)
 	}
@@ -314,20 +315,34 @@ func TestAPrimaryThatTheRunHasStoppedHoldsNothing(t *testing.T) {
 	w.ended(record.RunDone)
 }
 
-func TestAPersonWhoWasWarnedOfADeadPrimaryWaitsTwoMinutes(t *testing.T) {
-	w := replicated(t, 2, upgrade(""))
-	n := w.nodes["node-1"]
-	n.FailoverUntil = new(w.now.Add(2 * time.Minute))
-	w.nodes["node-1"] = n
-	w.crashes("node-1")
-	w.members(true)
-	w.crash()
-	w.admit()
-	if w.watch(119 * time.Second); len(acting(w)) > 0 {
-		t.Fatalf("want a wait of two minutes; the run acts on %v", acting(w))
-	}
-	if w.watch(4 * time.Second); !slices.Equal(acting(w), []string{"node-1"}) {
-		t.Errorf("want the run to go on with the primary; it acts on %v and waits for %+v", acting(w), w.run.Waiting)
+func TestADeadPrimaryIsStartedOnlyIfNoOtherCopyCanLoseWrites(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes    int
+		upkeep   record.Upkeep
+		alsoDown []string
+		starts   bool
+	}{
+		"a replica runs":             {nodes: 2},
+		"its replica is down too":    {nodes: 2, alsoDown: []string{"node-2"}},
+		"its replica has no agent":   {nodes: 1, upkeep: record.Upkeep{CrashSafe: new(false)}},
+		"it is the only copy":        {nodes: 1, starts: true},
+		"its disk has every write":   {nodes: 2, upkeep: record.Upkeep{CrashSafe: new(true)}, starts: true},
+		"the newest copy is elected": {nodes: 2, upkeep: record.Upkeep{Elects: true}, starts: true},
+		"elected, and all are down":  {nodes: 2, upkeep: record.Upkeep{Elects: true}, alsoDown: []string{"node-2"}, starts: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := replicated(t, c.nodes, upgrade(""))
+			w.says("node-1", func(n *record.Node) { n.Upkeep = &c.upkeep })
+			for _, node := range append(c.alsoDown, "node-1") {
+				w.crashes(node)
+			}
+			w.members(true)
+			w.admit()
+			w.watch(30 * time.Minute)
+			if started := w.worked("node-1") != ""; started != c.starts {
+				t.Errorf("want the primary started: %t; got %q, and the wait %+v", c.starts, w.worked("node-1"), w.run.Waiting)
+			}
+		})
 	}
 }
 

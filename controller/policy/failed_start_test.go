@@ -281,13 +281,12 @@ func TestAWaitThatNoWaitingEndsNeedsAPerson(t *testing.T) {
 	}
 }
 
-func TestWithoutAStartCheckADeadServerNeedsAPersonAndFailsNothing(t *testing.T) {
+func TestADeadServerFailsItsNodeWithStartCheckOffToo(t *testing.T) {
 	s := newFailingSite(t, startFault{playbook: "restart", step: "restart", node: "node-2", late: true})
 	spec := *s.spec
 	spec.StartCheck, s.spec = false, &spec
 	s.load(false)
-	s.moveUntil(func() bool { return s.run.Waiting.NeedsPerson() })
-	s.want("node-2", record.NodeRunning)
+	s.fails()
 }
 
 func TestAPlanDoesNotPromiseToStartAFormerPrimaryThatWasReplaced(t *testing.T) {

@@ -439,7 +439,7 @@ func TestAShardIsNotCalledUnavailableIfItsDriverSaysWhatClientsNotice(t *testing
 			n.Shards, n.Upkeep.Caveats = []record.Shard{{ID: "rs", Role: n.Role, MinHealthyCopies: 2}}, caveats
 			create.Nodes, known = append(create.Nodes, w.nodes[name]), append(known, n)
 		}
-		if got, _ := policy.Warnings(create, w.spec, known, true); len(got) != 1 || !strings.Contains(text.Error(&got[0]), want) {
+		if got := policy.Warnings(create, w.spec, known); len(got) != 1 || !strings.Contains(text.Error(&got[0]), want) {
 			t.Errorf("want one warning with %q; got %+v", want, got)
 		}
 	}

@@ -151,9 +151,6 @@ func (e *stager) awaitRecovery(lasting choose.LastingVerdict) bool {
 
 // statusChanged updates derived state after a node's status, role, shards or presence has changed.
 func (e *stager) statusChanged(n *ledger.Node) {
-	if n.FailoverUntil != nil && n.Healthy() {
-		e.ledger.EndFailoverWait(n)
-	}
 	if n.Part().Entered && n.Healthy() { // the exit from maintenance may be waiting for this node
 		e.skipExitBackoff()
 	}

@@ -69,9 +69,14 @@ func (e *stepper) restored() {
 }
 
 // adoptRules says that a run which began under earlier rules now follows today's. The run pauses before its next batch. If it is paused
-// already, and for no other cause, that pause counts.
+// already, and for no other cause, that pause counts. The checks of its stops refuse only harm, so they need no pause. This release
+// writes start_check into the copy of each playbook that they concern.
 func (e *stepper) adoptRules() {
 	e.ledger.WarnOfRules(rulesChanged(&e.ledger.Run), !choose.TraitsOf(e.Records()).ExternalWork)
+	if run := &e.ledger.Run; run.Playbook.Spec != nil && run.Playbook.Spec["start_check"] == nil && choose.StopsAnyServer(e.Records()) {
+		data := record.Document{"playbook": run.Playbook.Name, "revision": run.Playbook.Revision, "checks": true}
+		e.ledger.WarnOfRules([]record.Error{{Code: record.CodeRulesChanged, Data: data}}, false)
+	}
 	if run := &e.ledger.Run; e.ledger.OwesPause() && run.State == record.RunPaused && run.Error == nil {
 		e.ledger.SetError(e.ledger.SettlePause())
 	}

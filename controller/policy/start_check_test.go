@@ -33,12 +33,14 @@ func TestOldAgentsGetNoArgumentsOfTheStartCheck(t *testing.T) {
 	w.wantArg("node-3", "in_place", nil)
 }
 
-func TestTheStartCheckOfAHoldDependsOnWhoAsks(t *testing.T) {
-	for byNode, want := range map[bool]string{true: "refuse_data_loss", false: "refuse"} {
-		w := copyOf(t, "hold")
-		w.run.Hold = &record.Hold{RunID: w.run.ID, Node: "node-1", State: record.HoldWaiting, ByNode: byNode}
-		w.load(false)
-		w.wantArg("node-1", "start_check", want)
+func TestOnlyAPersonsOverrideOfAHoldAcceptsALossOfData(t *testing.T) {
+	for byNode, want := range map[bool]string{true: "refuse_data_loss", false: "warn"} {
+		for _, override := range [][]record.Rule{nil, {record.RuleBadStart}} {
+			w := copyOf(t, "hold")
+			w.run.Hold, w.run.Override = &record.Hold{RunID: w.run.ID, Node: "node-1", State: record.HoldWaiting, ByNode: byNode}, override
+			w.load(false)
+			w.wantArg("node-1", "start_check", map[bool]string{true: "refuse", false: want}[override == nil])
+		}
 	}
 }
 

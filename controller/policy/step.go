@@ -132,8 +132,8 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 	}
 	if choose.StopsUnheard(e.view, n) {
 		e.awaitAgent(n)
-	} else if replaced := choose.Replaced(e.view, n, seen); replaced != nil {
-		e.failNode(n, replaced)
+	} else if refusal := cmp.Or(choose.Replaced(e.view, n, seen), choose.LosesData(e.view, n, step)); refusal != nil {
+		e.failNode(n, refusal)
 	} else if args, secrets, err := e.cycle.steps.Resolve(step.Args, vars); err != nil {
 		e.awaitFact(n, "args", err)
 	} else if failure := e.prepareStart(n, args, secrets, seen, vars); failure != nil {
@@ -162,7 +162,7 @@ func (e *stepper) stepFacts(n *ledger.Node, step *playbook.Step) (seen *choose.F
 			seen = e.stops.clearance(n)
 		}
 	case all, step.When.NeedsFacts(), step.Args.NeedsFacts(), step.WaitFor != nil && n.LastEntry().Before == nil, step.Reboots(),
-		choose.RestartsAgain(e.Records(), n), choose.Rechecks(e.view, n):
+		choose.RestartsAgain(e.Records(), n), choose.Rechecks(e.view, n), choose.StopsUnblocked(e.view, n, step):
 		seen = e.facts.ask(nodeKey(ForStep, n), factsEvery, all, n.ID())
 	default:
 		return nil, true
@@ -303,6 +303,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	if err != nil {
 		return err
 	}
+	action = choose.Checked(e.view, n, step, action)
 	action.Facts = choose.FactsToKeep(n, step, vars)
 	*e.worklist.starting.At(n) = true
 	e.cycle.entries++

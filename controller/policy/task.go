@@ -125,7 +125,7 @@ func (e *stepper) startTaskAction(n *ledger.Node, step *playbook.Step, seen *cho
 	}
 	action, failure := e.ledger.NextTaskAction(n, args, secrets)
 	if failure == nil {
-		e.ledger.SaveTaskAction(n, action)
+		e.ledger.SaveTaskAction(n, choose.Checked(e.view, n, step, action))
 		e.orders.send(n)
 		e.cycle.entries++
 	}

@@ -11,13 +11,10 @@ import (
 )
 
 // Warnings returns the harm that a new run may cause despite the safety rules. The argument known lists all nodes of the cluster.
-//
-// The argument byPerson is true if an operator will read the warnings now. In that case, the second result lists the primaries that
-// are already down, sorted by ID. The run waits for their failover for at most choose.FailoverTimeout.
-func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, byPerson bool) (warnings []record.Error, dead []string) {
+func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node) (warnings []record.Error) {
 	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 	if err != nil {
-		return nil, nil // the runner reports this error later
+		return nil // the runner reports this error later
 	}
 	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
 	stops := false
@@ -36,15 +33,15 @@ func Warnings(create *record.Commit, spec *playbook.Spec, known []record.Node, b
 		warnings = append(warnings, noSpareCopies(stage.Name, choose.TightShards(v, stage, nodes))...)
 	}
 	warnings = append(warnings, record.SplitWarnings(v.Splits())...)
-	dead = ledger.IDs(v.DeadPrimaries())
-	if len(dead) == 0 || !stops || !byPerson || l.Run.Overrides(record.RuleFailover) {
-		return warnings, nil
+	dead := ledger.IDs(v.UnsafePrimaries())
+	if len(dead) == 0 || !stops || choose.TraitsOf(&l.Records).ExternalWork {
+		return warnings
 	}
-	data := record.Document{"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead)), "wait": choose.FailoverTimeout.String()}
+	data := record.Document{"nodes": ledger.ListData(dead[:min(len(dead), choose.MaxNamed)]), "count": int64(len(dead))}
 	if uncertain := v.UncertainPrimaries(); len(uncertain) > 0 {
 		data["uncertain"] = uncertain
 	}
-	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: data}), dead
+	return append(warnings, record.Error{Code: record.CodePrimaryDown, Data: data})
 }
 
 // noSpareCopies returns one warning for all shards that have and need the same numbers of copies. The fewest copies come first.
@@ -68,6 +65,8 @@ func noSpareCopies(stage string, tight []choose.Tight) (warnings []record.Error)
 type Met struct {
 	record.Caveat
 	Nodes []string
+	// Later is true if an earlier step may end the caveat on all these nodes. It then blocks only their stops, and not the run's start.
+	Later bool
 }
 
 // Caveats returns the caveats that apply to the steps of a new run. It also lists a node that `targets` excludes because of its caveat.
@@ -92,10 +91,12 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 				continue
 			}
 			key := [2]string{caveat.Code, caveat.Message}
+			stop, _ := choose.FirstStopOf(v, n, seen)
+			later := caveat.Code == record.CodeDataLoss && stop.MayRepair
 			if at, listed := places[key]; !listed {
-				places[key], all = len(all), append(all, Met{caveat, []string{n.ID()}})
+				places[key], all = len(all), append(all, Met{caveat, []string{n.ID()}, later})
 			} else if nodes := all[at].Nodes; nodes[len(nodes)-1] != n.ID() {
-				all[at].Nodes = append(nodes, n.ID())
+				all[at].Nodes, all[at].Later = append(nodes, n.ID()), all[at].Later && later
 			}
 		}
 	}
@@ -110,27 +111,6 @@ func Caveats(create *record.Commit, spec *playbook.Spec, known []record.Node) (a
 	}
 	slices.SortStableFunc(all, func(a, b Met) int { return cmp.Compare(rank(a), rank(b)) })
 	return all
-}
-
-// Restarted returns the IDs of the nodes that a run may still stop with a built-in action, according to the current facts.
-func Restarted(run *record.Commit, spec *playbook.Spec, known []record.Node) map[string]bool {
-	l, err := ledger.Load(run.Run, spec, run.Nodes, known)
-	if err != nil {
-		return nil // the runner reports this error later
-	}
-	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
-	restarted := map[string]bool{}
-	for _, stage := range spec.Stages {
-		if !stage.StopsServer() {
-			continue
-		}
-		for _, n := range l.Filter(l.TakesPart) {
-			if matches, err := v.Matches(stage.Targets, n, seen); (matches || err != nil) && !n.DoneWith(stage.Name) {
-				restarted[n.ID()] = true
-			}
-		}
-	}
-	return restarted
 }
 
 // NotAllowing returns the nodes that a step would target according to the current facts, but whose agents do not allow its built-in action.

@@ -112,9 +112,6 @@ func (e *Engine) wakeNodes() {
 		e.timers.set(n, nil)
 		e.worklist.add(n)
 		e.checkGone(n)
-		if e.ledger.Due(n.FailoverUntil) {
-			e.statusChanged(n)
-		}
 	}
 }
 
@@ -159,7 +156,6 @@ func (e *Engine) nodeDeadline(n *ledger.Node) *time.Time {
 		next.add(entry.Waiting.Until)
 	}
 	next.add(n.Part().Until)
-	next.add(n.FailoverUntil)
 	next.add(choose.SilenceEnd(e.view, n))
 	next.add(choose.RecoveryEnd(e.Records(), n))
 	if end := choose.GraceEnd(e.view, n); end != nil && !e.facts.isOpen(nodeKey(ForRemoval, n)) {

@@ -45,15 +45,16 @@ type Simulation struct {
 }
 
 // New starts a preview of the run that a commit would create. The argument known holds the current facts of the nodes. The cluster
-// document may be nil. New does not modify spec.
+// document may be nil. New modifies neither the commit nor spec.
 func New(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node, grace time.Duration) (*Simulation, error) {
 	run, config := create.Run, policy.Config{Grace: grace, Simulated: true, Cluster: assumedCluster(cluster)}
 	assumed := assumedSpec(spec, limits(cluster, &run))
 	s := &Simulation{facts: choose.NewFacts(0, known), now: run.CreatedTS, locked: map[string]bool{}}
 	s.draft = newDraft(describe(run, create.Nodes, spec, cluster, s.facts, horizon{}), spec)
 	run.State, run.Where, run.Waiting, run.ApprovalUntil, run.Stages = record.RunPending, "", nil, nil, policy.NewStages(assumed)
+	run.Counts, run.Warnings = maps.Clone(run.Counts), slices.Clone(run.Warnings)
 	var err error
-	if s.engine, err = policy.Load(config, run, assumed, create.Nodes, known); err != nil {
+	if s.engine, err = policy.Load(config, run, assumed, slices.Clone(create.Nodes), known); err != nil {
 		return nil, err
 	}
 	s.begin(known)

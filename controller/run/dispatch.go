@@ -248,6 +248,12 @@ func (d *dispatcher) post(ctx context.Context) (wire.Action, error) {
 	if d.Action.Effect != "" {
 		metadata[wire.MetaEffect] = string(d.Action.Effect)
 	}
+	if d.Action.StartCheck != "" {
+		metadata[wire.MetaStartCheck] = string(d.Action.StartCheck)
+	}
+	if d.Action.SeenUp {
+		metadata[wire.MetaSeenUp] = "true"
+	}
 	if len(d.Action.Secrets) > 0 {
 		metadata[wire.MetaSecrets] = secretRefs(d.Action.Secrets)
 	}

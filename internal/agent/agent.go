@@ -52,6 +52,9 @@ type Config struct {
 	// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts. It may be
 	// nil. See record.FeatureUnpredicted.
 	PredictAfter func(context.Context, []record.UnpredictedChange) *record.StartReport
+	// CheckStop is called just before a command that its run knows to stop the server. If it returns an error, the command does not
+	// start. It may be nil. See wire.MetaStartCheck.
+	CheckStop func(context.Context, *Call, record.StartCheck) error
 	// CheckSeries says whether the datastore can be upgraded between two release series. It may be nil. See record.FeatureSeries.
 	CheckSeries func(ctx context.Context, from, to string) record.SeriesCheck
 	// Settings reads the datastore's settings. It may be nil. See record.FeatureSettings.

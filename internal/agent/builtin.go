@@ -137,6 +137,9 @@ func (c *Call) Step() string {
 // RunID returns the ID of the run that this attempt belongs to, or "" if there is no such run.
 func (c *Call) RunID() string { return c.action.Metadata[wire.MetaRun] }
 
+// SeenUp reports whether the run believed that the server runs when it prepared this attempt.
+func (c *Call) SeenUp() bool { return c.action.Metadata[wire.MetaSeenUp] == "true" }
+
 // ID identifies the attempt.
 func (c *Call) ID() string { return c.action.ID }
 

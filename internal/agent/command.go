@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/output"
 	"github.com/replicante-io/playbooks/internal/agent/process"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // runningCommand is a command that has been started.
@@ -33,7 +34,15 @@ type runningCommand struct {
 
 // runCommand runs a configured command as an action.
 func (a *Agent) runCommand(ctx context.Context, t *task, configured Command, refs []wire.SecretRef) wire.State {
-	return a.withFiles(ctx, t, refs, func(action wire.Action, f *output.Files) wire.State { return a.execute(ctx, t, action, f, configured) })
+	return a.withFiles(ctx, t, refs, func(action wire.Action, f *output.Files) wire.State {
+		if check := action.Metadata[wire.MetaStartCheck]; check != "" && a.cfg.CheckStop != nil {
+			call := &Call{agent: a, task: t, action: action, files: f}
+			if err := a.cfg.CheckStop(ctx, call, record.StartCheck(check)); err != nil {
+				return call.result(ctx, err)
+			}
+		}
+		return a.execute(ctx, t, action, f, configured)
+	})
 }
 
 // withFiles creates the files of an action, and calls run() with the secrets that refs names. It then adds the output tails and the

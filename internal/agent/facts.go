@@ -82,7 +82,7 @@ func (f *facts) continueCheck(ctx context.Context) (Info, error) {
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.Setup().Probe == nil {
 		now := time.Now()
-		return Info{Status: wire.StatusHealthy}.normalized(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine), now, nil
+		return Info{Status: wire.StatusHealthy}.normalized(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine).withRefusedHold(f.agent.cfg.DataDir), now, nil
 	}
 	return f.probed(ctx)
 }
@@ -151,7 +151,7 @@ func (f *facts) startProbe() bool {
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
-		info = info.normalized(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine)
+		info = info.normalized(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine).withRefusedHold(a.cfg.DataDir)
 		if ctx.Err() == nil { // the result of a cancelled probe is meaningless
 			f.publish(info)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -81,8 +82,8 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 	switch {
 	case strings.ContainsFunc(ask.Holder, func(r rune) bool { return !unicode.IsPrint(r) }):
 		return nil, problem.BadRequest("body.holder must be one line of text")
-	case ask.ByNode && (ask.OverrideFreeze || len(ask.Override) > 0):
-		return nil, problem.Forbidden("a hold requested by a node cannot override rules")
+	case ask.ByNode && (ask.OverrideFreeze || slices.ContainsFunc(ask.Override, func(rule record.Rule) bool { return rule != record.RuleBadStart })):
+		return nil, problem.Forbidden("a hold requested by a node cannot override any rule but bad_start")
 	case ask.OverrideFreeze && ask.Reason == "":
 		return nil, problem.BadRequest("body.reason is required with body.override_freeze")
 	}

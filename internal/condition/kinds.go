@@ -62,6 +62,7 @@ var kinds = []kind{
 	{record.FindingAgentTooOld, anError, restart, nil},
 	{record.FindingDatastoreCertEnds, aWarning, restart, nil},
 	{record.FindingRestartRefused, aWarning, restart, nil},
+	{record.FindingHoldRefused, aWarning, restart, nil},
 	{record.FindingRestartWaits, aWarning, restart, nil},
 	{record.FindingRestartRisky, aWarning, restart, nil},
 	{record.FindingBadBoot, aWarning, restart, nil},

@@ -46,7 +46,7 @@ func (j *judge) judgeNode(n *record.Node) {
 	if n.AgentSilent() {
 		j.keep(n, record.FindingNodeWarns, record.FindingNodeForeign)
 		if n.Upkeep == nil {
-			j.keep(n, record.FindingUnfinishedPackages)
+			j.keep(n, record.FindingUnfinishedPackages, record.FindingHoldRefused)
 		}
 	} else if j.inWork(n) && n.Status != record.StatusHealthy {
 		j.keep(n, record.FindingNodeWarns)
@@ -60,6 +60,12 @@ func (j *judge) judgeNode(n *record.Node) {
 	}
 	if n.Upkeep != nil && n.Upkeep.UnfinishedPackages != "" {
 		j.addIfLasting(because(record.FindingUnfinishedPackages, n).saying(n.Upkeep.UnfinishedPackages, ""), 0, j.inWork(n))
+	}
+	if n.Upkeep != nil && n.Upkeep.RefusedHold != nil {
+		h := n.Upkeep.RefusedHold
+		p := because(record.FindingHoldRefused, n).saying(h.Why, "")
+		p.since, p.data["holder"] = h.TS, h.Holder
+		j.add(p)
 	}
 	if n.Status == record.StatusUnreachable && !n.Present {
 		return

@@ -40,7 +40,7 @@ var allowed = map[string][]string{
 	"internal/agent/datastore":      {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/installer", "internal/agent/installer/*", drivers + "*", "internal/agent/driver", "internal/agent/logcause", "internal/agent/machine", "internal/agent/units", "internal/agent/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record", "internal/escape"},
 	"internal/agent/health":         {"internal/agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record", "internal/charset"},
 	"internal/agent/installer/apt":  {"internal/agent/reason", "internal/agent/installer", "internal/agent/machine", "internal/escape"},
-	"internal/agent/installer/dnf":  {"internal/release", "internal/agent/reason", "internal/agent/installer", "internal/agent/machine", "internal/escape"},
+	"internal/agent/installer/dnf":  {"internal/atomicfile", "internal/release", "internal/agent/reason", "internal/agent/installer", "internal/agent/machine", "internal/escape"},
 	"internal/agent/installer":      {"internal/release", "internal/agent/reason", "internal/agent/machine", "internal/agent/units", "internal/retry", "record"},
 	"internal/agent/driver":         {"internal/release", "internal/agent/needs", "internal/agent/machine", "internal/agent", "internal/agent/reason", "internal/agent/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
 	drivers + "etcd":                {"internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/failpoint", "record", "internal/escape"},
@@ -71,7 +71,7 @@ var allowed = map[string][]string{
 	"controller/reservation":        {"record"},
 	"controller/policy/ledger":      {"playbook", "record"},
 	"controller/policy/choose":      {"internal/release", "internal/outage", "controller/policy/ledger", "controller/reservation", "internal/calendar", "playbook", "record"},
-	"controller/preview":            {"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/reservation", "internal/calendar", "playbook", "record"},
+	"controller/preview":            {"internal/release", "controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/reservation", "internal/calendar", "playbook", "record"},
 	"controller/agenda":             {"controller/campaign", "controller/policy/choose", "internal/calendar", "playbook", "record", "internal/text"},
 	"controller/campaign":           {"internal/command", "controller/policy", "controller/policy/choose", "controller/policy/ledger", "playbook", "record"},
 	"controller/policy":             {"internal/outage", "internal/command", "controller/policy/choose", "controller/policy/ledger", "controller/reservation", "playbook", "record"},
@@ -92,7 +92,7 @@ var allowed = map[string][]string{
 	"controller/internal/rules":         {"controller/policy/choose", "playbook", "record"},
 	"controller/internal/runners":       {"internal/outage", "internal/condition", "controller/campaign", "controller/internal/rules", "controller/policy", "controller/run", "internal/failpoint", "internal/retry", "playbook", "record", "store"},
 	"controller/internal/scheduler":     {"controller/cluster", "controller/internal/start", "controller/notify", "internal/calendar", "internal/retry", "playbook", "record", "store"},
-	"controller/internal/start":         {"internal/release", "agent/wire", "controller/internal/restartimpact", "controller/campaign", "controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/policy", "controller/policy/choose", "controller/run", "internal/cmdline", "internal/command", "internal/spelling", "playbook", "record", "store"},
+	"controller/internal/start":         {"controller/preview", "internal/verdict", "internal/release", "agent/wire", "controller/internal/restartimpact", "controller/campaign", "controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/policy", "controller/policy/choose", "controller/run", "internal/cmdline", "internal/command", "internal/spelling", "playbook", "record", "store"},
 
 	"internal/api":          {"internal/version", "access", "agent/wire", "internal/api/auth", "internal/api/checkup", "internal/api/jsonbody", "internal/api/limit", "internal/api/problem", "internal/api/recap", "internal/api/stream", "internal/api/upload", "internal/api/view", "internal/api/live", "election", "internal/ca", "internal/calendar", "internal/command", "internal/duration", "internal/failpoint", "internal/manual", "internal/openid", "internal/schema", "internal/transport", "membership", "controller/agenda", "playbook", "internal/builtin", "record", "store", "internal/text", "internal/web"},
 	"internal/api/auth":     {"access", "internal/api/problem", "internal/ca", "internal/openid", "internal/transport", "record", "store"},

@@ -102,21 +102,18 @@ func repairDown(v values) string {
 }
 
 func explainFailover(v values) draft {
-	if at := v.time("goes_on_ts"); at != nil {
-		v = v.with("GoesOn", Time(*at))
-	}
 	primary, own := v.with("node", v["primary"]), v.text("next") == v.text("primary")
 	v = v.with("Shard", shardText(v))
 	if mayBeUp(primary) {
 		return v.headline("the run cannot tell whether the primary of {Shard} is up").causeLines(statusLines(primary)...).
 			cause(when(own, "The run leaves {primary} alone, because a restart can lose writes if it still serves, or if a failover is under way."),
 				when(!own, "Node {next} stays in service, because a failover would need it.")).
-			adviceText(uncertainAdvice(primary)).advice("If nothing changes, the run stops waiting for a failover at {GoesOn}.")
+			adviceText(uncertainAdvice(primary))
 	}
 	return v.headline("the primary of {Shard} is down and has not failed over").causeLines(statusLines(primary)...).
-		cause(when(own, "The run does not start {primary}, because starting a primary before its failover can lose writes."),
+		cause(when(own, "The run does not start {primary}, because its disk may lack writes that another copy has, and that copy would then lose them too."),
 			when(!own, "Node {next} stays in service, because the failover needs it.")).
-		advice("Promote another node if the datastore does not fail over by itself.", "Without a failover, the run goes on at {GoesOn}.")
+		advice("Promote another node if the datastore does not fail over by itself.")
 }
 
 // mayBeUp reports whether a node that counts as down has a status that proves nothing about its server.
@@ -142,12 +139,12 @@ func explainPrimaryDown(v values) draft {
 	uncertain := v.objects("uncertain")
 	if len(uncertain) == 0 {
 		return v.headline("a primary is down and has not failed over").cause("No other node has taken over from {Names}.",
-			"The run waits up to {wait} for a failover. Then it works on the primary anyway, which loses the primary's unsaved writes.").
+			"The run waits for a failover, because starting the primary could make the other copies lose writes.").
 			advice("Make sure that the server is down, and promote another node first.")
 	}
 	return v.headline("the run cannot tell whether a primary is up").causeLines(v.statuses("uncertain")...).
 		cause("No other node has taken over from {Names}.",
-			"The run waits up to {wait} for an answer or a failover. Then it tries the primary anyway, unless a guard blocks it. That can lose writes.").
+			"The run waits for an answer or a failover.").
 		adviceText(uncertainAdvice(uncertain[0]))
 }
 
@@ -163,11 +160,7 @@ func explainNodeWait(v values) draft {
 	if at := slices.IndexFunc(v.objects("named"), func(node values) bool { return node.text("needs") != "" }); at >= 0 {
 		d = d.behindRun(v.objects("named")[at])
 	}
-	d = d.cause(blockedStep)
-	if v.text("goes_on_ts") != "" {
-		return d
-	}
-	return d.advice(atDeadline(v)).defaultAdvice("The run continues by itself once that has changed.")
+	return d.cause(blockedStep).advice(atDeadline(v)).defaultAdvice("The run continues by itself once that has changed.")
 }
 
 func byClusterRule(v values) string {

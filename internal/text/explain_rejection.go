@@ -131,7 +131,10 @@ var rejectionExplainers = map[string]explainer{
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").
 			advice(nothingStarted, "Correct the params"+v.forAuthor(" or the step's args")+", or allow the value in the agent's configuration.")
 	},
-	record.CodeAgentTooOld:   func(v values) draft { return explainAgentTooOld(v).cause(nothingStarted) },
+	record.CodeAgentTooOld: func(v values) draft { return explainAgentTooOld(v).cause(nothingStarted) },
+	record.CodeWouldFail: func(v values) draft {
+		return foreseen(v).cause("The run is certain to fail for this.", nothingStarted)
+	},
 	record.CodeBadStart:      refusedStart(record.CodeBadStart, ""),
 	record.CodeDataLoss:      refusedStart(record.CodeDataLoss, "To accept the loss, override the rule data_loss."),
 	record.CodeSharedMachine: refusedStart(record.CodeSharedMachine, "To go on anyway, override the rule shared_machine."),

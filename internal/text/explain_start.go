@@ -21,6 +21,19 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmExpiredCertificate: {"would be rejected by its peers after a restart", "has come back with an expired certificate"},
 	record.HarmOtherVersion:       {"would not start again", "does not run the requested version"},
 	record.HarmUnmetNeed:          {"would not start again", "lacks something that it needs"},
+	record.HarmOtherSeries:        {"would change its release series in a restart", "has come back in another release series"},
+	record.HarmUnchecked:          {"cannot be checked before its stop", "could not be checked"},
+}
+
+// mayPass completes a failure that a plan foresees, but that is not certain.
+const mayPass = "The run would fail for this, unless an earlier step, an earlier run or waiting removes the cause."
+
+// foreseen explains the failure that a plan has found.
+func foreseen(v values) draft {
+	if v.object("error") == nil {
+		return v.headline("the plan of the run shows a failure")
+	}
+	return v.inner("error")
 }
 
 func startExplainers() map[string]explainer {
@@ -28,8 +41,12 @@ func startExplainers() map[string]explainer {
 		record.CodeBadStart: func(v values) draft {
 			v = v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].predicted).with("Others", v.names("others", v.number("count")-1))
 			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not restart correctly (bad_start)").
-				cause("{cause}", "{message}", "This also concerns {Others}; replictl node get shows the repair for each.", when(v.text("step") != "", "The server was not stopped.")).
+				cause("{cause}", "{message}", "This also concerns {Others}; replictl node get shows the repair for each.", when(v.text("step") != "", "The server was not stopped."),
+					when(v["at_stop"] == true, "An earlier step may repair this. Otherwise the node fails before its stop.")).
 				advice("{advice}", when(v.text("node") != "" && ofNeed(v.text("harm"), ""), seeInspect))
+		},
+		record.CodeMayFail: func(v values) draft {
+			return foreseen(v).cause(mayPass)
 		},
 		record.CodeUnpredicted: explainUnpredicted,
 		record.CodeEarlierRevision: func(v values) draft {

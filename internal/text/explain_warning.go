@@ -82,7 +82,8 @@ func caveat(headline, advice string) explainer {
 	return func(v values) draft {
 		reason := v.report("why")
 		v = v.with("Node", v.or("node", v.text("next"))).with("Reason", reason.Headline).with("Others", v.names("others", v.number("count")-1))
-		return v.headline(headline).cause("Reason: {Reason}.", "This also concerns {Others}.").adviceText(reason.Advice).defaultAdvice(advice)
+		return v.headline(headline).cause("Reason: {Reason}.", "This also concerns {Others}.",
+			when(v["at_stop"] == true, "An earlier step may repair this. Otherwise the run waits before the node's stop.")).adviceText(reason.Advice).defaultAdvice(advice)
 	}
 }
 
@@ -101,6 +102,11 @@ func explainNodesDiffer(v values) draft {
 
 func explainRulesChanged(v values) draft {
 	pauses := when(v["pauses"] == true, "The run pauses once before its next batch.")
+	if v["checks"] == true {
+		return v.headline("the stops of this run are now checked").
+			cause("It began when only a playbook with start_check: true got these checks. A node now fails before its stop if its server would not restart correctly.").
+			advice("Check the rest of the run with replictl run plan --fresh.")
+	}
 	if v.text("used") != "" {
 		return v.headline("revision {revision} of {playbook} now runs with the rules of revision {used}").
 			cause("The earlier revision checked nothing before a stop. A run now checks each server's next start, and the cluster at the end.", pauses).

@@ -2,6 +2,7 @@ package text
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/replicante-io/playbooks/internal/verdict"
 	"github.com/replicante-io/playbooks/record"
@@ -25,6 +26,9 @@ func explainItems(plan *record.Plan, r *verdict.Result, items []verdict.Item) (a
 			e = record.Explanation{Headline: e.Headline, Cause: []string{sameCause}, Advice: when(values(item.Finding.Data).text("advice") == "", e.Advice)}
 		case len(e.Cause) > 1, item.Kind == verdict.Wait, item.Kind == verdict.Error:
 			e.Cause = []string{sameCause}
+		}
+		if item.Uncertain {
+			e.Cause = append(slices.Clip(e.Cause), mayPass)
 		}
 		all = append(all, e)
 	}

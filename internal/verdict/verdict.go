@@ -44,6 +44,8 @@ type Item struct {
 	Stage     string
 	Stops     bool // the undecided nodes would stop the run
 	Count     int
+	// Uncertain is true for a failure that an earlier step, an earlier run or waiting could remove.
+	Uncertain bool
 
 	// SameCause is true if an earlier item gives the whole cause.
 	SameCause bool
@@ -102,6 +104,7 @@ type level struct {
 // levels returns the levels that have items, the worst first.
 func levels(plan *record.Plan) []level {
 	refusals, failures, gaps := planErrors(plan)
+	failures = slices.DeleteFunc(failures, func(item Item) bool { return item.Uncertain })
 	all := []level{{record.VerdictRefused, refusals}, {record.VerdictWouldFail, failures}, {record.VerdictIncomplete, gaps}, {record.VerdictWouldWait, waits(plan)}}
 	return slices.DeleteFunc(all, func(l level) bool { return len(l.items) == 0 })
 }
@@ -116,6 +119,7 @@ func planErrors(plan *record.Plan) (refusals, failures, gaps []Item) {
 		case plan.RunID == "" && (e.Code == record.CodeBadStart || plan.Campaign != nil):
 			refusals = append(refusals, item)
 		default:
+			item.Uncertain = record.KeyUncertain.Get(e.Data)
 			failures = append(failures, item)
 		}
 	}
@@ -130,12 +134,39 @@ func planErrors(plan *record.Plan) (refusals, failures, gaps []Item) {
 			failures = append(failures, undecidedNodes(plan, st)...)
 		}
 	}
-	for _, st := range cmp.Or(plan.Campaign, &record.PlanCampaign{}).Stages {
+	for i, st := range cmp.Or(plan.Campaign, &record.PlanCampaign{}).Stages {
 		if refused := refusedClusters(&st); len(refused) > st.MaxFailures {
-			failures = append(failures, Item{Kind: RefusedClusters, Clusters: refused})
+			lasting := func(c record.PlanCluster) bool { return c.Error.Code == record.CodeBadParams }
+			later := plan.RunID == "" && (i > 0 || plan.Approval != nil) && !slices.ContainsFunc(refused, lasting)
+			failures = append(failures, Item{Kind: RefusedClusters, Clusters: refused, Uncertain: later})
 		}
 	}
 	return refusals, failures, gaps
+}
+
+// Failures returns the first failure of a plan that is certain, and the first that is not. Each may be nil.
+func Failures(plan *record.Plan) (certain, uncertain *record.Error) {
+	_, failures, _ := planErrors(plan)
+	for _, item := range failures {
+		err := item.Error
+		switch item.Kind {
+		case UndecidedNodes:
+			at := slices.IndexFunc(item.Undecided, func(u record.PlanUndecided) bool { return !isUncertain(u) })
+			err = item.Undecided[max(at, 0)].Error
+		case RefusedClusters:
+			err = item.Clusters[0].Error
+		}
+		if item.Uncertain {
+			uncertain = cmp.Or(uncertain, err)
+		} else {
+			certain = cmp.Or(certain, err)
+		}
+	}
+	return certain, uncertain
+}
+
+func isUncertain(u record.PlanUndecided) bool {
+	return u.Error != nil && record.KeyUncertain.Get(u.Error.Data)
 }
 
 // waits returns what the run would wait for if the cluster stayed as it is.
@@ -201,6 +232,8 @@ func passingObjections(plan *record.Plan) (items []Item) {
 // warnings returns the items that never decide the verdict, apart from findings and passing objections.
 func warnings(plan *record.Plan) (items []Item) {
 	wait := cmp.Or(plan.WouldWait, &record.Wait{})
+	_, items, _ = planErrors(plan)
+	items = slices.DeleteFunc(items, func(item Item) bool { return !item.Uncertain })
 	for _, w := range plan.Warnings {
 		if awaited := w.Code == record.CauseSplit && wait.IsSplit() && wait.Data["shard"] == w.Data["shard"]; !awaited {
 			items = append(items, Item{Kind: Error, Error: &w})
@@ -245,7 +278,8 @@ func undecidedNodes(plan *record.Plan, st *record.PlanStage) []Item {
 	if len(nodes) == 0 {
 		return nil
 	}
-	return []Item{{Kind: UndecidedNodes, Stage: st.Name, Stops: st.Stops, Undecided: nodes}}
+	uncertain := !slices.ContainsFunc(nodes, func(u record.PlanUndecided) bool { return !isUncertain(u) })
+	return []Item{{Kind: UndecidedNodes, Stage: st.Name, Stops: st.Stops, Undecided: nodes, Uncertain: uncertain}}
 }
 
 func refusedClusters(st *record.PlanCampaignStage) []record.PlanCluster {

@@ -67,7 +67,7 @@ func (p *Planner) forRun(ctx context.Context, runID string, fresh bool) (record.
 		predicted := p.Fleet.Forecast(ctx, &record.Commit{Run: *r, Nodes: progress.Nodes}, progress.Spec, known)
 		plan.Forecast, plan.Error = predicted.Forecast, cmp.Or(predicted.Refusal, plan.Error)
 		plan.Warnings = append(plan.Warnings, predicted.Warnings...)
-		judgeHandOvers(&plan, progress.Spec, known, predicted.Installed())
+		preview.JudgeHandOvers(&plan, progress.Spec, known, predicted.Installed())
 	}
 	if r.OverrideFreeze {
 		plan.Freeze = nil

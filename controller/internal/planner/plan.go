@@ -67,14 +67,15 @@ func (p *Planner) forRequest(ctx context.Context, req start.Request) (record.Pla
 		return record.Plan{}, err
 	}
 	plan.Behind, plan.Warnings = behind, slices.Concat(plan.Warnings, create.Run.Warnings, p.differences(ctx, &plan, d.Spec, known))
-	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known, true)
+	plan.WouldWait = p.Fleet.FirstWait(req.RunRequest, d.Spec, known)
 	plan.Objections = slices.DeleteFunc(plan.Objections, func(e record.Error) bool { // omit those that are overridden, or that repeat WouldWait
 		return create.Run.Overrides(record.RuleUnsafeToStop) ||
 			plan.WouldWait != nil && plan.WouldWait.Cause() == record.WaitCause(e.Code) && record.KeyNext.Get(plan.WouldWait.Data) == record.KeyNext.Get(e.Data)
 	})
 	explainObjections(&plan, known)
 	plan.Forecast, plan.Error = create.Run.Forecast, cmp.Or(d.BadStart, plan.Error)
-	judgeHandOvers(&plan, d.Spec, known, d.Installed)
+	preview.JudgeHandOvers(&plan, d.Spec, known, d.Installed)
+	preview.MarkUncertain(&plan, d.Spec)
 	record.SortWarnings(plan.Warnings)
 	plan.Overridden = slices.DeleteFunc(slices.Clone(record.Rules), func(rule record.Rule) bool { return !create.Run.Overrides(rule) })
 	if plan.Freeze != nil {

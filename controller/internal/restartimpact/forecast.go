@@ -71,6 +71,8 @@ type Result struct {
 	// Refusal is the first harm that blocks the run, or nil. Warnings lists the other kinds of harm.
 	Refusal  *record.Error
 	Warnings []record.Error
+	// Refusals has Refusal, and the Warnings that block the run too. An override accepts them all.
+	Refusals []record.Error
 
 	reports map[string]*record.StartReport
 }
@@ -82,6 +84,8 @@ func (r *Result) WithCaveats(known []record.Node) []record.Node {
 		if n, report := &known[i], r.reports[known[i].NodeID]; report != nil && report.NotCheckedKey == "" && n.Upkeep != nil {
 			n.Upkeep = new(*n.Upkeep) // the inventory shares it
 			n.Upkeep.Caveats = append(slices.DeleteFunc(slices.Clone(n.Upkeep.Caveats), func(c record.Caveat) bool { return c.Key.OfNextStart() }), report.Caveats...)
+			// Another series is among the harms.
+			n.Upkeep.Caveats = slices.DeleteFunc(n.Upkeep.Caveats, func(c record.Caveat) bool { return c.Key == record.ReasonOtherSeries })
 		}
 	}
 	return known
@@ -98,15 +102,11 @@ func (r *Result) Installed() map[string]release.Release {
 	return installed
 }
 
-// Refusals returns all harms that block a run with the given start check. An override accepts them all.
-func (r *Result) Refusals(check record.StartCheck) []record.Error {
-	if r.Refusal == nil {
-		return nil
-	}
-	return append([]record.Error{*r.Refusal}, slices.DeleteFunc(slices.Clone(r.Warnings), func(w record.Error) bool {
-		kind, _ := w.Data["harm"].(string)
-		return w.Code != record.CodeBadStart || !check.Refuses(record.Harm{Kind: record.HarmKind(kind)})
-	})...)
+// Stop is the first step of a run that stops a node's server.
+type Stop struct {
+	Action    string
+	Check     record.StartCheck // which harms refuse it
+	MayRepair bool              // true if a harm refuses only this step, and not the run, because an earlier step may repair it
 }
 
 // finding is a harm on one node.
@@ -115,12 +115,13 @@ type finding struct {
 	record.Harm
 }
 
-// ForRun asks the agents what the run's restarts would do. The argument restarted contains the IDs of the known nodes that the run may
-// stop.
-func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node, restarted map[string]bool) Result {
+// ForRun asks the agents what the run's restarts would do. The argument stops has the known nodes that the run may stop.
+func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node, stops map[string]Stop) Result {
 	var targets, others []record.Node
+	restarted := map[string]bool{}
 	for _, n := range known {
-		if restarted[n.NodeID] {
+		if _, stopped := stops[n.NodeID]; stopped {
+			restarted[n.NodeID] = true
 			targets = append(targets, n)
 		} else if run.Hold == nil { // a hold stops one node, whose driver can judge the limits by itself
 			others = append(others, n)
@@ -134,7 +135,7 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	unknown := slices.ContainsFunc(targets, func(n record.Node) bool { return len(reports[n.NodeID].Limits) == 0 })
 	for _, n := range targets {
 		result.Announced[n.NodeID] = result.Forecast.Rows(reports[n.NodeID])
-		for _, harm := range reports[n.NodeID].Harms {
+		for _, harm := range reports[n.NodeID].HarmsOf(stops[n.NodeID].Action) {
 			// A driver judges limits as if its server restarted now, whereas judgeLimits knows the order of the run. A node with
 			// unknown limits may resolve the harm by restarting earlier. The agent checks again before the stop.
 			if harm.Kind != record.HarmReplicaLimit || !judged[n.NodeID] && !unknown {
@@ -143,7 +144,7 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 		}
 	}
 	strays := run.AwaitedStrays(known)
-	result.addHarms(slices.DeleteFunc(found, func(f finding) bool { return strays[f.node] }), run.StartCheck())
+	result.addHarms(slices.DeleteFunc(found, func(f finding) bool { return strays[f.node] }), stops)
 	repeatable := slices.DeleteFunc(record.FewUnpredicted(record.UnpredictedIn(known)), func(c record.UnpredictedChange) bool {
 		return !slices.ContainsFunc(targets, func(n record.Node) bool { return n.MayRepeat(c) })
 	})
@@ -165,20 +166,28 @@ func ForNodes(ctx context.Context, a agents, nodes []record.Node) (*record.Forec
 		}
 	}
 	var result Result
-	result.addHarms(found, record.WarnOnly)
+	result.addHarms(found, nil)
 	return record.NewForecast(reports), result.Warnings
 }
 
 // addHarms adds the refusal, and a warning for each other harm. Harms that can lose data come first. The refusal counts all nodes with
 // the same kind of harm and setting, whereas a warning counts only the nodes with an equal cause.
-func (r *Result) addHarms(found []finding, check record.StartCheck) {
+func (r *Result) addHarms(found []finding, stops map[string]Stop) {
 	const maxWarnings = 10
-	if at := slices.IndexFunc(found, func(f finding) bool { return check.Refuses(f.Harm) }); at >= 0 {
+	refusesStop := func(f finding) bool { return stops[f.node].Check.Refuses(f.Harm) }
+	refusesRun := func(f finding) bool { return refusesStop(f) && !stops[f.node].MayRepair }
+	if at := slices.IndexFunc(found, refusesRun); at >= 0 {
 		r.Refusal, found = merge(found, found[at], sameKind)
+		r.Refusals = append(r.Refusals, *r.Refusal)
 	}
 	for _, f := range worstFirst(found, maxWarnings) {
 		var warning *record.Error
 		warning, found = merge(found, f, sameHarm)
+		if refusesRun(f) {
+			r.Refusals = append(r.Refusals, *warning)
+		} else if refusesStop(f) {
+			warning.Data["at_stop"] = true
+		}
 		r.Warnings = append(r.Warnings, *warning)
 	}
 }

@@ -30,10 +30,15 @@ func cluster() []record.Node {
 	return nodes
 }
 
-func set(ids string) map[string]bool {
-	all := map[string]bool{}
+// set returns the stops of some nodes by a restart that any harm refuses.
+func set(ids string) map[string]Stop {
+	return stopping(ids, Stop{Action: record.ActionRestart, Check: record.RefuseAll})
+}
+
+func stopping(ids string, stop Stop) map[string]Stop {
+	all := map[string]Stop{}
 	for id := range strings.FieldsSeq(ids) {
-		all[id] = true
+		all[id] = stop
 	}
 	return all
 }
@@ -75,16 +80,17 @@ func TestAHarmRefusesOrWarns(t *testing.T) {
 		nodes           string
 		refused, warned bool
 	}{
-		"a run":                   {record.Run{}, record.HarmFileError, "p a b", true, false},
-		"on other nodes":          {record.Run{}, record.HarmFileError, "p", false, false},
-		"overridden":              {record.Run{Override: []record.Rule{record.RuleBadStart}}, record.HarmLosesData, "a b", false, true},
-		"other overrides":         {record.Run{OverrideLimit: true, Override: []record.Rule{record.RuleDataLoss}}, record.HarmLosesData, "a", true, false},
-		"an operator's hold":      {record.Run{Hold: &record.Hold{}}, record.HarmFileError, "a", true, false},
-		"a node's hold":           {record.Run{Hold: &record.Hold{ByNode: true}}, record.HarmFileError, "a", false, true},
-		"a node's hold, and loss": {record.Run{Hold: &record.Hold{ByNode: true}}, record.HarmLosesData, "a", true, false},
+		"a run":                       {record.Run{}, record.HarmFileError, "p a b", true, false},
+		"on other nodes":              {record.Run{}, record.HarmFileError, "p", false, false},
+		"overridden":                  {record.Run{Override: []record.Rule{record.RuleBadStart}}, record.HarmLosesData, "a b", false, true},
+		"other overrides":             {record.Run{OverrideLimit: true, Override: []record.Rule{record.RuleDataLoss}}, record.HarmLosesData, "a", true, false},
+		"an operator's hold":          {record.Run{Hold: &record.Hold{}}, record.HarmFileError, "a", true, false},
+		"a node's hold":               {record.Run{Hold: &record.Hold{ByNode: true}}, record.HarmFileError, "a", true, false},
+		"a node's override":           {record.Run{Hold: &record.Hold{ByNode: true}, Override: []record.Rule{record.RuleBadStart}}, record.HarmFileError, "a", false, true},
+		"a node's override, and loss": {record.Run{Hold: &record.Hold{ByNode: true}, Override: []record.Rule{record.RuleBadStart}}, record.HarmLosesData, "a", true, false},
 	} {
 		harmed := &record.StartReport{Harms: []record.Harm{{Kind: c.harm}}}
-		got := ForRun(t.Context(), answers{"p": {}, "a": harmed, "b": harmed}, &c.run, cluster(), set(c.nodes))
+		got := ForRun(t.Context(), answers{"p": {}, "a": harmed, "b": harmed}, &c.run, cluster(), stopping(c.nodes, Stop{Check: c.run.StartCheck()}))
 		if (got.Refusal != nil) != c.refused || (len(got.Warnings) == 1) != c.warned {
 			t.Errorf("%s: want refused %t and warned %t; got %+v", name, c.refused, c.warned, got)
 		}
@@ -162,7 +168,7 @@ func TestSimilarHarmsNeitherMergeNorHideAWorseHarm(t *testing.T) {
 		found = append(found, finding{fmt.Sprint("db-", i), record.Harm{Kind: record.HarmReplicaLimit, Cause: fmt.Sprint("cause ", i/2)}})
 	}
 	var r Result
-	r.addHarms(append(found, finding{"last", record.Harm{Kind: record.HarmForeignSource}}), record.WarnOnly)
+	r.addHarms(append(found, finding{"last", record.Harm{Kind: record.HarmForeignSource}}), nil)
 	if w := r.Warnings; len(w) != 10 || w[0].Data["node"] != "last" || w[1].Data["count"] != int64(2) || w[2].Data["cause"] != "cause 1" {
 		t.Errorf("want the loss of data, and then nine causes with two nodes each; got %+v", w)
 	}

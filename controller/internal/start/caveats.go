@@ -23,10 +23,16 @@ func (s *Starter) checkCaveats(create *record.Commit, spec *playbook.Spec, known
 		byCode[met.Code] = append(byCode[met.Code], met)
 	}
 	for _, met := range all {
-		if same := byCode[met.Code]; same != nil && met.Forbids(&create.Run) { // a refusal counts all nodes that an override would concern
+		same := byCode[met.Code]
+		if met.Forbids(&create.Run) && slices.ContainsFunc(same, func(m policy.Met) bool { return !m.Later }) { // a refusal counts all nodes that an override would concern
 			forbidding = append(forbidding, record.Error{Code: met.Code, Data: caveatData(met.AsReason(), same...)})
 		} else {
-			create.Run.Warnings = append(create.Run.Warnings, caveatWarnings(same)...)
+			for _, warning := range caveatWarnings(same) {
+				if met.Forbids(&create.Run) {
+					warning.Data["at_stop"] = true
+				}
+				create.Run.Warnings = append(create.Run.Warnings, warning)
+			}
 		}
 		delete(byCode, met.Code)
 	}
@@ -76,14 +82,30 @@ func caveatData(why record.NodeReason, caveats ...policy.Met) record.Document {
 	return data
 }
 
-// Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook has start_check and
-// stops servers.
+// Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook stops servers.
 func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook.Spec, known []record.Node) restartimpact.Result {
-	stops := func(stage playbook.Stage) bool { return stage.StopsServer() }
-	if !spec.StartCheck || !slices.ContainsFunc(spec.Stages, stops) {
+	if !mayStopServer(spec, known) {
 		return restartimpact.Result{}
 	}
-	return restartimpact.ForRun(ctx, f.Inventory, &run.Run, known, policy.Restarted(run, spec, known))
+	stops := map[string]restartimpact.Stop{}
+	for node, stop := range policy.FirstStops(run, spec, known) {
+		stops[node] = restartimpact.Stop(stop)
+	}
+	return restartimpact.ForRun(ctx, f.Inventory, &run.Run, known, stops)
+}
+
+// mayStopServer reports whether a stage of a playbook has a step that would stop the server of one of the nodes.
+func mayStopServer(spec *playbook.Spec, known []record.Node) bool {
+	for _, stage := range spec.Stages {
+		for _, step := range stage.Steps {
+			for i := range known {
+				if choose.StopsServer(&step, &known[i]) {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 // checkAllowed refuses a new run if a targeted node does not allow one of its built-in actions. Otherwise the run would fail on

@@ -163,14 +163,19 @@ func nameWithoutProbe(create *record.Commit, selected map[string]bool, known []r
 	}
 }
 
-// addWarnings sets the policy.Warnings of a new run. If a person is warned that a primary is down, the run waits only briefly for
-// that primary's failover.
-func (f *Fleet) addWarnings(create *record.Commit, spec *playbook.Spec, byPerson bool) {
-	var dead []string
-	create.Run.Warnings, dead = policy.Warnings(create, spec, f.Inventory.Known(create.Run.Cluster), byPerson)
-	for i := range create.Nodes {
-		if _, found := slices.BinarySearchFunc(dead, create.Nodes[i].Node, record.CompareIDs); found {
-			create.Nodes[i].FailoverUntil = new(create.Run.CreatedTS.Add(choose.FailoverTimeout))
-		}
+// addChecks gives the run's copy of its playbook the checks of the stops on the selected nodes.
+func (d *Draft) addChecks(selected []record.Node) (err error) {
+	missing := choose.MissingChecks(record.Run{Cluster: d.req.Cluster, Params: d.params}, d.Spec, selected)
+	if !missing.Stops || record.IsBuiltin(d.applied.Name) {
+		return nil
 	}
+	if d.applied.Spec, err = missing.AddTo(d.applied.Spec, d.Spec); err != nil {
+		return err
+	}
+	spec, err := playbook.Load(d.applied.Spec)
+	if err != nil {
+		return fmt.Errorf("add the checks of its stops to playbook %s: %w", d.applied.Name, err)
+	}
+	d.Spec = spec.WithParams(d.params)
+	return nil
 }

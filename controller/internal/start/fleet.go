@@ -79,13 +79,13 @@ const maxTrialSteps = 100
 // WouldWait implements campaign.Fleet.
 func (f *Fleet) WouldWait(id string, req campaign.Start) *record.Wait {
 	request := record.RunRequest{Playbook: req.Playbook, Cluster: id, Params: req.Params, Where: req.Where, OverrideLimit: req.OverrideLimit, Override: req.Override}
-	return f.FirstWait(request, f.Playbooks.loaded(req.Playbook, req.Revision).spec, f.Inventory.EnabledNodes(id), false)
+	return f.FirstWait(request, f.Playbooks.loaded(req.Playbook, req.Revision).spec, f.Inventory.EnabledNodes(id))
 }
 
 // FirstWait returns what a run would wait for before its first action, or nil. To avoid repeating the engine's rules, it
 // simulates the beginning of the run on the given facts. Nothing is stored.
-func (f *Fleet) FirstWait(req record.RunRequest, spec *playbook.Spec, known []record.Node, byPerson bool) *record.Wait {
-	id, now, engine := req.Cluster, f.Clock.Now(), f.trial(req, spec, known, byPerson)
+func (f *Fleet) FirstWait(req record.RunRequest, spec *playbook.Spec, known []record.Node) *record.Wait {
+	id, now, engine := req.Cluster, f.Clock.Now(), f.trial(req, spec, known)
 	if engine == nil {
 		return nil // the real start will report the error
 	}
@@ -118,7 +118,7 @@ func (f *Fleet) FirstWait(req record.RunRequest, spec *playbook.Spec, known []re
 }
 
 // trial returns an engine for a simulated run that has all its approvals. It returns nil if the run would be refused.
-func (f *Fleet) trial(req record.RunRequest, spec *playbook.Spec, known []record.Node, byPerson bool) *policy.Engine {
+func (f *Fleet) trial(req record.RunRequest, spec *playbook.Spec, known []record.Node) *policy.Engine {
 	id := req.Cluster
 	params, problems := spec.BindParams(req.Params)
 	where, err := policy.Where(spec, req.Where)
@@ -138,9 +138,6 @@ func (f *Fleet) trial(req record.RunRequest, spec *playbook.Spec, known []record
 	}
 	addNodes(create, spec, known, selected, disabled)
 	policy.Preapprove(create, spec, "")
-	if byPerson {
-		f.addWarnings(create, spec, true)
-	}
 	engine, _ := policy.Load(policy.Config{Grace: f.Grace, Cluster: document}, create.Run, spec, create.Nodes, f.Inventory.Known(id))
 	return engine
 }

@@ -29,6 +29,7 @@ type Request struct {
 
 	warnings []record.Error // warnings about the nodes that a retry has left out
 	dryRun   bool
+	fresh    bool // true if the status of all nodes is checked first, as for a dry run
 }
 
 // acceptedEarlier reports whether the request comes from a stored schedule or campaign. Such requests must keep working even if

@@ -3,11 +3,11 @@ package start
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/replicante-io/playbooks/controller/internal/restartimpact"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
@@ -16,32 +16,46 @@ import (
 // seriesStep is an upgrade of one cluster to another release series.
 type seriesStep struct {
 	from, to string
-	nodes    []record.Node // those whose agents can be asked; nil if the run makes no such upgrade
+	nodes    []record.Node // the enabled nodes, except those without a driver; nil if the run makes no such upgrade
 	cluster  string        // set only in a campaign
 }
 
 func stepOf(spec *playbook.Spec, params record.Document, nodes []record.Node) (step seriesStep) {
 	step.from, _ = params[record.ParamFrom].(string)
 	step.to, _ = params[record.ParamTo].(string)
-	if spec.ChangesSeries() && step.from != "" && step.to != "" {
-		step.nodes = slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return !restartimpact.CanAsk(&n, record.FeatureSeries) })
+	if spec.ChangesSeries() {
+		known := step.from != "" && step.to != "" // otherwise only the run's own steps can check it
+		step.nodes = slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool {
+			return !n.AgentSilent() && (!known || !slices.Contains(n.Kinds, record.FeatureSeries))
+		})
 	}
 	return step
 }
 
-// checkSeries refuses upgrades if any node's agent objects, even that of a node which the run leaves out. Otherwise it warns of each point
-// of no return. An agent that does not answer in time makes the same check in the run's first steps.
+var noAnswer = record.Reason{Cause: "its agent does not answer, so the step cannot be checked", Advice: "repair the agent, or disable the node"}
+
+// checkSeries refuses upgrades if any node's agent objects or does not answer, even that of a node which the run leaves out. Otherwise it
+// warns of each point of no return.
 func (s *Starter) checkSeries(ctx context.Context, steps ...seriesStep) (warnings []record.Error, err error) {
 	const timeout, clustersAtOnce = 8 * time.Second, 16
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	checks := make([]map[string]record.SeriesCheck, len(steps))
 	var asking errgroup.Group
+	var refused atomic.Bool
 	asking.SetLimit(clustersAtOnce)
 	for i, step := range steps {
-		if len(step.nodes) > 0 {
+		if len(step.nodes) > 0 && !refused.Load() { // steps are asked in order, so a refusal precedes each one that is not asked
 			asking.Go(func() error {
-				checks[i] = s.fleet.Inventory.AskSeries(ctx, step.nodes, step.from, step.to)
+				ctx, cancel := context.WithTimeout(ctx, timeout)
+				defer cancel()
+				checks[i] = s.fleet.Inventory.AskSeries(ctx, slices.DeleteFunc(slices.Clone(step.nodes), func(n record.Node) bool { return !n.Present }), step.from, step.to)
+				for _, n := range step.nodes {
+					if _, answered := checks[i][n.NodeID]; !answered {
+						checks[i][n.NodeID] = record.SeriesCheck{Refusal: &noAnswer}
+					}
+				}
+				if step.refusal(checks[i]) != nil {
+					refused.Store(true)
+				}
 				return nil
 			})
 		}

@@ -38,6 +38,13 @@ func (s *Starter) Start(ctx context.Context, req Request, written *record.Reques
 	if refusal := d.CampaignError; refusal != nil {
 		return record.Run{}, &record.RejectedError{Code: refusal.Code, Data: refusal.Data}
 	}
+	if err := s.refuseCertainFailure(ctx, d); err != nil {
+		if req.fresh || d.CampaignPlan != nil {
+			return record.Run{}, err
+		}
+		req.fresh = true // the facts in the nodes' keys may be some seconds old
+		return s.Start(ctx, req, written)
+	}
 	d.audit(written)
 	return s.runners.Create(ctx, d.Commit, d.Spec, runners.CreateOptions{FailIfBusy: req.IfBusy == "fail", AwaitPlace: req.Origin.Placed})
 }
@@ -123,7 +130,7 @@ func (s *Starter) readPlaybook(ctx context.Context, d *Draft) (err error) {
 func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	req, spec := &d.req, d.Spec
 	needsStatus := func(known []record.Node) bool {
-		return req.dryRun || anyCaveat(known) || spec.StartCheck && req.Hold == nil
+		return req.dryRun || req.fresh || anyCaveat(known) || req.Hold == nil && mayStopServer(spec, known)
 	}
 	selected, known, disabled, err := s.selector.chooseNodes(ctx, d, needsStatus)
 	if err != nil {
@@ -145,6 +152,10 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 		if d.applied.Spec, err = s.resolveActions(ctx, d.applied.Spec, spec, selectedOf(known, selected)); err != nil {
 			return err
 		}
+		if err := d.addChecks(selectedOf(known, selected)); err != nil {
+			return err
+		}
+		spec = d.Spec
 	}
 	if d.Commit, err = s.fleet.newRun(d); err != nil {
 		return err
@@ -152,7 +163,7 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	create := d.Commit
 	addNodes(create, spec, known, selected, disabled)
 	nameWithoutProbe(create, selected, known)
-	s.fleet.addWarnings(create, spec, !req.acceptedEarlier() && req.Hold == nil)
+	create.Run.Warnings = policy.Warnings(create, spec, s.fleet.Inventory.Known(req.Cluster))
 	if req.Hold != nil {
 		warnOfPrimary(&create.Run, known)
 	} else if err := checkAllowed(create, spec, known); err != nil {
@@ -167,7 +178,7 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	predicted := s.fleet.Forecast(ctx, create, spec, known)
 	forbidding := s.checkCaveats(create, spec, predicted.WithCaveats(known))
 	if len(forbidding) > 0 || predicted.Refusal != nil && !req.dryRun {
-		return refuse(append(forbidding, predicted.Refusals(create.Run.StartCheck())...), known)
+		return refuse(append(forbidding, predicted.Refusals...), known)
 	}
 	for i := range create.Nodes {
 		create.Nodes[i].Announced = predicted.Announced[create.Nodes[i].Node]

@@ -58,7 +58,7 @@ func MayStopNode(stage *playbook.Stage, fact *record.Node) bool {
 func stepsRun(n *ledger.Node, entry *record.NodeStage, steps []playbook.Step) []playbook.Step {
 	return slices.DeleteFunc(slices.Clone(steps), func(step playbook.Step) bool {
 		return !slices.ContainsFunc(n.Actions, func(a record.Action) bool {
-			return a.Stage == entry.Name && a.Step == step.Name && a.Pass != record.PassMaintenance && !a.Postponed()
+			return a.Stage == entry.Name && a.Step == step.Name && a.Pass != record.PassMaintenance && !a.Refused()
 		})
 	})
 }
@@ -67,9 +67,7 @@ func stepsRun(n *ledger.Node, entry *record.NodeStage, steps []playbook.Step) []
 // returns true for a follow-up step that has nothing to examine.
 func LacksAction(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
 	if step.IsFollowUp() {
-		steps := r.StageSpec().Steps
-		at := slices.IndexFunc(steps, func(s playbook.Step) bool { return s.Name == step.Name })
-		return !slices.Contains(n.Fact.Kinds, step.Action) || at > 0 && len(stepsRun(n, n.LastEntry(), steps[at-1:at])) == 0
+		return !slices.Contains(n.Fact.Kinds, step.Action) || !startUnchecked(r, n)
 	}
 	return TraitsOf(r).OptionalActions && step.Action != "" && !slices.Contains(n.Fact.Kinds, step.Action)
 }

@@ -37,10 +37,10 @@ func startStep(r *ledger.Records, n *ledger.Node, entry *record.NodeStage) int {
 }
 
 // FailedStart returns the error of a node in a batch whose agent has proof that the server has died since the batch has restarted it.
-// It returns nil without such proof, and in a playbook without start_check.
+// It returns nil without such proof.
 func FailedStart(r *ledger.Records, n *ledger.Node, seen *Facts) *record.Error {
 	failed := seen.Node(n.ID()).FailedStart()
-	if failed == nil || !r.Spec.StartCheck || seen.Node(n.ID()).Status == record.StatusHealthy {
+	if failed == nil || seen.Node(n.ID()).Status == record.StatusHealthy {
 		return nil
 	}
 	step := startStep(r, n, n.LastEntry())

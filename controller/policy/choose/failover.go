@@ -3,24 +3,20 @@ package choose
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // A crashed primary may have lost writes that its replicas still have. If it restarts before a failover, the replicas sync from it and
-// lose those writes too. So a run neither touches a crashed primary nor stops a live copy of its shards. The restriction ends when each
-// of those shards has a new primary, or has no live copy.
-
-// FailoverTimeout limits the wait for a failover if the operator was warned at the start of the run that the primary is down.
-// The limit exists because some datastores never fail over.
-const FailoverTimeout = 2 * time.Minute
+// lose those writes too, even those that are down now and start later. So until each of its shards has a new primary, a run stops no live
+// copy of those shards, and starts the crashed primary only if no other copy can lose writes by that. No timer ends this wait.
 
 // failovers lists the primaries that are down and have no successor yet. It omits primaries that this run has stopped.
 type failovers struct {
 	unreplaced []*ledger.Node
 	awaited    map[string]*ledger.Node // the primaries whose failover the run waits for, by shard
+	allDown    map[string]bool         // true for such a shard if it has no live copy
 	// mayHaveLed lists other shards that a dead primary may have led, if no live node has a copy of its reported shard. The shard name in
 	// its last report may be wrong, for example because the server died between two queries of its probe.
 	mayHaveLed map[*ledger.Node][]string
@@ -71,9 +67,12 @@ func findFailovers(v *View) (f failovers) {
 		return f
 	}
 	// The map `led` contains a key for each shard whose primary is known, even if that primary is dead.
-	led, live := map[string]bool{}, map[string]int{}
+	led, copies, live := map[string]bool{}, map[string]int{}, map[string]int{}
 	for _, n := range v.Nodes {
 		for _, id := range eligibleFor(n) {
+			if !n.Forgotten() {
+				copies[id]++
+			}
 			if mayBeLive(n) {
 				live[id]++
 			}
@@ -82,7 +81,7 @@ func findFailovers(v *View) (f failovers) {
 			led[id] = led[id] || !mayBeDead(n) || tookOut(v.Records, n)
 		}
 	}
-	f.awaited, f.mayHaveLed = map[string]*ledger.Node{}, map[*ledger.Node][]string{}
+	f.awaited, f.allDown, f.mayHaveLed = map[string]*ledger.Node{}, map[string]bool{}, map[*ledger.Node][]string{}
 	leaderless := shardsWithoutPrimary(v, led)
 	for _, n := range dead {
 		own := LedShards(&n.Fact)
@@ -95,11 +94,11 @@ func findFailovers(v *View) (f failovers) {
 			f.unreplaced = append(f.unreplaced, n)
 		}
 		for _, id := range orphans {
-			switch others := live[id] > 1 || live[id] == 1 && !mayBeLive(n); {
-			case v.Due(n.FailoverUntil):
-			case others:
+			if safe, known := n.Fact.CrashSafe(); copies[id] > 1 || known && !safe {
 				f.awaited[id] = n
-			case slices.Contains(own, id):
+			}
+			f.allDown[id] = live[id] == 0 || live[id] == 1 && mayBeLive(n)
+			if f.allDown[id] && slices.Contains(own, id) {
 				f.mayHaveLed[n] = leaderless
 			}
 		}
@@ -126,9 +125,9 @@ func shardsWithoutPrimary(v *View, led map[string]bool) (ids []string) {
 // DeadPrimaries returns the primaries that are down and have no successor yet. It omits primaries that this run has stopped.
 func (v *View) DeadPrimaries() []*ledger.Node { return v.state().failovers.unreplaced }
 
-// UncertainPrimaries describes a sample of the DeadPrimaries that may well be running, such as a primary that refuses its agent's login.
+// UncertainPrimaries describes a sample of the UnsafePrimaries that may well be running, such as a primary that refuses its agent's login.
 func (v *View) UncertainPrimaries() (named []any) {
-	for _, n := range v.DeadPrimaries() {
+	for _, n := range v.UnsafePrimaries() {
 		if currentStatus(n).Status != record.StatusUnavailable && len(named) < MaxNamed {
 			named = append(named, map[string]any(withPrimaryStatus(record.Document{"node": n.ID()}, n)))
 		}
@@ -149,10 +148,32 @@ func (v *View) failoverBlocker(n *ledger.Node) *shortage {
 	if !v.failoverRuleApplies() {
 		return nil
 	}
-	f, stage := &v.state().failovers, v.StageSpec()
-	if dead := slices.Contains(f.unreplaced, n); dead && !MayStopNode(stage, &n.Fact) || !dead && (knownNotServing(n) || !stopsNode(stage.Steps, &n.Fact)) {
+	switch stage := v.StageSpec(); {
+	case slices.Contains(v.DeadPrimaries(), n):
+		if MayStopNode(stage, &n.Fact) {
+			return v.unsafeStart(n)
+		}
+	case !knownNotServing(n) && stopsNode(stage.Steps, &n.Fact):
+		return v.awaitedFailover(n)
+	case MayStopNode(stage, &n.Fact): // a replica would not become healthy, and its batch would keep the primary from its turn
+		if why := v.awaitedFailover(n); why != nil && v.state().failovers.allDown[why.shard] && v.PendingIn(why.primary) != nil && v.unsafeStart(why.primary) != nil {
+			return why
+		}
+	}
+	return nil
+}
+
+// unsafeStart returns the pending failover of a dead primary whose start could make another copy lose writes, or nil.
+func (v *View) unsafeStart(n *ledger.Node) *shortage {
+	if safe, _ := n.Fact.CrashSafe(); safe || v.Run.Overrides(record.RuleFailover) || !slices.Contains(v.DeadPrimaries(), n) {
 		return nil
 	}
+	return v.awaitedFailover(n)
+}
+
+// awaitedFailover returns the pending failover of one of a node's shards, or nil.
+func (v *View) awaitedFailover(n *ledger.Node) *shortage {
+	f := &v.state().failovers
 	for _, id := range append(eligibleFor(n), f.mayHaveLed[n]...) {
 		if primary := f.awaited[id]; primary != nil {
 			return &shortage{node: n, rule: record.RuleFailover, shard: id, primary: primary}
@@ -161,16 +182,17 @@ func (v *View) failoverBlocker(n *ledger.Node) *shortage {
 	return nil
 }
 
+// UnsafePrimaries returns the DeadPrimaries that the run does not start without a person.
+func (v *View) UnsafePrimaries() []*ledger.Node {
+	return slices.DeleteFunc(slices.Clone(v.DeadPrimaries()), func(n *ledger.Node) bool { return v.unsafeStart(n) == nil })
+}
+
 // failoverRuleApplies reports whether a pending failover may block the current stage.
 func (v *View) failoverRuleApplies() bool {
 	return !v.Simulated && mayBlock(v.Records) && !v.Run.Overrides(record.RuleFailover) && len(v.state().failovers.awaited) > 0
 }
 
 func failoverData(why *shortage) record.Document {
-	data := withPrimaryStatus(record.WaitData(record.Document{"primary": why.primary.ID(), "shard": why.shard},
+	return withPrimaryStatus(record.WaitData(record.Document{"primary": why.primary.ID(), "shard": why.shard},
 		record.KeyCause.Is(record.CauseFailover)), why.primary)
-	if until := why.primary.FailoverUntil; until != nil {
-		data["goes_on_ts"] = until.Format(time.RFC3339Nano)
-	}
-	return data
 }

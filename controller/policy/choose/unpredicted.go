@@ -12,7 +12,7 @@ import (
 
 // Unpredicted returns the unpredicted changes that were observed on other nodes, and that the next start of a node may repeat.
 func Unpredicted(v *View, next *ledger.Node) []record.UnpredictedChange {
-	if !v.Spec.StartCheck || v.Simulated || v.Pass.AfterOutcome() || !next.Fact.ChecksStarts() {
+	if v.Simulated || v.Pass.AfterOutcome() || !next.Fact.ChecksStarts() {
 		return nil
 	}
 	var changes []record.UnpredictedChange

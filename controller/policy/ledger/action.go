@@ -74,7 +74,9 @@ func (n *Node) Stands(a *record.Action) bool {
 
 // TouchedBy reports whether an action of a stage may have reached the node, and has not been rolled back.
 func (n *Node) TouchedBy(stage string) bool {
-	return slices.ContainsFunc(n.Actions, func(a record.Action) bool { return a.Stage == stage && !a.Postponed() && n.Stands(&a) })
+	return slices.ContainsFunc(n.Actions, func(a record.Action) bool {
+		return a.Stage == stage && (!a.Refused() || a.LastingPayload() != nil) && n.Stands(&a)
+	})
 }
 
 // sameStep reports whether two actions of a node are attempts of one step.
@@ -95,9 +97,6 @@ func (r *Records) NextActionOf(n *Node, step *playbook.Step, args record.Documen
 func (r *Records) nextAction(n *Node, entry *record.NodeStage, step *playbook.Step, args record.Document, secrets []record.SecretRef) (record.Action, *record.Error) {
 	if args == nil {
 		args = record.Document{}
-	}
-	if r.Spec.StartCheck {
-		args = n.Fact.WithStartCheck(step.Action, args, r.Run.StartCheck())
 	}
 	args = n.Fact.WithDataLoss(step.Action, args, &r.Run)
 	next := record.Action{

@@ -3,7 +3,6 @@ package ledger
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -24,7 +23,7 @@ type nodeDigest struct{ node, digest string }
 
 // declaredEffect returns the effect that a node declares for a command. It returns "" for other actions, whose effects cannot change.
 func declaredEffect(n *Node, kind string) record.Effect {
-	if !strings.HasPrefix(kind, record.CommandPrefix) {
+	if !record.IsCommand(kind) {
 		return ""
 	}
 	return n.Fact.Effects[kind]

@@ -304,13 +304,6 @@ func (l *nodeWriter) SetDisabledDead(n *Node, dead bool) {
 	}
 }
 
-// EndFailoverWait clears the failover deadline of a primary that has recovered. The operator was warned only about the original
-// outage, so the deadline must not apply to a later one.
-func (l *nodeWriter) EndFailoverWait(n *Node) {
-	n.FailoverUntil = nil
-	l.mark(n)
-}
-
 // SetMember records that a node belongs to the run. The argument newcomer is true if the node joined after the run began.
 func (l *nodeWriter) SetMember(n *Node, newcomer bool) {
 	n.Newcomer, n.Membership = newcomer, record.MemberKnown

@@ -43,8 +43,10 @@ func (d *Datastore) Builtins() map[string]agent.Builtin {
 			builtins[kind] = agent.Builtin{Effect: action.effect, Commands: d.commandsOf(kind), Run: d.asBuiltin(kind, action.run)}
 		}
 	}
-	if d.allows(record.ActionReboot) {
-		builtins[record.ActionCheckStart] = agent.Builtin{Effect: record.EffectNone, Run: d.asBuiltin(record.ActionCheckStart, (*attempt).checkStart)}
+	// The checks change nothing, so they need no entry in datastore.allow.
+	builtins[record.ActionCheckStart] = agent.Builtin{Effect: record.EffectNone, Run: d.asBuiltin(record.ActionCheckStart, (*attempt).checkOwnStart)}
+	if !d.allows(record.ActionLeave) {
+		builtins[record.ActionLeave] = agent.Builtin{Effect: record.EffectStop, Run: d.asBuiltin(record.ActionLeave, (*attempt).checkOwnStop)}
 	}
 	if d.file.AfterStart != "" {
 		builtins[record.ActionAfterStart] = agent.Builtin{Effect: record.EffectNone, Commands: []string{d.file.AfterStart}, Run: d.afterStart}

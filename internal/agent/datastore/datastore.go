@@ -66,6 +66,9 @@ type Datastore struct {
 	// failure is set if the last attempt of after_start failed.
 	failure atomic.Pointer[failure]
 
+	// These are true once that check of the next start has worked. See slow_check.go.
+	driverChecks, machineChecks atomic.Bool
+
 	predictions predictionCache
 	installed   releaseCache  // the release of the next start
 	router      releaseCache  // the release that a router of MongoDB runs

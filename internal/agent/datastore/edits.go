@@ -201,7 +201,8 @@ func (e edits) withoutPrediction(began time.Time, status *serverStatus) edits {
 	if e.process != status.last {
 		e = edits{process: status.last, files: e.files}
 	}
-	if e.began = began; text == "" || text != e.text && changedAt.After(started) {
+	e.began = began
+	if text == "" || text != e.text && changedAt.After(started) {
 		e.unknown = "the agent has yet to compare the server with its files"
 	}
 	return e

@@ -9,6 +9,7 @@ import (
 // The fake servers in these tests never change by themselves, so short timeouts are enough.
 func init() {
 	stopTimeout, finishTimeout, snapshotRetries = 300*time.Millisecond, 300*time.Millisecond, 0
+	stopDelay, slowCheckWait, idleTime = 100*time.Millisecond, time.Second, 100*time.Millisecond
 	loginRetries, proofTime, progressDelay, progressInterval = 0, 100*time.Millisecond, 0, 10*time.Millisecond
 }
 

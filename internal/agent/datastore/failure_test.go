@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -40,7 +41,8 @@ type node struct {
 	dir   string
 	store *datastore.Datastore
 	agent wire.Agent
-	runID string // of the next actions; may be empty
+	runID string            // of the next actions; may be empty
+	meta  map[string]string // more metadata of the next actions
 }
 
 func newNode(t *testing.T, watch ...string) *node {
@@ -61,7 +63,8 @@ func newNode(t *testing.T, watch ...string) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := agent.New(agent.Config{NodeID: "n", ClusterID: "c", DataDir: n.dir, NoMachine: true, Actions: actions, Builtins: n.store.Builtins()})
+	a := agent.New(agent.Config{NodeID: "n", ClusterID: "c", DataDir: n.dir, NoMachine: true, Actions: actions, Builtins: n.store.Builtins(),
+		CheckStop: n.store.CheckStop})
 	if err := a.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -108,7 +111,9 @@ func (n *node) run(kind, args string) (end wire.State, ran string) {
 	n.t.Helper()
 	agents, id := client.New(client.Config{}), uuid.NewString()
 	n.write("ran", "")
-	if _, err := agents.Post(n.t.Context(), n.agent, wire.ActionRequest{ID: id, Kind: kind, Metadata: map[string]string{wire.MetaRun: n.runID},
+	metadata := map[string]string{wire.MetaRun: n.runID}
+	maps.Copy(metadata, n.meta)
+	if _, err := agents.Post(n.t.Context(), n.agent, wire.ActionRequest{ID: id, Kind: kind, Metadata: metadata,
 		Args: json.RawMessage(cmp.Or(args, "{}"))}, 0); err != nil {
 		n.t.Fatal(err)
 	}

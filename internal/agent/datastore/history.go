@@ -24,6 +24,7 @@ const warmingUp record.ObstacleKind = "learning"
 type history struct {
 	PrimaryMode driver.HandOverMode `json:"primary_duty,omitempty"` // see serverStatus
 	TookWrites  bool                `json:"took_writes,omitempty"`  // see writesMemory
+	Durable     bool                `json:"durable,omitempty"`      // see driver.Facts
 	// Logs and SentinelLogs let the next agent read the logs of a process that is down.
 	Logs         logPlaces `json:"logs,omitzero"`
 	SentinelLogs logPlaces `json:"sentinel_logs,omitzero"`

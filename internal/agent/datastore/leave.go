@@ -10,18 +10,11 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
 
-const (
-	// If a primary went down just before the action began (within recentFailure), the run may not have noticed yet. The action then waits
-	// for failoverTime before it restarts the server, so that the datastore can fail over.
-	recentFailure = 5 * time.Second
-	failoverTime  = time.Minute
-	// settleTimeout is how long an action waits for a primary to become healthy and safe to stop. Then it tries the hand-over anyway.
-	settleTimeout = 30 * time.Second
-)
+// settleTimeout is how long an action waits for a primary to become healthy and safe to stop. Then it tries the hand-over anyway.
+const settleTimeout = 30 * time.Second
 
 // describePreparation returns the progress line of the phases that have none of their own.
 func (d *Datastore) describePreparation(context.Context) *reason.Reason {
@@ -38,7 +31,7 @@ var errStartOver = errors.New("the server's role may have changed")
 // preparation.
 func (a *attempt) leave(ctx context.Context) (serverStatus, error) {
 	for {
-		d := stopPreparation{attempt: a, began: time.Now()}
+		d := stopPreparation{attempt: a}
 		if err := d.runPhases(ctx); !errors.Is(err, errStartOver) {
 			return d.status, err
 		}
@@ -48,7 +41,6 @@ func (a *attempt) leave(ctx context.Context) (serverStatus, error) {
 // stopPreparation is one pass through the phases that prepare the server for a stop.
 type stopPreparation struct {
 	*attempt
-	began      time.Time
 	status     serverStatus // the latest status; it is UNKNOWN if its check has failed
 	handedOver bool
 }
@@ -63,7 +55,7 @@ func (d *stopPreparation) runPhases(ctx context.Context) error {
 		d.awaitSettledPrimary,
 		d.giveUpRole,
 		d.checkNextStart,
-		d.awaitFailover,
+		d.checkNotCrashed,
 		d.checkNotPromoted,
 		d.yieldToOtherWork,
 		d.prepareDriver,
@@ -158,17 +150,11 @@ func (d *stopPreparation) checkNextStart(ctx context.Context) (err error) {
 	return nil
 }
 
-// awaitFailover gives the datastore time to replace a primary that has just gone down.
-func (d *stopPreparation) awaitFailover(ctx context.Context) error {
-	if d.status.Status != wire.StatusUnavailable || d.began.Sub(d.status.primaryAt) >= recentFailure {
+func (d *stopPreparation) checkNotCrashed(context.Context) error {
+	if d.handedOver {
 		return nil
 	}
-	d.call.Say("this primary has just gone down; waiting %s for its failover", failoverTime)
-	d.progress.say("this primary has just gone down, and the datastore gets a minute to fail over")
-	if !retry.Sleep(ctx, failoverTime) {
-		return ctx.Err()
-	}
-	return errStartOver
+	return d.postponeIfCrashed(&d.status)
 }
 
 // checkNotPromoted starts over if a failover has just made this server the primary. It allows no second hand-over in a row.

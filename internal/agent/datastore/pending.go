@@ -36,6 +36,8 @@ type pendingWork struct {
 	Runtime *runtimeUpdate `json:"runtime,omitempty"`
 	// Baseline is the server's state before the last stop that had a start check.
 	Baseline *baseline `json:"baseline,omitempty"`
+	// Checks says which checks of the next start have ever worked on this node.
+	Checks workingChecks `json:"checks,omitzero"`
 	// Unpredicted is set while the server has settings that the agent had not predicted.
 	Unpredicted *unpredicted `json:"unpredicted,omitempty"`
 	// HandOver is set from the start of a hand-over until a hand-over succeeds.

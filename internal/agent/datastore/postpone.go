@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
@@ -21,6 +22,17 @@ func (a *attempt) postpone(why error) error {
 		return reason.Errorf("%s%s", failedPrefix, why)
 	}
 	return agent.Coded(record.CodePostponed, reason.Errorf("%s", why))
+}
+
+// postponeIfCrashed postpones the stop of a primary that has gone down since the run's last status check. Only the run knows the other
+// copies and the overrides, which decide whether it may start again.
+func (a *attempt) postponeIfCrashed(status *serverStatus) error {
+	todo, _ := a.pending.read() // the next change reports an error
+	down := status.Status == wire.StatusUnavailable || status.hangs
+	if !a.call.SeenUp() || !down || status.primaryMode == driver.NoHandOverNeeded || a.ordered(todo.Stop) {
+		return nil
+	}
+	return agent.Coded(record.CodePostponed, reason.Text("this primary has just gone down"))
 }
 
 // exitTryLater is EX_TEMPFAIL of sysexits.h. With this status, a replace.restart command says that it has stopped nothing yet.

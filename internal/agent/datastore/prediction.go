@@ -13,8 +13,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// This file predicts what a restart will do to the server, and comparison.go checks afterwards what it did. An action makes these checks
-// only if its run passes the argument start_check.
+// This file predicts what a restart will do to the server, and comparison.go checks afterwards what it did. The argument start_check
+// says which harms refuse a stop.
 
 // Predict reports what a restart would do to the server now.
 func (d *Datastore) Predict(ctx context.Context) *record.StartReport { return d.PredictAfter(ctx, nil) }
@@ -35,6 +35,7 @@ func (d *Datastore) PredictAfter(ctx context.Context, shown []record.Unpredicted
 type prediction struct {
 	driver.Prediction
 	byDriver bool  // false if the driver does not read its server's files
+	timedOut bool  // true if the driver has run out of time
 	err      error // why the driver has not predicted; NotChecked or a harm says the same
 	machine  machineAnswer
 }
@@ -67,6 +68,7 @@ func (d *Datastore) predictAll(ctx context.Context, status *serverStatus, handsO
 	predicted := d.predictBoth(ctx, status, handsOver, shown)
 	if status.answers() {
 		d.checkNeeds(ctx, status, predicted)
+		d.noteWorkingChecks(predicted)
 	}
 	return predicted
 }
@@ -76,6 +78,7 @@ func (d *Datastore) predictAll(ctx context.Context, status *serverStatus, handsO
 func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver bool, seen driver.Settings) *prediction {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
+	deadline, _ := ctx.Deadline()
 	var report prediction
 	report.err = d.server.with(func(dr driver.Driver) (err error) {
 		predictor, predicts := dr.(driver.Predictor)
@@ -91,6 +94,8 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 		report.Prediction, err = predictor.Predict(ctx, driver.Restart{Facts: status.Facts, HandsOver: handsOver, Seen: seen})
 		return err
 	})
+	report.timedOut = status.answers() && (errors.Is(report.err, context.DeadlineExceeded) || ctx.Err() != nil && report.NotChecked != "" ||
+		report.err != nil && d.server.outOfTime(deadline))
 	if report.err != nil {
 		report.Prediction = driver.Prediction{StartReport: record.StartReport{NotChecked: report.err.Error()}}
 	}
@@ -135,13 +140,13 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 		return nil
 	}
 	began := time.Now()
-	predicted := a.predictWithCertificates(ctx, status, a.handsOver(status), a.args.Unpredicted)
+	predicted := a.awaitPrediction(ctx, status)
 	if len(a.args.Unpredicted) == 0 && !a.inPlace && ctx.Err() == nil && status.answers() && !a.inTransition(status) {
 		a.predictions.keepPrediction(began, status, predicted)
 	}
 	a.covered = predicted.Covered
 	keepsRunning := a.args.Switchover && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
-	harms := slices.DeleteFunc(predicted.Harms, func(h record.Harm) bool {
+	harms := slices.DeleteFunc(predicted.HarmsOf(a.kind), func(h record.Harm) bool {
 		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow
 	})
 	a.foreseen = foresight{Harms: harms, MayStartEmpty: predicted.machine.MayStartEmpty}

@@ -169,15 +169,23 @@ func TestAServerThatRejectsTheDriverAfterARebootIsNotCompared(t *testing.T) {
 	}
 }
 
-func TestAPrimaryThatDiesDuringTheLastStartCheckGetsTimeToFailOver(t *testing.T) {
+func TestAPrimaryThatDiesDuringTheLastStartCheckIsLeftToTheRun(t *testing.T) {
 	for name, check := range map[string]time.Duration{"a quick check": 0, "a slow check": wire.MaxFactAge} {
 		t.Run(name, func(t *testing.T) {
 			n := slowNode(t)
 			n.write("next", "lower")
 			n.write("before_stop.sh", "echo "+check.String()+" >dies")
-			n.beginRestart(`{"start_check": "refuse", "in_place": true}`)("to fail over")
-			if ran := n.read("ran"); ran != "before_stop" {
-				t.Errorf("want no restart yet; got %q", ran)
+			n.meta = map[string]string{wire.MetaSeenUp: "true"}
+			if end, ran := n.run(record.ActionRestart, `{"start_check": "refuse", "in_place": true}`); ran != "before_stop" || !strings.Contains(string(end.Error), record.CodePostponed) {
+				t.Errorf("want the step postponed before the restart; got %s after %q", end.Error, ran)
+			}
+			if safe := n.facts().Upkeep.CrashSafe; safe == nil || *safe {
+				t.Errorf("want the start reported as unsafe; got %v", safe)
+			}
+			n.meta = nil // the run has decided
+			n.write("restart.sh", "rm state dies; "+scripts["restart"])
+			if end, ran := n.run(record.ActionRestart, refuse); !strings.HasSuffix(ran, "restart") {
+				t.Errorf("want the server started; got %s after %q", end.Error, ran)
 			}
 		})
 	}

@@ -65,6 +65,7 @@ func (d *Datastore) KeepFresh(ctx context.Context) {
 			return
 		case <-d.probed:
 			r.refresh(ctx)
+			d.workingChecks()
 		}
 	}
 }

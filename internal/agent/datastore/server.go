@@ -47,7 +47,6 @@ type server struct {
 
 	checking    sync.Mutex // serializes status checks, and guards the fields below
 	down        bool       // true if the last status check found the server down
-	primaryAt   time.Time  // when the server was last seen as a primary with replicas; reset when it is seen in another role
 	primaryMode driver.HandOverMode
 	process     process
 	last        start // the start ID and PID that the server last reported
@@ -94,9 +93,8 @@ type serverStatus struct {
 	driver.Facts
 	remote       bool
 	notListening bool // true if the server does not listen, and the status comes from the driver's Joining
-	// primaryAt is the time at which the server was last seen as a primary with replicas, and primaryMode is its driver.HandOverMode at that
-	// time. Both are zero if the server has been seen in another role since.
-	primaryAt   time.Time
+	// primaryMode is the driver.HandOverMode with which the server was last seen as a primary with replicas. It is zero if the server has
+	// been seen in another role since.
 	primaryMode driver.HandOverMode
 	hangs       bool
 	err         error // why the status check has failed
@@ -201,19 +199,21 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		status.Facts = driver.Degraded(wire.StatusUnknown, reason.From(record.ReasonUnknownValue, err))
 	case status.answers():
 		if status.Role != "" || status.Status != wire.StatusJoining { // a recovering server does not report its role yet
-			s.primaryAt, s.primaryMode = time.Time{}, driver.NoHandOverNeeded
+			s.primaryMode = driver.NoHandOverNeeded
 		}
 		s.rememberPrimary(status.HandOverMode)
 		s.findProcess(&status)
+		durable := s.history.Durable && status.Role == "" || status.Durable // a recovering server does not report its settings yet
 		s.last = start{status.StartID, status.PID}
 		status.Marks = s.marks.with(status.Marks, time.Now())
 		if s.probe == nil && (status.MemberID != "" || s.aliases == nil) {
 			s.aliases = aliases(&status.Facts, s.config.Address)
 		}
 		s.applyHistory(&status, lagUnknown, time.Now())
+		s.history.Durable = durable
 	}
 	s.down = status.Status == wire.StatusUnavailable
-	status.primaryAt, status.primaryMode = s.primaryAt, s.primaryMode
+	status.primaryMode = s.primaryMode
 	status.hangs = errors.Is(err, context.DeadlineExceeded)
 	status.last, status.Aliases, status.err = s.last, s.aliases, err
 	s.compareFiles(&status)
@@ -221,11 +221,25 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.checkJoining(ctx, &status)
 	}
 	s.writes.complete(&status, &s.kind)
+	status.CrashSafe = s.crashSafe(&status)
 	s.history.PrimaryMode, s.history.TookWrites = s.primaryMode, s.writes.tookWrites
 	observeLogs(ctx, &status)
 	status.history = s.history
 	s.latest.Store(new(status))
 	return status, err
+}
+
+// crashSafe returns record.Upkeep.CrashSafe.
+func (s *server) crashSafe(status *serverStatus) *bool {
+	switch {
+	case status.answers():
+		return nil
+	case s.kind.Elects || s.elected || s.history.Durable:
+		return new(true)
+	case s.primaryMode != driver.NoHandOverNeeded:
+		return new(false)
+	}
+	return nil
 }
 
 // failureKey returns the key of a status check that has failed for no known cause.
@@ -238,7 +252,7 @@ func (s *server) failureKey() record.ReasonKey {
 
 func (s *server) rememberPrimary(handOverMode driver.HandOverMode) {
 	if handOverMode == driver.CanHandOver || handOverMode == driver.CannotHandOver {
-		s.primaryAt, s.primaryMode = time.Now(), handOverMode
+		s.primaryMode = handOverMode
 	}
 }
 
@@ -246,7 +260,7 @@ func (s *server) rememberPrimary(handOverMode driver.HandOverMode) {
 func (s *server) forgetPrimary() {
 	s.checking.Lock()
 	defer s.checking.Unlock()
-	s.primaryAt, s.primaryMode = time.Time{}, driver.NoHandOverNeeded
+	s.primaryMode = driver.NoHandOverNeeded
 }
 
 // compareFiles adds the state of the watched files to a status.

@@ -34,6 +34,11 @@ func (d fileDriver) Predict(context.Context, driver.Restart) (r driver.Predictio
 	case "":
 	case "doubt":
 		err = errors.New("no right")
+	case "timeout once":
+		d.n.write("next", d.n.read("then"))
+		fallthrough
+	case "timeout":
+		err = context.DeadlineExceeded
 	case "slow failover":
 		time.Sleep(wire.MaxFactAge)
 		d.n.write("role", record.RolePrimary)

@@ -186,6 +186,9 @@ type Facts struct {
 	HandOverMode HandOverMode
 	// PlainReplication is true if the topology has no hand-over, whichever member is the primary. Replicas report it too.
 	PlainReplication bool
+	// Durable is true if the server writes each change to its disk before it acknowledges or replicates that change, or if its
+	// start cannot replace newer data for another reason.
+	Durable bool
 	// Obstacles lists the reasons not to stop the server. Copies of the facts share it, so change it only with Add, Mark and Remove.
 	Obstacles []record.NodeReason
 	// Lasting is set by NeedsOperator, and NoWrites by WritesDown.

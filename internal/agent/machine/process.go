@@ -264,6 +264,18 @@ func AnyRuns(names ...string) bool {
 	})
 }
 
+// AnyStartedBetween reports whether a process with one of the names has started between two times, and still runs.
+func AnyStartedBetween(from, to time.Time, names ...string) bool {
+	all, _ := procfs.AllProcs()
+	return slices.ContainsFunc(all, func(p procfs.Proc) bool {
+		if name, _ := p.Comm(); !slices.Contains(names, name) {
+			return false
+		}
+		started := StartedExactly(p.PID)
+		return started != nil && started.After(from) && started.Before(to)
+	})
+}
+
 // Instances returns the other processes that run the same program as pid. It skips workers, whose parent runs that program too.
 func Instances(pid int) (others []int) {
 	if isContainerProxy(pid) { // its other instances belong to any port or container

@@ -30,7 +30,9 @@ export interface Action {
   }
   replayed?: boolean
   secrets?: SecretRef[]
+  seen_up?: boolean
   stage: string
+  start_check?: string
   start_report?: StartReport
   start_ts: string
   state: string
@@ -1231,6 +1233,7 @@ export interface Upkeep {
   caveats?: Caveat[]
   certificates?: Certificate[]
   cluster_fault?: boolean
+  crash_safe?: boolean
   driver?: string
   elects?: boolean
   explained?: boolean
@@ -1251,6 +1254,7 @@ export interface Upkeep {
   other_work?: OtherWork[]
   product?: string
   reasons?: Reason[]
+  refused_hold?: RefusedHold
   restart_cures?: boolean
   restart_unknown?: string
   returns_as_primary?: boolean
@@ -1301,6 +1305,12 @@ export interface OtherWork {
   kind: string
   since: string
   what: string
+}
+
+export interface RefusedHold {
+  holder: string
+  ts: string
+  why: string
 }
 
 export interface Side {
@@ -1989,7 +1999,6 @@ export interface RunNode {
   cluster: string
   disabled_dead?: boolean
   error?: Error
-  failover_until?: string
   finish_ts?: string
   gone_ts?: string
   history?: NodeChange[]

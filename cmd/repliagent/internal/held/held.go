@@ -39,11 +39,19 @@ type Request struct {
 	Config  string   // path of the agent's config file
 	Timeout time.Duration
 	NoWait  bool
+	Granted func() // called when the request has got a hold of its own
 }
 
-// Run acquires a hold, runs the command, and returns the command's exit code. It releases the hold, unless the hold belongs to an
+// Result is how a held command has ended.
+type Result struct {
+	Code  int
+	Began time.Time
+	Freed bool // true if the hold has ended with the command, so that the server should run again
+}
+
+// Run acquires a hold, and runs the command. It releases the hold, unless the hold belongs to an
 // outer caller or lasts until a reboot. If Run returns an error, the command has not run.
-func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error) {
+func Run(ctx context.Context, h *holder.Holder, r Request) (Result, error) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // survive a closed output, so that the release is still sent
 	waiting, stop := signal.NotifyContext(ctx, syscall.SIGHUP)
 	defer stop()
@@ -51,16 +59,18 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 	status, err := h.Acquire(waiting, r.Hold, r.Timeout, r.NoWait, func(status record.HoldStatus) error {
 		if !status.Inside {
 			h.Say("node %s is held (run %s)", h.Node, status.RunID)
+			r.Granted()
 		}
 		return nil
 	})
 	if err != nil || len(r.Command) == 0 {
-		return 0, err
+		return Result{}, err
 	}
 	ctx = context.WithoutCancel(ctx) // from here on, signals are forwarded to the command
 	alive, dead := context.WithCancel(ctx)
 	var renewing sync.WaitGroup
 	frees := !status.Inside && status.Hold.Command
+	began := time.Now()
 	code, killed := execute(h, r, status.RunID, func(pid int) {
 		if frees {
 			renewing.Go(func() { h.KeepAlive(alive, status.RunID) })
@@ -69,10 +79,7 @@ func Run(ctx context.Context, h *holder.Holder, r Request) (code int, err error)
 	})
 	dead()
 	renewing.Wait()
-	if frees {
-		release(ctx, h, status.RunID, code, killed)
-	}
-	return code, nil
+	return Result{code, began, frees && release(ctx, h, status.RunID, code, killed)}, nil
 }
 
 // execute runs the command, and forwards signals to it. The result "killed" is true if a signal ended the command, or if this
@@ -110,23 +117,25 @@ func execute(h *holder.Holder, r Request, runID string, started func(pid int)) (
 }
 
 // release releases the node after the command has ended, unless the hold lasts until a reboot. Even such a hold is released if the
-// command failed and no shutdown signal arrives, because the machine is then probably not rebooting.
-func release(ctx context.Context, h *holder.Holder, runID string, code int, killed bool) {
+// command failed and no shutdown signal arrives, because the machine is then probably not rebooting. It returns false if
+// the hold lasts until a reboot.
+func release(ctx context.Context, h *holder.Holder, runID string, code int, killed bool) bool {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	reboot, err := h.AwaitsReboot(ctx, runID)
 	if reboot && (code == 0 || killed || !retry.Sleep(ctx, shutdownSignalTimeout)) {
 		h.Say("node %s stays held until it has rebooted and is healthy", h.Node)
-		return
+		return false
 	}
 	if err == nil {
 		_, err = h.Release(ctx, record.ReleaseRequest{RunID: runID})
 	}
 	if err != nil {
 		h.WarnStillHeld(err)
-		return
+	} else {
+		h.Say("node %s is released; the hold ends once the node is healthy", h.Node)
 	}
-	h.Say("node %s is released; the hold ends once the node is healthy", h.Node)
+	return true
 }
 
 // enclosingRun returns the ID of the run whose action or hold started this process, or "". A stale ID is harmless, because the

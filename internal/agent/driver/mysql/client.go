@@ -21,7 +21,7 @@ const (
 		'server_uuid', 'server_uid', 'binlog_storage_engine', 'log_slave_updates', 'log_replica_updates', 'wsrep_sst_method', 'wsrep_provider_options',
 		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',
 		'rpl_semi_sync_source_enabled', 'rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica', 'rpl_semi_sync_source_wait_for_replica_count',
-		'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled',
+		'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled', 'sync_binlog', 'innodb_flush_log_at_trx_commit',
 		'wsrep_on', 'wsrep_provider', 'wsrep_cluster_name', 'wsrep_cluster_address', 'wsrep_node_name', 'wsrep_desync', 'wsrep_reject_queries'`
 	counterNames = `'uptime', 'threads_connected', 'slave_connections', 'slave_open_temp_tables', 'replica_open_temp_tables',
 		'rpl_semi_sync_master_status', 'rpl_semi_sync_master_clients', 'rpl_semi_sync_slave_status',

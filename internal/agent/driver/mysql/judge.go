@@ -50,6 +50,8 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 	}
 	f.SetProduct(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
 	f.MemberID, f.PlainReplication = own.id(), !own.isGalera()
+	// A Galera node joins only through a member that has all writes.
+	f.Durable = own.isGalera() || own.number("sync_binlog") == 1 && own.number("innodb_flush_log_at_trx_commit") == 1
 	switch {
 	case own.isGalera():
 		judgeGalera(a, o, &f)

@@ -160,7 +160,8 @@ func (n *nextStart) judge() record.StartReport {
 			report.Changes = append(report.Changes, record.SettingChange{Name: name, Before: now[name].Text, Hidden: now[name].Hash != "", AfterUnknown: true})
 		}
 	}
-	if n.respells = len(respelled) > 0; n.respells {
+	n.respells = len(respelled) > 0
+	if n.respells {
 		report.NotChecked = agent.JoinReasons(report.NotChecked, "the server adjusts "+machine.Some(respelled)+", so the agent cannot tell whether an edit has changed that")
 	}
 	report.NotChecked = agent.JoinReasons(report.NotChecked, n.notChecked(unclear))

@@ -76,6 +76,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 		Attributes: map[string]any{"replicas": len(own.standbys()), "wal_bytes": own.Flushed}}
 	f.SetProduct("PostgreSQL", strconv.Itoa(own.Major))
 	f.Marks, f.PlainReplication = []string{own.System}, true
+	f.Durable = own.Settings["fsync"] == "on" && own.Settings["synchronous_commit"] != "off"
 	if own.Pending != "" {
 		f.NeedsRestart = "these settings wait for a restart: " + own.Pending
 	}

@@ -40,7 +40,7 @@ var statusQuery = `SELECT json_build_object(
  'Settings', settings, 'Pending', pending)
 FROM pg_is_in_recovery() standby, (SELECT
  json_object_agg(name, setting) FILTER (WHERE name IN ('port', 'cluster_name', 'primary_conninfo', 'recovery_min_apply_delay',
-   'shared_preload_libraries', 'synchronous_commit', 'synchronous_standby_names')) settings,
+   'fsync', 'shared_preload_libraries', 'synchronous_commit', 'synchronous_standby_names')) settings,
  json_object_agg(name, setting::int) FILTER (WHERE name = ANY ('{` + strings.Join(pg.LimitNames, ",") + `}')) limits,
  bool_or(name IN ('wal_keep_size', 'wal_keep_segments') AND setting = '0') keeps_no_wal, bool_or(name = 'restore_command' AND setting <> '') restores,
  bool_or(name = 'default_transaction_read_only' AND setting = 'on' AND source IN ('configuration file', 'command line')) read_only,

@@ -30,6 +30,7 @@ ARGUMENTS = {
     "config": {"default": ""},
     "holder": {"default": ""},
     "reason": {"default": ""},
+    "override": {"type": "list", "elements": "str", "choices": ["bad_start"], "default": []},
     "expiry": {"type": "int", "default": 3600},
     "timeout": {"type": "int", "default": 3600},
 }
@@ -85,7 +86,7 @@ class ActionModule(ActionBase):
             raise AnsibleConnectionFailure("%s\nThe node may be held. To free it, %s" % (error, self.cure)) from None
 
     def hold(self, args):
-        command = ["hold", "--reason", args["reason"], "--for", "%ds" % args["expiry"]]
+        command = ["hold", "--reason", args["reason"], "--for", "%ds" % args["expiry"]] + ["--override=" + rule for rule in args["override"]]
         code, own = None, None
         while code is None:
             code, printed = self.call(command + (["--no-wait"] if own else []))

@@ -19,6 +19,12 @@ argument_specs:
       replicante_hold_reason:
         type: str
         description: The reason, shown to waiting holders and in the audit log. The default is the name of the play.
+      replicante_hold_override:
+        type: list
+        elements: str
+        choices: [bad_start]
+        default: []
+        description: Write bad_start if the play repairs a server that would not start again. A restart that would lose data is refused even then.
       replicante_hold_for:
         type: int
         default: 3600

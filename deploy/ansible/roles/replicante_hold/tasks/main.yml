@@ -6,6 +6,7 @@
     config: "{{ replicante_hold_config }}"
     holder: "{{ replicante_hold_holder }}"
     reason: "{{ replicante_hold_reason }}"
+    override: "{{ replicante_hold_override }}"
     expiry: "{{ replicante_hold_for }}"
     timeout: "{{ replicante_hold_timeout }}"
   register: replicante_hold_granted

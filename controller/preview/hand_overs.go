@@ -1,4 +1,4 @@
-package planner
+package preview
 
 import (
 	"cmp"
@@ -19,9 +19,9 @@ type handOvers struct {
 	now, next map[string]release.Release
 }
 
-// judgeHandOvers adds an error for a hand-over that could strand a replica, and a warning for a primary that would return too old for its
+// JudgeHandOvers adds an error for a hand-over that could strand a replica, and a warning for a primary that would return too old for its
 // successor. The argument installed has the nodes whose next start runs another version.
-func judgeHandOvers(plan *record.Plan, spec *playbook.Spec, known []record.Node, installed map[string]release.Release) {
+func JudgeHandOvers(plan *record.Plan, spec *playbook.Spec, known []record.Node, installed map[string]release.Release) {
 	h := handOvers{plan, known, map[string]release.Release{}, map[string]release.Release{}}
 	target, _ := plan.Params[record.ParamTo].(string)
 	for i := range known {

@@ -1,4 +1,4 @@
-package planner
+package preview
 
 import (
 	"fmt"
@@ -48,7 +48,7 @@ func TestThePlanForeseesAHandOverBetweenSeries(t *testing.T) {
 			stage.Batches = append(stage.Batches, record.PlanBatch{Nodes: []record.PlanNode{{Node: n.NodeID, Role: n.Role, Steps: []record.PlanNodeStep{{Step: "hand_over"}, {Step: "restart"}}}}})
 		}
 		plan := record.Plan{Stages: []record.PlanStage{stage}}
-		judgeHandOvers(&plan, &playbook.Spec{}, known, installed)
+		JudgeHandOvers(&plan, &playbook.Spec{}, known, installed)
 		var got []string
 		if plan.Error != nil {
 			got = append(got, "error "+plan.Error.Code)

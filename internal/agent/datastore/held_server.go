@@ -1,0 +1,40 @@
+package datastore
+
+import (
+	"context"
+	"time"
+
+	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/retry"
+)
+
+// idleTime is how long a server may be down, with nothing starting it, before AwaitServer gives up. A supervisor needs some seconds.
+// Tests shorten it.
+var idleTime = 10 * time.Second
+
+// AwaitServer is called after a holder's command, which began at the given time. It returns an error if that command has left the server
+// down. It waits for a server that is being started, until ctx ends. It changes nothing, so it may run beside the agent.
+func (d *Datastore) AwaitServer(ctx context.Context, began time.Time) error {
+	watch := &startWatch{d: d, began: began}
+	for active := time.Now(); ; {
+		status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
+		if status.Status != wire.StatusUnavailable && ctx.Err() == nil {
+			return nil
+		}
+		o, proof := watch.judge(ctx, &status)
+		lasts := machine.AnyStartedBetween(began, time.Now().Add(-time.Second), d.kind.Programs...) // unlike the processes of a crash loop
+		switch {
+		case (o.unitRuns() || lasts) && watch.evidence.exits < maxExits:
+			active = time.Now()
+		case proof != nil && o.unit.Active != "inactive": // a command may run the server outside its unit
+			return proof
+		case time.Since(active) > idleTime:
+			return reason.Then("nothing is starting it", status.WhyStatus())
+		}
+		if !retry.Sleep(ctx, pollInterval) {
+			return reason.Then("it has not started in time", status.WhyStatus())
+		}
+	}
+}

@@ -1,0 +1,233 @@
+//go:build integration && outside
+
+package redis
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
+)
+
+// stopLab is a single server, which each way to stop a node tries to restart.
+type stopLab struct {
+	*lab
+	f *drivertest.Fleet
+}
+
+const (
+	builtinStep = "{name: restart, action: agent.replicante.io/restart}"
+	ownStep     = "{name: restart, action: restart}"
+	idleStep    = "{name: idle, action: agent.replicante.io/test.success}"
+	failingStep = "{name: fail, action: agent.replicante.io/test.fail}"
+	quickHealth = "health: {settle: 0s, interval: 100ms}"
+)
+
+func newStopLab(t *testing.T, settings string) *stopLab {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", settings)
+	l.servers[0].Actions = fmt.Sprintf(", repair: {effect: none, command: [sed, -i, /polcy/d, '%s']}", l.servers[0].Command[1])
+	s := &stopLab{l, l.attach()}
+	l.Must(l.clients[0].Set(l.Context(), "kept", strings.Repeat("x", 4<<20), 0).Err())
+	s.f.Apply("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}")
+	return s
+}
+
+func (s *stopLab) replictl(command string) (printed string, exit int) {
+	p := s.f.Try("", nil, strings.Fields(command)...)
+	return p.Stdout + p.Stderr, p.Exit
+}
+
+// run applies a playbook and runs it. It cancels a run that waits for a person.
+func (s *stopLab) run(spec string) (printed string, exit int) {
+	s.f.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {" + spec + "}}")
+	if printed, exit = s.replictl("run start own --yes"); exit != 0 {
+		return printed, exit
+	}
+	return s.awaitLast()
+}
+
+// awaitLast returns what the last run and its nodes show in the end. The exit code is 0 if the run is DONE.
+func (s *stopLab) awaitLast() (printed string, exit int) {
+	var run record.Run
+	wait.Until(s, "the run ends, or waits for an override", func() bool {
+		printed, _ = s.replictl("run get last -o json")
+		s.Must(json.Unmarshal([]byte(printed), &run))
+		rule, _ := run.HeldBy()
+		return run.State.Final() || rule == record.RuleDataLoss
+	})
+	nodes, _ := s.replictl("run nodes last -o json")
+	if !run.State.Final() {
+		says(s.f, 0, "run cancel "+run.ID)
+		s.f.AwaitState(run.ID, record.RunCancelled)
+	}
+	if run.State != record.RunDone {
+		exit = 1
+	}
+	return printed + nodes, exit
+}
+
+// ownHold runs a command under the node's own hold, and waits until the hold has ended.
+func (s *stopLab) ownHold(args ...string) (printed string, exit int) {
+	cmd := exec.CommandContext(s.Context(), filepath.Join(s.f.Programs, "repliagent"),
+		slices.Concat([]string{"hold", "--config", filepath.Join(s.f.Dir, s.f.Agents["redis-1"].Name+".yaml")}, args)...)
+	cmd.Env = append(os.Environ(), "REPLIAGENT_REPLICAS="+s.f.Servers()[0])
+	out, _ := cmd.CombinedOutput() // the exit code says more
+	if cmd.ProcessState.ExitCode() == 0 {
+		s.f.AwaitNode(s.servers[0], "is no longer held", func(n record.Node) bool { return n.Hold == nil })
+	}
+	return string(out), cmd.ProcessState.ExitCode()
+}
+
+func (s *stopLab) restartUnderHold(flags ...string) (printed string, exit int) {
+	return s.ownHold(slices.Concat(flags, []string{"--"}, s.f.RestartCommand(s.servers[0]))...)
+}
+
+func stage(keys, steps string) string { return "{name: s, " + keys + ", steps: [" + steps + "]}" }
+
+// wayToStop restarts the server. A lenient way may be a cure, so that only a loss of data refuses it.
+type wayToStop struct {
+	name    string
+	lenient bool
+	stop    func(*stopLab) (printed string, exit int)
+}
+
+func byPlaybook(name string, lenient bool, spec string) wayToStop {
+	return wayToStop{name, lenient, func(s *stopLab) (string, int) { return s.run(spec) }}
+}
+
+var waysToStop = []wayToStop{
+	{"builtin.restart", false, func(s *stopLab) (string, int) {
+		return s.replictl("run start builtin.restart -p first_settle=0s --yes --wait")
+	}},
+	byPlaybook("a user's playbook", false, "stages: ["+stage(quickHealth, builtinStep)+"]"),
+	byPlaybook("after another step", false, "stages: ["+stage(quickHealth, idleStep+", "+builtinStep)+"]"),
+	byPlaybook("a user's command", false, "stages: ["+stage(quickHealth, ownStep)+"]"),
+	byPlaybook("a user's command after another step", false, "stages: ["+stage("health: none", idleStep+", "+ownStep)+"]"),
+	byPlaybook("start_check: false", true, "start_check: false, stages: ["+stage(quickHealth, idleStep+", "+ownStep)+"]"),
+	byPlaybook("a cleanup", true, "stages: [{name: work, health: none, steps: ["+idleStep+"]}, "+stage("always: true, "+quickHealth, builtinStep)+"]"),
+	{"a rollback", true, func(s *stopLab) (string, int) {
+		before := s.runID(0)
+		printed, _ := s.run("stages: [" + stage("on_failure: rollback, rollback: ["+ownStep+"], "+quickHealth, failingStep) + "]")
+		if s.runID(0) == before {
+			return printed, 1
+		}
+		return printed, 0
+	}},
+	{"a campaign", false, func(s *stopLab) (string, int) {
+		s.f.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [" + stage(quickHealth, ownStep) + "]}}")
+		s.f.Apply("{apiVersion: replicante.io/v1, kind: Campaign, metadata: {name: all}, spec: {stages: [{name: s, run: {playbook: own}}]}}")
+		return s.replictl("run start all --yes --wait")
+	}},
+	{"a person's hold", false, func(s *stopLab) (printed string, exit int) {
+		if printed, exit = s.replictl("node hold redis-1"); exit == 0 {
+			s.Restart(s.servers[0])
+			return s.replictl("node release redis-1")
+		}
+		return printed, exit
+	}},
+	{"the node's hold", false, func(s *stopLab) (string, int) { return s.restartUnderHold() }},
+	{"the node's override", true, func(s *stopLab) (string, int) {
+		return s.restartUnderHold("--override", "bad_start", "--reason", "a repair")
+	}},
+	{"a schedule", false, func(s *stopLab) (printed string, exit int) {
+		before := s.runID(0)
+		s.f.Apply("{apiVersion: replicante.io/v1, kind: Schedule, metadata: {name: each}, spec: {playbook: own, cluster: test, cron: '* * * * *'}}")
+		wait.Until(s, "the schedule is refused, or restarts the server", func() bool {
+			if printed, _ = s.replictl("schedule get each -o json"); strings.Contains(printed, "bad_start") || strings.Contains(printed, "data_loss") {
+				exit = 1
+			}
+			now := s.runID(0)
+			return exit == 1 || now != "" && now != before
+		})
+		s.replictl("schedule suspend each")
+		return printed, exit
+	}},
+}
+
+func TestNoWayToStopANodeLetsAHarmThrough(t *testing.T) {
+	t.Parallel()
+	const saves = "save 3600 1"
+	for name, c := range map[string]struct {
+		settings, edit string
+		losesData      bool
+		want           string
+	}{
+		"file_error":     {settings: saves, edit: "maxmemory-polcy noeviction", want: "would not start again"},
+		"stops_writes":   {settings: saves, edit: "maxmemory 2mb", want: "would refuse writes"},
+		"foreign_source": {settings: saves, edit: "replicaof 127.0.0.1 1", losesData: true, want: "outside its cluster|would drop its data"},
+		"loses_data":     {settings: saves, edit: "dbfilename other.rdb", losesData: true, want: "would lose data"},
+		"data_loss":      {settings: `save ""`, losesData: true, want: "would lose data"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStopLab(t, c.settings)
+			defer s.f.ShowIfFailed()
+			s.appendToFile(0, c.edit)
+			before := s.runID(0)
+			for _, way := range waysToStop {
+				if way.lenient && !c.losesData {
+					continue
+				}
+				printed, exit := way.stop(s)
+				if exit == 0 || s.runID(0) != before || !regexp.MustCompile(c.want).MatchString(strings.Join(strings.Fields(printed), " ")) {
+					t.Fatalf("%s: want the stop refused with %q; got exit code %d:\n%s", way.name, c.want, exit, printed)
+				}
+			}
+		})
+	}
+}
+
+func TestEachWayToStopANodeRestartsASoundServer(t *testing.T) {
+	s := newStopLab(t, "save 3600 1")
+	defer s.f.ShowIfFailed()
+	for _, way := range waysToStop {
+		s.f.AwaitHealthy()
+		before := s.runID(0)
+		if printed, exit := way.stop(s); exit != 0 || s.runID(0) == before {
+			t.Fatalf("%s: want the server restarted; got exit code %d:\n%s", way.name, exit, printed)
+		}
+	}
+}
+
+func TestTheCureOfAServerThatWouldNotStartStaysPossible(t *testing.T) {
+	s := newStopLab(t, "save 3600 1")
+	defer s.f.ShowIfFailed()
+	typo := func() { s.appendToFile(0, "maxmemory-polcy noeviction") }
+	wantDone := func(printed string, exit int) {
+		t.Helper()
+		if exit != 0 {
+			t.Fatalf("want exit code 0; got %d:\n%s", exit, printed)
+		}
+	}
+	typo()
+	wantDone(s.run("stages: [" + stage(quickHealth, "{name: repair, action: repair}, "+ownStep) + "]"))
+
+	typo()
+	if printed, exit := s.restartUnderHold("--holder", "nightly"); exit != 125 {
+		t.Fatalf("want the hold refused; got %d:\n%s", exit, printed)
+	}
+	wait.ForText(s, "did not get a hold for nightly", func() string {
+		printed, _ := s.replictl("doctor -c test")
+		return printed
+	})
+	repair := "sed -i /polcy/d " + s.servers[0].Command[1] + " && " + strings.Join(s.f.RestartCommand(s.servers[0]), " ")
+	wantDone(s.ownHold("--override", "bad_start", "--reason", "a repair", "--", "sh", "-c", repair))
+	s.f.AwaitNode(s.servers[0], "reports no refused hold", func(n record.Node) bool { return n.Upkeep.RefusedHold == nil })
+
+	info := parseFields(s.clients[0].Info(s.Context()).Val(), "\n", ":")
+	if printed, exit := s.ownHold("--", "sh", "-c", "kill "+info["process_id"]+"; while [ -e /proc/"+info["process_id"]+"/cwd ]; do sleep 0.1; done"); exit != 70 {
+		t.Fatalf("want the exit code of a server that is left down; got %d:\n%s", exit, printed)
+	}
+	s.Must(s.servers[0].Stop())
+	wantDone(s.restartUnderHold())
+}
