@@ -21,6 +21,8 @@ type StartReport struct {
 	// NextProduct and NextVersion are set only in a prediction, if the next start runs another version than the server does now.
 	NextProduct string `json:"next_product,omitempty"`
 	NextVersion string `json:"next_version,omitempty"`
+	// Successors is set only in the prediction of a primary that hands over. See HandingOverTo.
+	Successors []SuccessorHarm `json:"successors,omitempty"`
 	// Limits is set only in a prediction. It includes the limits that do not change.
 	Limits []ReplicaLimit `json:"limits,omitempty"`
 	// Unpredicted is set only after a restart. It lists the settings that have other values than the agent had predicted.
@@ -63,6 +65,7 @@ const (
 	HarmWritableReplica HarmKind = "writable_replica" // The server is a read-only replica, and starts without that protection.
 
 	HarmExpiredCertificate HarmKind = "expired_certificate" // The server starts with an expired certificate, which its peers verify.
+	HarmDropsDuty          HarmKind = "drops_duty"          // The next primary does not do what this one does by its own settings, such as archiving WAL.
 	HarmUnmetNeed          HarmKind = "unmet_need"          // The server does not start, because the machine lacks something that it needs.
 	HarmOtherVersion       HarmKind = "other_version"       // The server does not start, because the installed version cannot take over its data or its plugins.
 	HarmOtherSeries        HarmKind = "other_series"        // The server starts in another release series, without the checks of an upgrade.
@@ -162,6 +165,9 @@ func (r *StartReport) Storable() *StartReport {
 		stored.Unchanged = append(stored.Unchanged, short(name))
 	}
 	stored.Harms, stored.Caveats = storableList(r.Harms, maxItems, storableHarm), storableList(r.Caveats, maxCaveats, storableCaveat)
+	stored.Successors = storableList(r.Successors, MaxMembers, func(h SuccessorHarm) SuccessorHarm {
+		return SuccessorHarm{CleanText(h.Member, maxID), storableHarm(h.Harm)}
+	})
 	for _, limit := range r.Limits[:min(len(r.Limits), maxItems)] {
 		limit.Name = short(limit.Name)
 		stored.Limits = append(stored.Limits, limit)

@@ -136,6 +136,9 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	for _, n := range targets {
 		result.Announced[n.NodeID] = result.Forecast.Rows(reports[n.NodeID])
 		for _, harm := range reports[n.NodeID].HarmsOf(stops[n.NodeID].Action) {
+			if harm.Kind == record.HarmDropsDuty && mayTakeUp(harm, &n, targets, reports) {
+				continue
+			}
 			// A driver judges limits as if its server restarted now, whereas judgeLimits knows the order of the run. A node with
 			// unknown limits may resolve the harm by restarting earlier. The agent checks again before the stop.
 			if harm.Kind != record.HarmReplicaLimit || !judged[n.NodeID] && !unknown {

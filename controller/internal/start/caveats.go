@@ -84,6 +84,9 @@ func caveatData(why record.NodeReason, caveats ...policy.Met) record.Document {
 
 // Forecast asks the agents what a run's restarts would do. The result is empty unless the playbook stops servers.
 func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook.Spec, known []record.Node) restartimpact.Result {
+	if run.Run.Playbook.Name == record.SwitchoverPlaybook {
+		return f.forecastSwitchover(ctx, run, known)
+	}
 	if !mayStopServer(spec, known) {
 		return restartimpact.Result{}
 	}

@@ -1,9 +1,11 @@
 package start
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
+	"github.com/replicante-io/playbooks/controller/internal/restartimpact"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -68,6 +70,23 @@ func whyPrimaryStays(primary, target *record.Node) string {
 		return primary.Upkeep.Switchover.Refusal(target.Upkeep.MemberID)
 	}
 	return "the agent of " + target.NodeID + " does not report which member of the datastore it is"
+}
+
+// forecastSwitchover judges the successor of the primary whose role a switchover moves.
+func (f *Fleet) forecastSwitchover(ctx context.Context, run *record.Commit, known []record.Node) restartimpact.Result {
+	from, _ := run.Run.Params["from"].(string)
+	to := slices.IndexFunc(known, func(n record.Node) bool { return n.NodeID == run.Run.Params["to"] })
+	primaries := slices.DeleteFunc(slices.Clone(known), func(n record.Node) bool {
+		return n.Role != record.RolePrimary || from != "" && n.NodeID != from || to >= 0 && (n.NodeID == known[to].NodeID || !sameShard(&known[to], &n))
+	})
+	if len(primaries) != 1 {
+		return restartimpact.Result{}
+	}
+	member := ""
+	if to >= 0 && known[to].Upkeep != nil {
+		member = known[to].Upkeep.MemberID
+	}
+	return restartimpact.ForSwitchover(ctx, f.Inventory, &run.Run, primaries[0], member)
 }
 
 // sameShard reports whether another node has a copy of a node's first shard. Drivers list the data shard first.

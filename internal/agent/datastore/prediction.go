@@ -146,8 +146,8 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 	}
 	a.covered = predicted.Covered
 	keepsRunning := a.args.Switchover && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
-	harms := slices.DeleteFunc(predicted.HarmsOf(a.kind), func(h record.Harm) bool {
-		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow
+	harms := slices.DeleteFunc(predicted.HandingOverTo(a.args.To).HarmsOf(a.kind), func(h record.Harm) bool {
+		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow && h.Kind != record.HarmDropsDuty
 	})
 	a.foreseen = foresight{Harms: harms, MayStartEmpty: predicted.machine.MayStartEmpty}
 	return cmp.Or(ctx.Err(), a.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))

@@ -57,7 +57,12 @@ func (m *mongodb) readOwn(ctx context.Context) (*hello, *set, error) {
 // HandOver makes the primary step down without force. MongoDB blocks writes until a majority, including an electable member,
 // has caught up. It then asks that member to start an election.
 func (m *mongodb) HandOver(ctx context.Context, notes driver.Notes) error {
-	return m.handOver(ctx, notes, func(primary *client, _ *hello, _ *set) error { return m.resign(ctx, primary) })
+	return m.handOver(ctx, notes, func(primary *client, own *hello, s *set) error {
+		if wanted := m.preferred(ctx, s); wanted != nil {
+			return m.resignFor(ctx, primary, own, s, wanted, notes)
+		}
+		return m.resign(ctx, primary)
+	})
 }
 
 // handOver makes the checks of a hand-over, calls resign(), and waits for the new primary.

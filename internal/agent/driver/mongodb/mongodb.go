@@ -27,7 +27,7 @@ func rights(c driver.Config) string {
 db.getSiblingDB("admin").createRole({role: "replicante", roles: [], privileges: [{resource: {cluster: true},
   actions: %s}]})
 db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})
-// optional action: "getParameter" shows changed parameters and the feature compatibility version, and an upgrade to another series needs it
+// optional action: "getParameter" shows changed parameters, a successor's ttlMonitorEnabled and the feature compatibility version, and an upgrade to another series needs it
 // optional action: "serverStatus" (standalone: "listDatabases") detects an empty start
 // optional action: "inprog" lets a run wait for mongodump, for backup cursors and for chunk migrations
 // in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard; from MongoDB 8.0, also on the config servers

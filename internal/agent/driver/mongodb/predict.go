@@ -57,6 +57,14 @@ func (m *mongodb) Predict(ctx context.Context, restart driver.Restart) (p driver
 		l.Faults = append(l.Faults, *f)
 	}
 	p.Needs, p.Files = []needs.List{l}, l.Files
+	if restart.HandsOver {
+		own, s, err := m.readOwn(ctx)
+		if isSlow(err) {
+			return p, driver.SlowError("the server did not list its members in time")
+		} else if err == nil && s != nil && own.leads() {
+			p.JudgeSuccessors(m.askDuties(ctx, s))
+		}
+	}
 	return p, nil
 }
 

@@ -30,34 +30,44 @@ func (s *set) switchoverLimits() (limits record.Switchover) {
 	return limits
 }
 
-// SwitchOver implements driver.Switcher. A step-down cannot name a successor, so the driver freezes the other candidates. If the agent
-// dies, the freeze expires by itself.
+// SwitchOver implements driver.Switcher.
 func (m *mongodb) SwitchOver(ctx context.Context, notes driver.Notes, to string) error {
-	const electionSeconds = 5
-	return m.handOver(ctx, notes, func(primary *client, own *hello, s *set) (err error) {
-		successor, err := m.chooseSuccessor(ctx, own, s, to)
-		if err != nil {
-			return driver.NotBegun(err)
+	return m.handOver(ctx, notes, func(primary *client, own *hello, s *set) error {
+		if to == "" {
+			return m.resignFor(ctx, primary, own, s, m.preferred(ctx, s), notes)
 		}
-		rivals := filter(s.others, func(other member) bool { return other.electable() && other.Host != successor })
-		defer func() { err = errors.Join(err, m.freeze(ctx, rivals, 0, notes)) }()
-		if err := m.freeze(ctx, rivals, catchUpSeconds+electionSeconds, notes); err != nil {
-			return driver.NotBegun(err)
-		}
-		if err := m.resign(ctx, primary); err != nil {
-			return err
-		}
-		if err := m.stepUp(ctx, successor, electionSeconds*time.Second); err != nil { // any primary is now better than none
-			return driver.Warn(notes, reason.Errorf("%s has not won its election: %w", reason.Named(successor), err))
-		}
-		return nil
+		return m.resignFor(ctx, primary, own, s, []string{to}, notes)
 	})
 }
 
-// chooseSuccessor returns a member that has caught up, and would keep the role. Unless "to" is empty, it considers only that member.
-func (m *mongodb) chooseSuccessor(ctx context.Context, own *hello, s *set, to string) (string, error) {
+// resignFor makes one of the wanted members the primary. A step-down cannot name a successor, so the driver freezes the other candidates.
+// If the agent dies, the freeze expires by itself.
+func (m *mongodb) resignFor(ctx context.Context, primary *client, own *hello, s *set, wanted []string, notes driver.Notes) (err error) {
+	const electionSeconds = 5
+	successor, err := m.chooseSuccessor(ctx, own, s, wanted)
+	if err != nil {
+		return driver.NotBegun(err)
+	}
+	rivals := filter(s.others, func(other member) bool { return other.electable() && other.Host != successor })
+	defer func() { err = errors.Join(err, m.freeze(ctx, rivals, 0, notes)) }()
+	if err := m.freeze(ctx, rivals, catchUpSeconds+electionSeconds, notes); err != nil {
+		return driver.NotBegun(err)
+	}
+	if err := m.resign(ctx, primary); err != nil {
+		return err
+	}
+	if err := m.stepUp(ctx, successor, electionSeconds*time.Second); err != nil { // any primary is now better than none
+		return driver.Warn(notes, reason.Errorf("%s has not won its election: %w", reason.Named(successor), err))
+	}
+	return nil
+}
+
+// chooseSuccessor returns a member that has caught up, and would keep the role. If members are wanted, it considers only those.
+func (m *mongodb) chooseSuccessor(ctx context.Context, own *hello, s *set, wanted []string) (string, error) {
 	reasons := []error{errors.New("no wanted member can take over")}
-	for _, other := range filter(s.others, func(other member) bool { return s.keepsRole(other) && (to == "" || other.Host == to) }) {
+	for _, other := range filter(s.others, func(other member) bool {
+		return s.keepsRole(other) && (wanted == nil || slices.Contains(wanted, other.Host))
+	}) {
 		err := m.awaitCaughtUp(ctx, own, other)
 		if err == nil {
 			return other.Host, nil

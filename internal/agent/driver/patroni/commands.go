@@ -138,15 +138,24 @@ func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, succes
 	}
 	replicas := slices.DeleteFunc(c.byPriority(), func(m *member) bool { return wanted != "" && m.Name != wanted })
 	w := p.askWork(ctx, c, 0)
+	var passedOver map[string]bool
+	if wanted == "" { // the start check judges a wanted member
+		if passedOver, err = p.passedOver(ctx, c, w); err != nil {
+			return nil, nil, err
+		}
+	}
 	var reasons []error
-	lacksSlot := false
+	secondBest := false
 	for i, err := range driver.Each(replicas, func(m *member) error { return p.ready(ctx, c, m) }) {
 		switch lost := w.leftBehind(c, replicas[i]); {
 		case err != nil:
 			reasons = append(reasons, err)
 		case len(lost) > len(w.leastLoss(c)):
-			lacksSlot = true
-			reasons = append(reasons, reason.Errorf("%s lacks the logical slot %s", reason.Named(replicas[i].Name), lost[0]))
+			secondBest = true
+			reasons = append(reasons, reason.Errorf("%s has not shown the logical slot %s", reason.Named(replicas[i].Name), lost[0]))
+		case passedOver[replicas[i].Name]:
+			secondBest = true
+			reasons = append(reasons, reason.Errorf("%s would not keep all duties of the leader", reason.Named(replicas[i].Name)))
 		default:
 			successors = append(successors, replicas[i])
 		}
@@ -156,8 +165,8 @@ func (p *patroni) choose(ctx context.Context, wanted string) (c *cluster, succes
 	}
 	if len(successors) == 0 {
 		key := record.ReasonNoCandidate
-		// Patroni could still fail over to a member that is not the wanted one, or that only lacks a slot.
-		if wanted != "" || lacksSlot {
+		// Patroni could still fail over to a member that is not the wanted one, or that only lacks a slot or a setting.
+		if wanted != "" || secondBest {
 			key = record.ReasonHandOverRefused
 		}
 		return nil, nil, reason.New(key, "no member can take over now: %s", anyOf(reasons))

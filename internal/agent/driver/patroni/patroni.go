@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -48,6 +49,7 @@ type patroni struct {
 	sqlAddress atomic.Pointer[string] // a copy of listens; nil until it is known
 	watch      workWatch
 	lines      pg.FirstLines
+	toldDuties sync.Map // the names of the members that have answered askDuties
 
 	// Only Status uses the fields below.
 	edits    edits

@@ -116,6 +116,11 @@ func (p *patroni) Predict(ctx context.Context, restart driver.Restart) (driver.P
 		slots = pg.SavedSlotsOnDisk(p.postmaster())
 	}
 	next.JudgeSlots(slots, c.settings.slotSettings(c.self.status.Version))
+	if restart.HandsOver && slow == nil && c.leader == c.self && c.checkLeader() == nil {
+		var successors []driver.Successor
+		successors, slow = p.askDuties(ctx, c, c.candidates(p.askWork(ctx, c, p.workMaxAge())), next)
+		next.JudgeSuccessors(successors)
+	}
 	if p.justEdited.Load() {
 		next.AddNotChecked(unprocessed)
 		next.Covered = nil

@@ -25,8 +25,12 @@ type work struct {
 	BySQL   bool
 	Refused string // why PostgreSQL has refused the login
 	Stale   bool   // true if the query has failed, and these are the previous answers
-	// Copies has the logical slots of each possible successor that has answered. Only a leader with logical slots asks.
+	// Copies has the logical slots of each possible successor that runs. Only a leader with logical slots asks.
 	Copies map[string][]pg.Slot
+	// Unasked names the successors in Copies whose query has failed. A login that fails proves no copy.
+	Unasked []string `json:",omitempty"`
+	// NoLogin is true if the agent has no login, so that it cannot check any copy.
+	NoLogin bool `json:",omitempty"`
 }
 
 // workWatch is the state that status checks and hand-overs share.
@@ -61,7 +65,7 @@ func (p *patroni) askWork(ctx context.Context, c *cluster, maxAge time.Duration)
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	activity, err := p.activity(ctx, p.addressOf(c, c.self))
-	w := work{Activity: activity, BySQL: err == nil}
+	w := work{Activity: activity, BySQL: err == nil, NoLogin: errors.Is(err, errNoLogin)}
 	switch {
 	case err == nil:
 		watch.consumers.Mark(&w.Activity, time.Now())
@@ -78,26 +82,27 @@ func (p *patroni) askWork(ctx context.Context, c *cluster, maxAge time.Duration)
 	case !w.BySQL:
 		w.Slots = pg.SlotsOnDisk(p.postmaster())
 	case len(w.Slots) > 0:
-		w.Copies = p.askCopies(ctx, c)
+		w.Copies, w.Unasked = p.askCopies(ctx, c)
 	}
 	watch.last, watch.asked = w, time.Now()
 	return w
 }
 
-func (p *patroni) askCopies(ctx context.Context, c *cluster) map[string][]pg.Slot {
+func (p *patroni) askCopies(ctx context.Context, c *cluster) (copies map[string][]pg.Slot, unasked []string) {
 	members := slices.DeleteFunc(c.successors(c.replicas()), func(m *member) bool { return m.err != nil || !m.status.runs() })
-	copies := map[string][]pg.Slot{}
+	copies = map[string][]pg.Slot{}
 	for i, theirs := range driver.Each(members, func(m *member) *pg.Activity {
 		if theirs, err := p.activity(ctx, m.postgresql()); err == nil {
 			return &theirs
 		}
 		return nil
 	}) {
-		if theirs != nil {
-			copies[members[i].Name] = theirs.Slots
+		if theirs == nil {
+			theirs, unasked = &pg.Activity{}, append(unasked, members[i].Name)
 		}
+		copies[members[i].Name] = theirs.Slots
 	}
-	return copies
+	return copies, unasked
 }
 
 // activity queries a member's PostgreSQL. It drops the client after an error, so that the next try reads the certificates again.
@@ -170,10 +175,17 @@ func (w work) refuseNew(c *cluster, accepted []record.NodeReason) error {
 
 // addCaveats reports the slots that a hand-over would lose, and what the driver cannot see without SQL.
 func (w work) addCaveats(c *cluster, f *driver.Facts) {
-	if c.leader == c.self {
-		pg.AddLostSlots(f, w.leastLoss(c), "list them under slots in patronictl edit-config, and wait until Patroni has copied them")
-	}
 	var risks []string
+	if c.leader == c.self && len(c.successors(c.replicas())) > 0 {
+		lost, remedy := w.leastLoss(c), "list them under slots in patronictl edit-config, and wait until Patroni has copied them"
+		if !w.NoLogin && !w.BySQL || len(w.Unasked) > 0 {
+			remedy = "let the login in datastore.sql work on all members, so that the agent sees their slots; if no member has a copy, " + remedy
+		}
+		pg.AddLostSlots(f, lost, remedy)
+		if w.NoLogin && len(lost) == 0 && slices.ContainsFunc(w.Slots, func(s pg.Slot) bool { return s.Lasting }) {
+			risks = append(risks, "the agent can check that the next leader has the logical slots only with a login in datastore.sql")
+		}
+	}
 	if w.Refused != "" {
 		risks = append(risks, "the agent cannot see dumps and consumers, because PostgreSQL refuses the login in datastore.sql: "+w.Refused)
 	}
@@ -200,13 +212,14 @@ func (c *cluster) externalClients() (names []string) {
 	return slices.Compact(names)
 }
 
-// leftBehind names the slots that a hand-over to m would lose. If m has not answered, the slots that should be copied count as copied.
+// leftBehind names the slots that a hand-over to m would lose. The slots that should be copied count as copied only if there was nobody
+// to ask, because m was down or the agent has no login.
 func (w work) leftBehind(c *cluster, m *member) []string {
 	return pg.LeftBehind(w.Slots, func(s pg.Slot) bool {
-		if copies, answered := w.Copies[m.Name]; answered {
+		if copies, asked := w.Copies[m.Name]; asked {
 			return slices.ContainsFunc(copies, func(theirs pg.Slot) bool { return theirs.Name == s.Name && theirs.Lasting })
 		}
-		return s.Failover || c.settings.permanent(s.Name)
+		return (w.NoLogin || w.BySQL) && (s.Failover || c.settings.permanent(s.Name))
 	})
 }
 

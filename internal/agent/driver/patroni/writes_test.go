@@ -76,6 +76,7 @@ func TestWorkAndSlotsAreFactsOfTheirOwn(t *testing.T) {
 	stranger := func(r *recording) {
 		r.Own.Streams = append(r.Own.Streams, stream{Name: "debezium", State: "streaming"})
 	}
+	noLogin := func(r *recording) { r.Work.NoLogin = true }
 	for _, row := range []struct {
 		name, recording string
 		change          func(*recording)
@@ -87,11 +88,13 @@ func TestWorkAndSlotsAreFactsOfTheirOwn(t *testing.T) {
 		{"a backup of a successor", "leader", func(r *recording) { r.Statuses["pg-2"].Streams = []stream{{State: "backup"}} }, "[{work…from pg-2… backup}"},
 		{"a slot", "leader", slot, "[{lost_slot…cdc"},
 		{"a slot without a hand-over", "leader", all(slot, tagged("nofailover", true, "pg-2", "pg-3")), none},
-		{"a permanent slot", "leader", all(slot, permanent), none},
-		{"use_slots is off", "leader", all(slot, permanent, func(r *recording) { r.Settings.PostgreSQL.UseSlots = false }), "[{lost_slot"},
+		{"a permanent slot without a login", "leader", all(slot, permanent, noLogin), "[{risk…logical slots only with a login"},
+		{"the leader refuses the login", "leader", all(slot, permanent), "[{lost_slot"},
+		{"a successor is restarting", "leader", all(slot, permanent, func(r *recording) { r.Work.BySQL, r.Work.Copies = true, map[string][]pg.Slot{"pg-2": nil} }), none},
+		{"use_slots is off", "leader", all(slot, permanent, noLogin, func(r *recording) { r.Settings.PostgreSQL.UseSlots = false }), "[{lost_slot"},
 		{"not copied yet", "leader", all(slot, permanent, func(r *recording) { r.Work.Copies = map[string][]pg.Slot{"pg-2": nil, "pg-3": nil} }), "[{lost_slot"},
 		{"one successor has a copy", "leader", all(slot, func(r *recording) { r.Work.Copies = map[string][]pg.Slot{"pg-3": slots} }), none},
-		{"a failover slot", "leader", func(r *recording) { r.Work.Slots = []pg.Slot{{Lasting: true, Failover: true}} }, none},
+		{"a failover slot", "leader", all(noLogin, func(r *recording) { r.Work.Slots = []pg.Slot{{Lasting: true, Failover: true}} }), "[{risk"},
 		{"a stranger", "leader", stranger, "[{risk…debezium"},
 		{"a stranger that SQL shows", "leader", all(stranger, func(r *recording) { r.Work.BySQL = true }), none},
 		{"a refused login", "leader", func(r *recording) { r.Work.Refused = "28P01" }, "[{risk…28P01"},

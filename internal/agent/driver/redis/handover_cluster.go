@@ -66,7 +66,7 @@ func (r *redis) checkClusterHandOver(ctx context.Context, own *server, to string
 	if wanted, err = r.withoutStranding(ctx, own, c, wanted); err != nil {
 		return nil, "", err
 	}
-	successor, err = bestCandidate(driver.Each(wanted, func(m member) candidate { return r.awaitCandidate(ctx, own, m.address) }))
+	successor, err = bestCandidate(driver.Each(r.keepingDuties(ctx, wanted), func(m member) candidate { return r.awaitCandidate(ctx, own, m.address) }))
 	if err != nil && !slices.ContainsFunc(c.promotable(), func(m member) bool { return !m.down() }) {
 		err = reason.New(record.ReasonNoCandidate, "%w", err)
 	}

@@ -1,0 +1,29 @@
+package restartimpact
+
+import (
+	"context"
+	"slices"
+
+	"github.com/replicante-io/playbooks/record"
+)
+
+// mayTakeUp reports whether a run restarts a replica that may keep a primary's duty afterwards. The primary's agent checks again before
+// the hand-over.
+func mayTakeUp(harm record.Harm, primary *record.Node, restarted []record.Node, reports map[string]*record.StartReport) bool {
+	return slices.ContainsFunc(restarted, func(n record.Node) bool {
+		return n.NodeID != primary.NodeID && (n.Status == record.StatusUnavailable ||
+			slices.ContainsFunc(reports[n.NodeID].Changes, func(c record.SettingChange) bool { return c.Name == harm.Setting }))
+	})
+}
+
+// ForSwitchover asks a primary's agent which duties its successor would drop. The argument to is a member's ID, or "" for any member.
+func ForSwitchover(ctx context.Context, a agents, run *record.Run, primary record.Node, to string) (result Result) {
+	var found []finding
+	for _, harm := range Ask(ctx, a, []record.Node{primary})[primary.NodeID].HandingOverTo(to).Harms {
+		if harm.Kind == record.HarmDropsDuty {
+			found = append(found, finding{primary.NodeID, harm})
+		}
+	}
+	result.addHarms(found, map[string]Stop{primary.NodeID: {Action: record.ActionHandOver, Check: run.StartCheck()}})
+	return result
+}
