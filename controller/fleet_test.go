@@ -250,6 +250,8 @@ func (f *fleet) SeriesInfo(context.Context, wire.Agent, string, string) (record.
 	return record.SeriesCheck{}, nil
 }
 
+func (f *fleet) AcceptMissedWrites(context.Context, wire.Agent) (bool, error) { return false, nil }
+
 func (f *fleet) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

@@ -112,6 +112,15 @@ func (c *Controller) Release(ctx context.Context, request record.Request, node r
 	})
 }
 
+// AcceptMissedWrites ends record.ReasonMissedWrites of a node that nobody holds, and reports whether the node had that reason.
+func (c *Controller) AcceptMissedWrites(ctx context.Context, node record.NodeKey) (bool, error) {
+	t, err := c.current()
+	if err != nil {
+		return false, err
+	}
+	return t.holds.AcceptMissedWrites(ctx, node)
+}
+
 // ReplaceLostHold replaces a granted hold that the store has lost, and returns the replacement's run. It returns
 // store.ErrNotFound if the node has another hold.
 //

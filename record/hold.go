@@ -149,7 +149,7 @@ type ReleaseRequest struct {
 	RunID  string `json:"run_id,omitempty" maxLength:"64" doc:"The run ID of the hold to release. The default is the holder's own hold, or else the hold that currently has the node."`
 	Holder string `json:"holder,omitempty" maxLength:"200" doc:"The holder's name, as given when the hold was requested."`
 	Own    bool   `json:"own,omitempty" doc:"Release only this holder's own hold, never another holder's overdue hold."`
-	Force  bool   `json:"force,omitempty" doc:"Release somebody else's hold although it is not overdue. It needs a reason."`
+	Force  bool   `json:"force,omitempty" doc:"Release somebody else's hold although it is not overdue, or accept the data of a node that nobody holds and that has missed writes. It needs a reason."`
 	Reason string `json:"reason,omitempty"`
 }
 
@@ -164,6 +164,8 @@ type HoldStatus struct {
 	Waiting  *Wait   `json:"waiting,omitempty"`
 	Error    *Error  `json:"error,omitempty"`
 	Warnings []Error `json:"warnings,omitempty"`
+	// Accepted is true if a forced release has accepted the data of a node that has missed writes. There is no run then.
+	Accepted bool `json:"accepted,omitempty"`
 	// Activity and Writes are those of the run.
 	Activity Activity   `json:"activity,omitempty"`
 	Writes   *RunWrites `json:"writes,omitempty"`

@@ -208,6 +208,16 @@ func (c *Client) SettingsInfo(ctx context.Context, agent wire.Agent) (record.Set
 	return settings, err
 }
 
+// AcceptMissedWrites ends the node's record.ReasonMissedWrites, and reports whether it had that reason. Only an agent that reports the
+// reason needs this route.
+func (c *Client) AcceptMissedWrites(ctx context.Context, agent wire.Agent) (bool, error) {
+	var answer struct {
+		Accepted bool `json:"accepted"`
+	}
+	err := c.do(ctx, agent, http.MethodPost, []string{"accept"}, "", struct{}{}, &answer)
+	return answer.Accepted, err
+}
+
 // StoreInfo reads the facts of the node's datastore.
 func (c *Client) StoreInfo(ctx context.Context, agent wire.Agent) (wire.StoreInfo, error) {
 	var info wire.StoreInfo

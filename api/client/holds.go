@@ -37,5 +37,6 @@ func (c *Client) ReplaceLostHold(ctx context.Context, cluster, node, runID strin
 
 // Release ends a hold, or withdraws a hold that is not granted yet. The hold's run ends when the node is healthy again.
 func (c *Client) Release(ctx context.Context, cluster, node string, release record.ReleaseRequest) (record.HoldStatus, error) {
-	return post[record.HoldStatus](ctx, c, holdKeys, join("clusters", cluster, "nodes", node, "release"), release)
+	// The response has no run if it has HoldStatus.Accepted.
+	return post[record.HoldStatus](ctx, c, request{want: []string{"state"}}, join("clusters", cluster, "nodes", node, "release"), release)
 }

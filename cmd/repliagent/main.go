@@ -216,6 +216,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 			return a, nil, err
 		}
 		a.Builtins, a.Predict, a.PredictAfter, a.Settings = d.Builtins(), d.Predict, d.PredictAfter, d.Settings
+		a.AcceptMissedWrites = d.AcceptMissedWrites
 		a.CheckSeries, a.CheckStop = d.CheckSeries, d.CheckStop
 		maps.Copy(a.Passwords, secrets.all(c.Datastore.Passwords()))
 	}

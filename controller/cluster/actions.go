@@ -74,6 +74,16 @@ func (v *Inventory) AskSettings(ctx context.Context, nodes []record.Node) map[st
 	})
 }
 
+// AcceptMissedWrites tells a node's agent that a person accepts its data, if the node is known to lack writes. It reports whether it was.
+func (v *Inventory) AcceptMissedWrites(ctx context.Context, key record.NodeKey) (bool, error) {
+	for _, n := range v.Known(key.Cluster) {
+		if n.NodeID == key.Node && slices.ContainsFunc(n.StatusReasons(), func(r record.NodeReason) bool { return r.Key == record.ReasonMissedWrites }) {
+			return v.Agents.AcceptMissedWrites(ctx, agentOf(&n))
+		}
+	}
+	return false, nil
+}
+
 // askEach sends a request to the agent of each node, and returns the responses by node.
 func askEach[T any](ctx context.Context, v *Inventory, nodes []record.Node, ask func(wire.Agent) (answer T, ok bool)) map[string]T {
 	var mu sync.Mutex

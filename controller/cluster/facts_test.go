@@ -55,6 +55,8 @@ func (a *answers) SeriesInfo(context.Context, wire.Agent, string, string) (recor
 	return record.SeriesCheck{}, nil
 }
 
+func (a *answers) AcceptMissedWrites(context.Context, wire.Agent) (bool, error) { return false, nil }
+
 func (a *answers) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

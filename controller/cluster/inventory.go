@@ -32,6 +32,7 @@ type agents interface {
 	RestartInfoAfter(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error)
 	SeriesInfo(ctx context.Context, agent wire.Agent, from, to string) (record.SeriesCheck, error)
 	SettingsInfo(ctx context.Context, agent wire.Agent) (record.Settings, error)
+	AcceptMissedWrites(ctx context.Context, agent wire.Agent) (bool, error)
 	DigestsInfo(ctx context.Context, agent wire.Agent, kinds []string) (wire.DigestsInfo, error)
 }
 

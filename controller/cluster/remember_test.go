@@ -32,6 +32,8 @@ func (answersOf) SeriesInfo(context.Context, wire.Agent, string, string) (record
 	return record.SeriesCheck{}, nil
 }
 
+func (answersOf) AcceptMissedWrites(context.Context, wire.Agent) (bool, error) { return false, nil }
+
 func (answersOf) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

@@ -35,6 +35,8 @@ func (slowAgents) SeriesInfo(context.Context, wire.Agent, string, string) (recor
 	return record.SeriesCheck{}, nil
 }
 
+func (slowAgents) AcceptMissedWrites(context.Context, wire.Agent) (bool, error) { return false, nil }
+
 func (slowAgents) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

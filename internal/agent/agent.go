@@ -57,6 +57,8 @@ type Config struct {
 	CheckStop func(context.Context, *Call, record.StartCheck) error
 	// CheckSeries says whether the datastore can be upgraded between two release series. It may be nil. See record.FeatureSeries.
 	CheckSeries func(ctx context.Context, from, to string) record.SeriesCheck
+	// AcceptMissedWrites ends record.ReasonMissedWrites, and reports whether the server had that reason. It may be nil.
+	AcceptMissedWrites func(context.Context) (bool, error)
 	// Settings reads the datastore's settings. It may be nil. See record.FeatureSettings.
 	Settings func(context.Context) record.Settings
 	// Secrets maps the name in ${secret('name')} to a function that reads the secret. The functions are called concurrently whenever

@@ -58,6 +58,7 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle("GET", "/action/{id}", (*Agent).getAction)
 	handle("GET", "/action/{id}/output", (*Agent).getOutput)
 	handle("POST", "/action/{id}/cancel", (*Agent).postCancel)
+	handle("POST", "/accept", (*Agent).postAccept)
 	handle("POST", "/exec", (*Agent).postExec)
 	handle("GET", "/actions/queue", (*Agent).getQueue)
 	handle("GET", "/actions/finished", (*Agent).getFinished)
@@ -238,6 +239,18 @@ func (a *Agent) getSeries(w http.ResponseWriter, r *http.Request) error {
 		return wire.ErrNotFound
 	}
 	return answer(w, http.StatusOK, a.cfg.CheckSeries(r.Context(), r.URL.Query().Get("from"), r.URL.Query().Get("to")))
+}
+
+func (a *Agent) postAccept(w http.ResponseWriter, r *http.Request) error {
+	if a.cfg.AcceptMissedWrites == nil {
+		return wire.ErrNotFound
+	}
+	accepted, err := a.cfg.AcceptMissedWrites(r.Context())
+	if err != nil {
+		return err
+	}
+	a.facts.invalidate()
+	return answer(w, http.StatusOK, map[string]bool{"accepted": accepted})
 }
 
 func (a *Agent) getSettings(w http.ResponseWriter, r *http.Request) error {

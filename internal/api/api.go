@@ -52,6 +52,7 @@ type controller interface {
 	RenewHold(ctx context.Context, actor string, node record.NodeKey, runID string) (record.Run, error)
 	NoteHeldCommand(ctx context.Context, actor string, node record.NodeKey, runID string, pid int) (record.Run, error)
 	ReplaceLostHold(ctx context.Context, node record.NodeKey, runID string) (record.Run, error)
+	AcceptMissedWrites(ctx context.Context, node record.NodeKey) (bool, error)
 	Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest) (record.Run, error)
 	// Plan returns what Start would do. It changes nothing.
 	Plan(ctx context.Context, request record.Request, start record.RunRequest) (record.Plan, error)

@@ -122,10 +122,20 @@ func (r *holdRoutes) release(ctx context.Context, in *releaseInput) (*holdOutput
 	if err := checkReason(in.Body.Reason); err != nil {
 		return nil, err
 	}
-	return r.answer(ctx, "release", in.HeldNode, func(c controller) (record.Run, error) {
+	accepted := false
+	out, err := r.answer(ctx, "release", in.HeldNode, func(c controller) (_ record.Run, err error) {
+		if in.Body.Force && in.Body.RunID == "" && auth.CallerOf(ctx).Kind != record.CallerNode { // only a person accepts a loss
+			if accepted, err = c.AcceptMissedWrites(ctx, in.key()); accepted || err != nil {
+				return record.Run{State: record.RunDone}, err
+			}
+		}
 		run, err := c.Release(ctx, requestOf(ctx), in.key(), in.Body)
 		return run, problem.Missing("hold", in.Body.RunID, err)
 	})
+	if err == nil {
+		out.Body.Accepted = accepted
+	}
+	return out, err
 }
 
 // answer calls the controller, and converts the resulting run to the status that the holder may see.

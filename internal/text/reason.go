@@ -21,6 +21,7 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonReplayPaused:       {"replay is paused", "replay is paused on {Nodes}", ""},
 	record.ReasonReplicationStopped: {"replication is stopped", "replication is stopped on {Nodes}", ""},
 	record.ReasonReplicationError:   {"replication has failed", "replication has failed on {Nodes}", ""},
+	record.ReasonMissedWrites:       {"replica lacks writes", "writes are missing on {Nodes}", ""},
 	record.ReasonNoSource:           {"replica has no source", "the source of replication is missing on {Nodes}", ""},
 	record.ReasonSentinelDown:       {"Sentinel does not answer", "the {Sentinel} of {Nodes} {Does} not answer", "Read {Its} {Logs}, and start or restart {Them}."},
 	record.ReasonSentinelQuorum:     {"", "", "Start the Sentinels that are down, or repair their network."},

@@ -582,6 +582,9 @@ func (p *Plane) ReplaceLostHold(context.Context, record.NodeKey, string) (record
 	return record.Run{}, errNoHolds
 }
 
+// AcceptMissedWrites finds no node that has missed writes.
+func (*Plane) AcceptMissedWrites(context.Context, record.NodeKey) (bool, error) { return false, nil }
+
 // Release always fails, because the fake does not support holds.
 func (p *Plane) Release(context.Context, record.Request, record.NodeKey, record.ReleaseRequest) (record.Run, error) {
 	return record.Run{}, errNoHolds

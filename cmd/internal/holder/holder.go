@@ -379,6 +379,10 @@ func (h *Holder) End(ctx context.Context, release record.ReleaseRequest, timeout
 	if err != nil {
 		return status, err
 	}
+	if status.Accepted {
+		h.Say("the data of node %s is accepted, although it has missed writes", h.Node)
+		return status, nil
+	}
 	h.Say("node %s is released (run %s)", h.Node, status.RunID)
 	if noWait {
 		return status, nil

@@ -213,6 +213,15 @@ func (m *Manager) supersede(ctx context.Context, node record.NodeKey) error {
 	return nil
 }
 
+// AcceptMissedWrites accepts the data of a node that lacks writes, and reports whether it has. It does nothing while somebody holds the
+// node, because a forced release is then meant for that hold.
+func (m *Manager) AcceptMissedWrites(ctx context.Context, node record.NodeKey) (bool, error) {
+	if slices.ContainsFunc(m.OpenOn(node), func(h *record.Hold) bool { return h.Is(record.HoldGranted) }) {
+		return false, nil
+	}
+	return m.Inventory.AcceptMissedWrites(ctx, node)
+}
+
 // Release finds the hold that a request refers to, and ends it if the caller is allowed to. It returns the hold's run.
 func (m *Manager) Release(ctx context.Context, request record.Request, node record.NodeKey, release record.ReleaseRequest, written *record.RequestRecord) (record.Run, error) {
 	if err := m.replaceStranded(ctx, node); err != nil {

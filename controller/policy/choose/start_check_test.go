@@ -25,7 +25,7 @@ func TestARunAddsTheChecksThatItsPlaybookLacks(t *testing.T) {
 		"a check that it is down":  {`{name: a, health: {check: 'node.status == "UNAVAILABLE"'}, steps: [` + stop + "]}", "{true false [] []}"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			parsed, err := playbook.Parse("p.yaml", []byte("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: p}, spec: {stages: [" + c.stages + "]}}"))
+			parsed, err := playbook.Parse("p.yaml", []byte("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: p}, spec: {stages: ["+c.stages+"]}}"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -99,6 +99,7 @@ export interface StartReport {
   next_version?: string
   not_checked?: string
   not_checked_key?: string
+  successors?: SuccessorHarm[]
   unchanged?: string[]
   unpredicted?: UnpredictedChange[]
 }
@@ -129,6 +130,11 @@ export interface ReplicaLimit {
   after: number
   before: number
   name: string
+}
+
+export interface SuccessorHarm {
+  harm: Harm
+  member: string
 }
 
 export interface UnpredictedChange {
@@ -1593,6 +1599,7 @@ export interface HoldRequest {
 }
 
 export interface HoldStatus {
+  accepted?: boolean
   activity?: string
   error?: Error
   hold?: Hold
@@ -2640,7 +2647,7 @@ export interface UsualDuration {
 }
 
 export interface ReleaseRequest {
-  /** Release somebody else's hold although it is not overdue. It needs a reason. */
+  /** Release somebody else's hold although it is not overdue, or accept the data of a node that nobody holds and that has missed writes. It needs a reason. */
   force?: boolean
   /** The holder's name, as given when the hold was requested. */
   holder?: string

@@ -31,6 +31,7 @@ type answers struct {
 	ConnectedError string    `json:",omitempty"` // why the source could not list its replicas
 	Siblings       []reply   `json:",omitempty"` // the replicas in Connected, and the replicas that were connected recently
 	Errant         string    `json:",omitempty"` // the GTID of a transaction that the primary never had
+	Missed         gap       `json:",omitzero"`
 	NextRelay      nextRelay `json:",omitempty"`
 	Restoring      bool      `json:",omitempty"` // true if Finish has yet to start the replication threads after a restart
 
@@ -77,6 +78,8 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	// The optional queries come last, so that they cannot use up the time of the queries that decide on the server's health.
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
+	m.missed.update(ctx, &a, now)
+	a.Missed = m.missed.gap
 	a.Activity = m.activity.read(ctx, a.Own, now)
 	a.Errant = m.errant.read(ctx, &a, now)
 	if !a.Activity.Visible && !a.Own.isGalera() && a.Own.link() == nil {

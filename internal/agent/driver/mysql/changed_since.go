@@ -23,11 +23,11 @@ func (was savedState) withoutChanged(ctx context.Context, own *server, notes dri
 	if err != nil {
 		return was, fmt.Errorf("read who has set its variables: %w", err)
 	}
-	counters, err := own.query(ctx, "SHOW GLOBAL STATUS WHERE variable_name IN ('Com_stop_slave', 'Com_stop_all_slaves', 'Com_slave_stop', 'Com_replica_stop')")
+	stops, err := own.countStops(ctx)
 	if err != nil {
 		return was, fmt.Errorf("read whether its replication was stopped: %w", err)
 	}
-	stopped := slices.ContainsFunc(counters, func(row fields) bool { return row.number("value") > 0 }) && notes.Get(noteOwnStop) != own.startID()
+	stopped := stops > 0 && notes.Get(noteOwnStop) != own.startID()
 	was, left := was.dropClientChanges(own, all, stopped)
 	if len(left) == 0 {
 		return was, nil

@@ -59,6 +59,7 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 		judgePrimary(a, h, now, &f)
 	default:
 		judgeReplica(a, o.maxLag, h, now, &f)
+		a.Missed.judge(a, &f)
 	}
 	f.Shards[0].Role = f.Role
 	a.Activity.judge(&f)

@@ -21,6 +21,7 @@ type memory struct {
 	// Dump is the connection that was last seen dumping, on the process with StartID.
 	StartID string `json:"start_id,omitempty"`
 	Dump    int64  `json:"dump,omitempty"`
+	Missed  gap    `json:"missed,omitzero"`
 }
 
 type pastSibling struct {
@@ -33,7 +34,7 @@ func (m *mysql) memory(checked time.Time) memory {
 	h := &m.history
 	next := memory{relatives: *m.relatives.Load(), Replicas: driver.SeenAt(h.hadReplicas, checked), Primary: h.writes.primary, Follows: h.source,
 		Source: h.siblings.source, Siblings: map[string]pastSibling{}, OwnEntry: m.component.own, Peers: m.component.peers,
-		StartID: m.activity.startID, Dump: m.activity.lastDump}
+		StartID: m.activity.startID, Dump: m.activity.lastDump, Missed: m.missed.gap}
 	for id, s := range h.siblings.byID {
 		next.Siblings[id] = pastSibling{s.member, driver.SeenAt(s.received, checked), driver.SeenAt(s.acknowledged, checked)}
 	}
@@ -43,6 +44,7 @@ func (m *mysql) memory(checked time.Time) memory {
 // recall takes over the memory of the previous agent.
 func (m *mysql) recall(earlier memory) {
 	m.relatives.Store(&earlier.relatives)
+	m.missed.gap = earlier.Missed
 	m.component = component{earlier.OwnEntry, earlier.Peers}
 	m.activity = activityReader{startID: earlier.StartID, refused: map[string]time.Time{}, lastDump: earlier.Dump, dumpSeen: time.Now()}
 	m.history = history{earlier.Replicas.Time(), earlier.Follows, siblings{earlier.Source, map[string]sibling{}}, writesHistory{primary: earlier.Primary}}

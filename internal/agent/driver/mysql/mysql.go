@@ -76,11 +76,13 @@ type mysql struct {
 	component     component
 	activity      activityReader
 	errant        errantWatch
+	missed        gapWatch
 	history       history
 }
 
 var (
 	_ driver.Predictor   = (*mysql)(nil)
+	_ driver.GapKeeper   = (*mysql)(nil)
 	_ driver.Snapshotter = (*mysql)(nil)
 )
 

@@ -11,7 +11,7 @@ import (
 )
 
 // A replica's I/O thread stops permanently after SOURCE_RETRY_COUNT failed attempts to connect. So a source that was down for long has to
-// start the I/O threads of its replicas again.
+// start the I/O threads of its replicas again. It also wakes those that sleep until their next attempt, by default for a minute.
 
 // shortestRetries is how long a replica of MySQL 8.4 keeps trying by default: ten attempts, a minute apart.
 const shortestRetries = 9 * time.Minute
@@ -51,10 +51,56 @@ func (was savedState) judgeReceiver(own *server, connected []member, r reply) (s
 	return false, ""
 }
 
-// startReceivers starts the I/O threads that have given up during this server's stop, and warns if it cannot.
+// noteWaking, followed by a replica's ID, is set from just before the driver stops that replica's I/O thread until it has started it again.
+const noteWaking = "waking."
+
+// sleeps reports whether a former replica may wait long before it connects again. MariaDB discards the relay log if both threads are
+// stopped, so a replica without its SQL thread is left alone.
+func (was savedState) sleeps(own *server, r reply) bool {
+	const shortSleep = 5 // seconds
+	link := r.Server.link()
+	return was.stillFollows(r, own) && link["replica_io_running"] == "Connecting" && link.is("replica_sql_running") && link.number("connect_retry") > shortSleep
+}
+
+// wake makes a replica connect at once. Without the right to do so, the replica connects in its own time.
+func (was savedState) wake(ctx context.Context, own *server, r reply, notes driver.Notes) error {
+	note := noteWaking + r.ID
+	begun := notes.Get(note) != ""
+	switch {
+	case r.err() != nil && begun && !r.Refused:
+		return r.err()
+	case r.err() != nil:
+		return nil
+	case was.sleeps(own, r):
+		if err := notes.Set(note, "true"); err != nil {
+			return err
+		}
+		if err := r.Server.controlThreads(ctx, "STOP", []string{receiver}); isMissingRight(err) {
+			return notes.Set(note, "")
+		} else if err != nil {
+			return err
+		}
+	case !begun || !was.stillFollows(r, own):
+		return nil
+	}
+	if err := r.Server.controlThreads(ctx, "START", []string{receiver}); err != nil {
+		return err
+	}
+	return notes.Set(note, "")
+}
+
+// startReceivers starts the I/O threads that sleep, or have given up during this server's stop. It warns if it cannot start the latter.
 func (was savedState) startReceivers(ctx context.Context, own *server, connected []member, replicas []reply, notes driver.Notes) error {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
+	halfWoken := func(r reply) bool { return notes.Get(noteWaking+r.ID) != "" }
+	others := slices.DeleteFunc(slices.Clone(replicas), halfWoken)
+	for i, err := range driver.Each(replicas, func(r reply) error { return was.wake(ctx, own, r, notes) }) {
+		if err != nil {
+			return driver.Harmless(reason.Errorf("its replica %s may be left with a stopped I/O thread: %w", replicas[i].as(reason.Named), err))
+		}
+	}
+	replicas = others
 	problems := driver.Each(replicas, func(r reply) string {
 		start, problem := was.judgeReceiver(own, connected, r)
 		if !start {
