@@ -3,9 +3,11 @@ package controller_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -41,4 +43,19 @@ func TestOnlyARunThatIsCertainToFailIsRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASilentAgentRefusesAStepAcrossSeriesUntilItsNodeIsDisabled(t *testing.T) {
+	withShard(t, restarts, func(h *shard) {
+		h.switchOff("node-2")
+		request := record.RunRequest{Playbook: "builtin.upgrade-series", Cluster: "c", Nodes: []string{"node-1"}, Params: record.Document{"from": "7.0", "to": "7.2"}}
+		_, err := h.current.Plan(h.t.Context(), record.Request{}, request)
+		if refusal, _ := errors.AsType[*record.RejectedError](err); refusal == nil || refusal.Code != record.CodeNoUpgrade || refusal.Data["node"] != "node-2" {
+			h.t.Fatalf("want no_upgrade for node-2; got %v", err)
+		}
+		h.deliver(membership.Change{Node: h.key("node-2").Node, Gone: true, Disabled: "it is off"})
+		if _, err := h.current.Plan(h.t.Context(), record.Request{}, request); err != nil && strings.Contains(err.Error(), record.CodeNoUpgrade) {
+			h.t.Errorf("want no such refusal without the disabled node; got %v", err)
+		}
+	})
 }

@@ -45,6 +45,11 @@ func (s *Spec) ChangesSeries() bool {
 // StopsServer reports whether the step's action is a built-in action that stops the datastore.
 func (s *Step) StopsServer() bool { return slices.Contains(record.StopActions, s.Action) }
 
+// StopsServer reports whether one of the stage's steps stops the datastore with a built-in action.
+func (s *Stage) StopsServer() bool {
+	return slices.ContainsFunc(s.Steps, func(step Step) bool { return step.StopsServer() })
+}
+
 // IsFollowUp reports whether the step only examines the start after an earlier step's stop. A run skips such a step if it has not
 // stopped the node, or if the node's agent lacks the action.
 func (s *Step) IsFollowUp() bool { return s.Action == record.ActionCheckStart }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -185,6 +186,16 @@ func TestAPlanUsesTheNeedsOfThisMoment(t *testing.T) {
 	for i, want := range [][]record.Caveat{{other, fresh}, {stale, other}, {stale, other}} {
 		if !reflect.DeepEqual(got[i].Upkeep.Caveats, want) {
 			t.Errorf("%s: want %v; got %v", got[i].NodeID, want, got[i].Upkeep.Caveats)
+		}
+	}
+}
+
+func TestAnotherSeriesRefusesEveryStopButItsUpgrade(t *testing.T) {
+	next := &record.StartReport{Caveats: []record.Caveat{{Code: record.CodeRisk, Key: record.ReasonOtherSeries, Message: "its next start would run 7.4"}}}
+	for _, action := range append(slices.Clone(record.StopActions), record.CommandPrefix+"restart") {
+		got := ForRun(t.Context(), answers{"a": next}, &record.Run{}, cluster(), stopping("a", Stop{Action: action, Check: record.RefuseAll}))
+		if refused := got.Refusal != nil && got.Refusal.Data["harm"] == string(record.HarmOtherSeries); refused == (action == record.ActionUpgradeSeries) {
+			t.Errorf("%s: got the refusal %v", action, got.Refusal)
 		}
 	}
 }

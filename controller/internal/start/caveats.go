@@ -100,6 +100,9 @@ func (f *Fleet) Forecast(ctx context.Context, run *record.Commit, spec *playbook
 // mayStopServer reports whether a stage of a playbook has a step that would stop the server of one of the nodes.
 func mayStopServer(spec *playbook.Spec, known []record.Node) bool {
 	for _, stage := range spec.Stages {
+		if stage.StopsServer() {
+			return true
+		}
 		for _, step := range stage.Steps {
 			for i := range known {
 				if choose.StopsServer(&step, &known[i]) {

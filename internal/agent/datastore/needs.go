@@ -67,10 +67,8 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 	p.Harms, p.machine = append(p.Harms, a.harms...), a
 }
 
-func asSentence(clause string) string { return strings.ToUpper(clause[:1]) + clause[1:] + "." }
-
 func harmOf(kind record.HarmKind, f needs.Finding, details map[string]string) record.Harm {
-	h := record.Harm{Kind: kind, Setting: f.Setting, Cause: asSentence(f.Cause), Advice: asSentence(f.Advice)}
+	h := record.Harm{Kind: kind, Setting: f.Setting, Cause: record.AsSentence(f.Cause), Advice: record.AsSentence(f.Advice)}
 	details[h.CauseID()] = strings.TrimSpace(details[h.CauseID()] + " " + f.Detail)
 	return h
 }

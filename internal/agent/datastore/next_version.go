@@ -42,7 +42,7 @@ func (d *Datastore) checkNextVersion(ctx context.Context, status *serverStatus, 
 	if certain, is := errors.AsType[*driver.WontStartError](err); is {
 		why := certain.Why.Value()
 		a.harms = append(a.harms, record.Harm{Kind: record.HarmOtherVersion, Setting: "version",
-			Cause: asSentence(change) + " That start would fail, because " + why.Cause + ".", Advice: asSentence(fmt.Sprintf("install %s again%s", now, optional("; ", why.Advice)))})
+			Cause: record.AsSentence(change) + " That start would fail, because " + why.Cause + ".", Advice: record.AsSentence(fmt.Sprintf("install %s again%s", now, optional("; ", why.Advice)))})
 		return
 	}
 	if err != nil {

@@ -226,7 +226,7 @@ func (a *attempt) checkVersion(plan installer.Plan, before, after *serverStatus)
 		return nil
 	}
 	report := *cmp.Or(a.compared, &record.StartReport{})
-	report.Harms = append([]record.Harm{{Kind: record.HarmOtherVersion, Setting: "version", Cause: asSentence(why.Error()),
+	report.Harms = append([]record.Harm{{Kind: record.HarmOtherVersion, Setting: "version", Cause: record.AsSentence(why.Error()),
 		Advice: "Check what the upgrade has installed, and which program the restart starts."}}, report.Harms...)
 	return a.startedBadly(&report)
 }

@@ -144,6 +144,10 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 	if len(a.args.Unpredicted) == 0 && !a.inPlace && ctx.Err() == nil && status.answers() && !a.inTransition(status) {
 		a.predictions.keepPrediction(began, status, predicted)
 	}
+	if a.inPlace && a.Datastore.handsOver(status) && status.Has(driver.Loss) { // the node's facts have assumed a hand-over
+		predicted.Harms = append(predicted.Harms, record.Harm{Kind: record.HarmLosesData, Cause: record.AsSentence(status.Why(driver.Loss).Value().Cause),
+			Advice: "Hand the role over first, with the action " + record.ActionHandOver + "."})
+	}
 	a.covered = predicted.Covered
 	keepsRunning := a.args.Switchover && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
 	harms := slices.DeleteFunc(predicted.HandingOverTo(a.args.To).HarmsOf(a.kind), func(h record.Harm) bool {

@@ -46,3 +46,39 @@ func TestARetryStartsAPrimaryThatDiedAfterItsRestartUnlessAStandbyWasPromoted(t 
 		t.Error("want no second primary")
 	}
 }
+
+func TestACrashedPrimaryIsStartedOnlyIfItsDiskHasEveryAcknowledgedWrite(t *testing.T) {
+	t.Parallel()
+	l := newLab(drivertest.NewLab(t), debian(t), "")
+	primary := l.members[0]
+	l.standby(primary.address, true, "")
+	l.withAgents(", primary: in_place")
+	fleet := l.Attach()
+	defer fleet.ShowIfFailed()
+	crashAndRun := func(wantSafe bool) (run record.Run) {
+		fleet.AwaitHealthy()
+		changed := time.Now()
+		fleet.AwaitNode(primary.Server, "has saved the new setting", func(n record.Node) bool {
+			fleet.Do("plan", "builtin.restart") // the agent makes a status check
+			return time.Since(changed) > 2*time.Second
+		})
+		primary.stop()
+		fleet.StartAgentOf(primary.Server) // the next agent has to know it too
+		fleet.AwaitNode(primary.Server, "says whether its start is safe", func(n record.Node) bool {
+			safe, known := n.CrashSafe()
+			return known && safe == wantSafe
+		})
+		fleet.Read(&run, "run", "start", drivertest.Quick, "--yes")
+		return run
+	}
+	primary.sql("ALTER SYSTEM SET fsync = on") // the lab turns it off
+	primary.sql("SELECT pg_reload_conf()")
+	fleet.AwaitDone(crashAndRun(true).ID)
+
+	primary.sql("ALTER SYSTEM SET synchronous_commit = off")
+	primary.sql("SELECT pg_reload_conf()")
+	run := crashAndRun(false)
+	fleet.AwaitRun(run.ID, "waits for a failover", func(r record.Run) bool { return r.Waiting.Cause() == record.CauseFailover })
+	fleet.Do("run", "resume", run.ID, "--override", "failover", "--reason", "the last writes may go")
+	fleet.AwaitDone(run.ID)
+}

@@ -231,3 +231,47 @@ func TestTheCureOfAServerThatWouldNotStartStaysPossible(t *testing.T) {
 	s.Must(s.servers[0].Stop())
 	wantDone(s.restartUnderHold())
 }
+
+func TestNoWayStartsACrashedPrimaryThatLacksItsReplicasWrites(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), ", primary: in_place", "save 3600 1", "save 3600 1")
+	s := &stopLab{l, l.attach()}
+	defer s.f.ShowIfFailed()
+	l.Must(l.clients[0].Set(l.Context(), "unsaved", "x", 0).Err())
+	wait.Until(l, "the replica has the key", func() bool { return l.clients[1].Exists(l.Context(), "unsaved").Val() == 1 })
+	l.servers[0].Kill()
+	s.f.AwaitNode(l.servers[0], "is down", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
+	for _, step := range []string{builtinStep, ownStep} {
+		s.f.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [" + stage(quickHealth, step) + "]}}")
+		var run record.Run
+		s.f.Read(&run, "run", "start", "own", "--yes")
+		s.f.AwaitRun(run.ID, "waits for a failover", func(r record.Run) bool { return r.Waiting.Cause() == record.CauseFailover })
+		says(s.f, 0, "run cancel "+run.ID)
+		s.f.AwaitState(run.ID, record.RunCancelled)
+		cleanup := stage(`always: true, health: none, targets: 'node.id == "redis-1"'`, step)
+		if printed, exit := s.run("stages: [{name: work, health: none, steps: [" + idleStep + "]}, " + cleanup + "]"); exit == 0 || !strings.Contains(printed, "has not failed over") {
+			t.Fatalf("want the cleanup refused; got:\n%s", printed)
+		}
+	}
+	if l.servers[0].Running() || l.clients[1].Exists(l.Context(), "unsaved").Val() != 1 {
+		t.Error("want the primary down, and the key on the replica")
+	}
+}
+
+func TestAUsersCommandDoesNotRestartAPrimaryThatNeedsItsHandOver(t *testing.T) {
+	t.Parallel()
+	const cache = `save ""`
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", cache, cache, cache).watch()
+	s := &stopLab{l, l.attach()}
+	defer s.f.ShowIfFailed()
+	l.Must(l.clients[0].Set(l.Context(), "unsaved", "x", 0).Err())
+	const primary = `targets: 'node.id == "redis-1"', `
+	before := l.runID(0)
+	printed, exit := s.run("stages: [{name: work, health: none, steps: [" + idleStep + "]}, " + stage(primary+"always: true, health: none", ownStep) + "]")
+	if exit == 0 || l.runID(0) != before || !strings.Contains(printed, "would lose data") {
+		t.Fatalf("want the cleanup refused; got:\n%s", printed)
+	}
+	if printed, exit = s.run("stages: [" + stage(primary+quickHealth, "{name: hand, action: agent.replicante.io/hand_over}, "+ownStep) + "]"); exit != 0 {
+		t.Fatalf("want the restart after a hand-over; got:\n%s", printed)
+	}
+}
