@@ -15,17 +15,14 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// risks returns the problems on the machine that only cause a warning. Their texts contain no PIDs or measurements, so that a run can
+// risks returns the problems on the machine that the agent leaves to the run. Their texts contain no PIDs or measurements, so that a run can
 // merge the warnings of its nodes.
 func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
 	var unit units.Unit
 	if s.file.Unit != "" && len(s.file.Allow) > 0 {
 		unit, _ = s.systemd.Unit(ctx, s.file.Unit) // wrongUnit reports the error
 	}
-	// MariaDB asks systemd for more time when it needs more.
-	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
-		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))
-	}
+	caveats = s.timeouts(unit, status)
 	if s.file.Accepts(config.AcceptManualStart) {
 		why := reason.New(record.ReasonUnit, "its server is started by hand, so after the reboot the run waits until somebody has started it")
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(config.AcceptManualStart), record.ActionReboot))
@@ -62,6 +59,19 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 	return caveats
 }
 
+// timeouts returns what the unit's timeouts may do to the server.
+func (s *machineCheck) timeouts(unit units.Unit, status *serverStatus) (caveats []record.NodeReason) {
+	if why := killedWhileSaving(s.file.Unit, unit, &status.Facts); !why.Empty() && s.needsItsSave(&status.Facts) {
+		why = reason.New(record.ReasonLosesData, "it has no successor, and would lose the writes since its last save: %w", why)
+		caveats, unit.StopTimeout = append(caveats, driver.Obstacle(record.ObstacleDataLoss, why.On("TimeoutStopSec"), record.StopActions...)), 0
+	}
+	// MariaDB asks systemd for more time when it needs more.
+	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))
+	}
+	return caveats
+}
+
 func sharesProgramWithControlPlane(server int) bool {
 	own, _ := machine.Program(server)
 	return slices.ContainsFunc(machine.Instances(server), func(pid int) bool {
@@ -73,15 +83,26 @@ func sharesProgramWithControlPlane(server int) bool {
 // bytesPerSecond is a cautious guess of how fast a server loads or saves its data.
 const bytesPerSecond = 50 << 20
 
+func exceeds(bytes int64, timeout time.Duration) bool {
+	return float64(bytes)/bytesPerSecond > timeout.Seconds()
+}
+
+// killedWhileSaving says why systemd may kill the server during its next stop, or returns an empty reason.
+func killedWhileSaving(name string, unit units.Unit, f *driver.Facts) *reason.Reason {
+	if unit.StopTimeout == 0 || f.LastSave < unit.StopTimeout && (f.LastSaveIsCurrent || !exceeds(f.SaveBytes, unit.StopTimeout)) {
+		return reason.Text("")
+	}
+	return reason.New(record.ReasonUnit, "systemd kills %s if its stop takes %s, and saving its data may take longer", name, unit.StopTimeout).Advise("raise TimeoutStopSec")
+}
+
+// needsItsSave reports whether the server would come back as the primary, with only the data that it has saved.
+func (s *machineCheck) needsItsSave(f *driver.Facts) bool {
+	return f.SaveIsOnlyCopy && (f.HandOverMode == driver.Alone || f.HandOverMode == driver.CannotHandOver && s.file.Replace.HandOver == "")
+}
+
 // timeoutRisk says why systemd may kill the server during its next stop or start, or returns an empty reason.
 func timeoutRisk(name string, unit units.Unit, f *driver.Facts) *reason.Reason {
-	why := reason.Text("")
-	exceeds := func(bytes int64, timeout time.Duration) bool {
-		return float64(bytes)/bytesPerSecond > timeout.Seconds()
-	}
-	if unit.StopTimeout > 0 && exceeds(f.SaveBytes, unit.StopTimeout) {
-		why = reason.New(record.ReasonUnit, "systemd kills %s if its stop takes %s, and saving its data may take longer", name, unit.StopTimeout).Advise("raise TimeoutStopSec")
-	}
+	why := killedWhileSaving(name, unit, f)
 	var cause string
 	switch {
 	case unit.StartTimeout == 0 || !strings.HasPrefix(unit.Type, "notify"): // systemd does not wait until the server is ready

@@ -11,6 +11,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
@@ -31,6 +33,33 @@ func TestAUnitsTimeoutIsARiskOnlyIfTheServerMayExceedIt(t *testing.T) {
 		got := timeoutRisk("db", c.unit, &driver.Facts{LoadBytes: c.bytes, SaveBytes: c.bytes}).Error()
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("want %+v; got %q", c, got)
+		}
+	}
+}
+
+func TestASaveThatSystemdWouldKillLosesDataOnlyWithoutASuccessor(t *testing.T) {
+	const large = 5 << 30
+	check := machineCheck{file: &config.Datastore{Unit: "db"}}
+	for name, c := range map[string]struct {
+		facts driver.Facts
+		want  record.ObstacleKind
+	}{
+		"alone":                {driver.Facts{HandOverMode: driver.Alone, SaveBytes: large, SaveIsOnlyCopy: true}, record.ObstacleDataLoss},
+		"in place":             {driver.Facts{HandOverMode: driver.CannotHandOver, SaveBytes: large, SaveIsOnlyCopy: true}, record.ObstacleDataLoss},
+		"on a slow disk":       {driver.Facts{HandOverMode: driver.Alone, SaveBytes: 1, SaveIsOnlyCopy: true, LastSave: time.Hour}, record.ObstacleDataLoss},
+		"grown since its save": {driver.Facts{HandOverMode: driver.Alone, SaveBytes: large, SaveIsOnlyCopy: true, LastSave: time.Second}, record.ObstacleDataLoss},
+		"on a fast disk":       {driver.Facts{HandOverMode: driver.Alone, SaveBytes: large, SaveIsOnlyCopy: true, LastSave: time.Second, LastSaveIsCurrent: true}, ""},
+		"small":                {driver.Facts{HandOverMode: driver.Alone, SaveBytes: 1 << 30, SaveIsOnlyCopy: true}, ""},
+		"with a log":           {driver.Facts{HandOverMode: driver.Alone, SaveBytes: large}, record.ObstacleRisk},
+		"with a successor":     {driver.Facts{HandOverMode: driver.CanHandOver, SaveBytes: large, SaveIsOnlyCopy: true}, record.ObstacleRisk},
+		"a replica":            {driver.Facts{SaveBytes: large, SaveIsOnlyCopy: true}, record.ObstacleRisk},
+	} {
+		var got record.ObstacleKind
+		for _, caveat := range check.timeouts(units.Unit{StopTimeout: 90 * time.Second}, &serverStatus{Facts: c.facts}) {
+			got += caveat.Obstacle
+		}
+		if got != c.want {
+			t.Errorf("%s: want %q; got %q", name, c.want, got)
 		}
 	}
 }

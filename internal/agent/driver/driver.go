@@ -198,6 +198,11 @@ type Facts struct {
 	StartFailed bool
 	// LoadBytes and SaveBytes estimate how much data the server loads before it is ready, and saves when it stops. They may be 0.
 	LoadBytes, SaveBytes int64
+	// SaveIsOnlyCopy is true if the latest writes reach the disk only when the server saves at its stop.
+	SaveIsOnlyCopy bool
+	// LastSave is how long the server's last save took, or 0. LastSaveIsCurrent is true if the data has hardly changed since.
+	LastSave          time.Duration
+	LastSaveIsCurrent bool
 	// Rewrites lists the paths of config files that this server writes itself, in addition to Kind.Rewrites.
 	Rewrites []string
 	// Revision changes when settings are changed outside the server's files, so that the agent predicts again. It may be empty.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
@@ -117,7 +118,11 @@ func (s *server) savesAtStop() bool {
 
 func (s *server) judgePersistence(f *driver.Facts) {
 	if size := s.Info.number("used_memory"); s.savesAtStop() {
-		f.LoadBytes, f.SaveBytes = size, size
+		f.LoadBytes, f.SaveBytes, f.SaveIsOnlyCopy = size, size, !s.Info.is("aof_enabled")
+		// An earlier save shows the disk's speed, unless the data may have grown a lot since.
+		if took := s.Info.number("rdb_last_bgsave_time_sec"); took > 0 {
+			f.LastSave, f.LastSaveIsCurrent = time.Duration(took)*time.Second, s.Info.number("rdb_changes_since_last_save") < dataOf(s).Keys/4
+		}
 	} else if s.Info.is("aof_enabled") {
 		f.LoadBytes = size
 	}
