@@ -197,6 +197,9 @@ const (
 	CodeActionWarns = "action_warns"
 	// The plan of the run shows a failure, which an earlier step, an earlier run or waiting could still remove. Data: error.
 	CodeMayFail = "may_fail"
+	// A node has changed its shard or its source, and no hand-over of the run explains that. This warning is added during the run.
+	// Data: node, shard, former_shard (only if the shard has changed), source, former_source (both empty for a primary).
+	CodeNodeMoved = "node_moved"
 	// The playbook revision was stored with `defaults: 1`, or is revision 1 of a built-in playbook. It now runs with today's rules.
 	// A run that began under the earlier rules pauses once with this code. An open run whose stops were not checked only warns.
 	// Data: playbook, revision, used (the built-in revision whose rules apply), pauses (until the run has paused for the change), checks

@@ -193,7 +193,7 @@ type Run struct {
 	NeedsPerson bool      `json:"needs_person,omitempty"`
 
 	// Warnings are for the operator who started the run. They are collected when the run is created, except for CodeRanDifferently,
-	// CodeActionWarns and CodeRulesChanged, which can be added later. The API builds their messages.
+	// CodeActionWarns, CodeNodeMoved and CodeRulesChanged, which can be added later. The API builds their messages.
 	Warnings []Error `json:"warnings,omitempty"`
 	// Forecast is the prediction from when the run was created. It is set if the playbook restarts any node with a driver.
 	Forecast *Forecast `json:"forecast,omitempty"`

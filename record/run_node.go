@@ -199,6 +199,8 @@ type RunNode struct {
 	UnwellAtStart bool `json:"unwell_at_start,omitempty"`
 	// TookWrites is true if the node's shard took writes when the run began. It is set only if the playbook has final_check.
 	TookWrites bool `json:"took_writes,omitempty"`
+	// Placement is where the node stood when it was last HEALTHY. It is nil if the node has not reported that.
+	Placement *Placement `json:"placement,omitempty"`
 	// Announced has the indexes of the changes in the run's forecast that were predicted for this node.
 	Announced []int `json:"announced,omitempty"`
 	// LostTS is when the node was first seen unhealthy after it had passed its last stage as HEALTHY.

@@ -61,6 +61,9 @@ func (e *Engine) updateFact(n *ledger.Node, fact *record.Node) {
 	}
 	e.ledger.SetFact(n, fact)
 	e.noteWriteShard(&old, fact)
+	if now, warning := choose.Moved(e.Records(), n); now != nil && !e.ledger.Ended() {
+		e.ledger.SetPlacement(n, now, warning)
+	}
 	sameShards := slices.EqualFunc(old.Shards, fact.Shards, sameCopy) && slices.EqualFunc(old.LastShards, fact.LastShards, sameCopy)
 	if !e.ledger.Run.HasPrimaries && !e.ledger.Ended() && len(choose.LedShards(fact)) > 0 {
 		e.ledger.SetHasPrimaries()

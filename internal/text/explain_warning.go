@@ -46,6 +46,15 @@ func warningExplainers() map[string]explainer {
 				advice(v.forAuthor(`To take the primary last, give the stage order_by: 'node.role == "PRIMARY"'`))
 		},
 		record.CodeNodesDiffer: explainNodesDiffer,
+		record.CodeNodeMoved: func(v values) draft {
+			now, before := v.text("source") != "", v.text("former_source") != ""
+			return v.headline(when(v.text("former_shard") != "", "node {node} has moved to shard {shard}"), "node {node} has changed its source").cause(
+				when(v.text("former_shard") != "", "It was in shard {former_shard}."),
+				when(now && before, "It now replicates from {source}, and did from {former_source} before."),
+				when(now && !before, "It was a primary, and now replicates from {source}."),
+				when(!now && before, "It replicated from {former_source}, and is a primary now."), "No hand-over of this run explains that.").
+				advice("Check that the new layout is what you want.")
+		},
 		record.CodeRanDifferently: func(v values) draft {
 			return v.with("Different", differentParts(v)).headline("step {step} of stage {stage} ran {Different}").cause(
 				when(v.text("node") != v.text("other_node"), "Node {node} differs from node {other_node}."),

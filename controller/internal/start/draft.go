@@ -88,7 +88,7 @@ func addNodes(create *record.Commit, spec *playbook.Spec, known []record.Node, s
 	for i := range known {
 		create.Nodes[i] = record.RunNode{
 			RunID: run.ID, Cluster: run.Cluster, Node: known[i].NodeID,
-			State: record.NodePending, Membership: record.MemberKnown, Absent: !known[i].Present,
+			State: record.NodePending, Membership: record.MemberKnown, Absent: !known[i].Present, Placement: known[i].Placement(),
 		}
 	}
 	keepBaselines(create.Nodes, known, spec)

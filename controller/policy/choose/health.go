@@ -96,6 +96,8 @@ func unhealthy(v *View, n *ledger.Node, seen *Facts) *unmet {
 		return &unmet{cause: &record.Error{Code: record.CauseNoAnswer}}
 	case v.Simulated:
 		return nil
+	case defaultCheck(v.Records) && v.leftMajority(n) != nil:
+		return &unmet{cause: &record.Error{Code: record.CauseSplit, Data: v.leftMajority(n).Data()}}
 	case defaultCheck(v.Records):
 		excused := hasOnlyClusterFault(fact) && v.Run.Overrides(record.RuleClusterFault)
 		if excused || fact.Status == record.StatusHealthy {

@@ -49,6 +49,20 @@ func (v *View) splitBlocker(n *ledger.Node) *shortage {
 	return &shortage{node: n, rule: record.RuleSplit, split: &splits[max(settled, 0)]}
 }
 
+// leftMajority returns the split in which a node takes writes apart from a larger side, or nil. Such a node is not back in its cluster,
+// however healthy it looks by itself.
+func (v *View) leftMajority(n *ledger.Node) *record.Split {
+	if !v.splitRuleApplies() {
+		return nil
+	}
+	for i, split := range v.Splits() {
+		if slices.Contains(split.Strays, n.ID()) && !slices.Contains(split.Strays, split.Sides[0][0]) {
+			return &v.Splits()[i]
+		}
+	}
+	return nil
+}
+
 func splitData(r *ledger.Records, split *record.Split) record.Document {
 	data := split.Data()
 	record.KeyCause.Set(data, record.CauseSplit)

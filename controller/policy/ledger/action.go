@@ -125,6 +125,7 @@ func (l *Ledger) SaveAction(n *Node, action record.Action) {
 	if action.MovesRole(&n.Fact) {
 		action.HandOver = &record.HandOver{}
 	}
+	n.noteRoleGivenUp(&action)
 	l.addAction(n, action)
 	n.LastEntry().LeftOut = false
 	l.SetEntry(n, n.LastEntry(), record.NodeStageActing, nil)

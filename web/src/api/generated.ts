@@ -2018,6 +2018,7 @@ export interface RunNode {
   membership: string
   newcomer?: boolean
   node: string
+  placement?: Placement
   run_id: string
   stages?: NodeStage[]
   state: string
@@ -2047,6 +2048,12 @@ export interface NodeMaintenance {
   task?: string
   until?: string
   was_down?: boolean
+}
+
+export interface Placement {
+  gave_up_role?: boolean
+  shard?: string
+  source?: string
 }
 
 export interface NodeStage {

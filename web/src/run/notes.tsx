@@ -31,7 +31,7 @@ export function Notes({run}: {run: Run}): JSX.Element {
         </p>
       )}
       {run.warnings
-        ?.filter(({code}) => code === 'ran_differently' || code === 'action_warns' || (code === 'rules_changed' && code !== run.error?.code))
+        ?.filter(({code}) => code === 'ran_differently' || code === 'action_warns' || code === 'node_moved' || (code === 'rules_changed' && code !== run.error?.code))
         .map((warning) => (
           <p key={warning.message} class={run.activity === 'WAITING' ? 'soft' : 'warning'}>
             <Message of={warning} />

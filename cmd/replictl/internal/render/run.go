@@ -133,7 +133,7 @@ func warningLines(v View) (lines []string) {
 	for _, w := range run.Warnings {
 		pausedFor := run.Error != nil && run.Error.Code == w.Code
 		// "run start" has already printed the other warnings.
-		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns || w.Code == record.CodeRulesChanged && !pausedFor {
+		if w.Code == record.CodeRanDifferently || w.Code == record.CodeActionWarns || w.Code == record.CodeNodeMoved || w.Code == record.CodeRulesChanged && !pausedFor {
 			lines = append(lines, Message("warning: ", w.Explained())...)
 		}
 	}

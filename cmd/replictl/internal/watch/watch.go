@@ -94,7 +94,7 @@ func (w *watcher) wait(ctx context.Context, stream *connection.Stream) error {
 	}
 	if w.live == nil { // the live display already shows these warnings
 		w.NoteLines(render.Outages(&run, w.Now()))
-		w.Warn(slices.DeleteFunc(slices.Clone(run.Warnings), func(e record.Error) bool { return e.Code != record.CodeActionWarns }))
+		w.Warn(slices.DeleteFunc(slices.Clone(run.Warnings), func(e record.Error) bool { return e.Code != record.CodeActionWarns && e.Code != record.CodeNodeMoved }))
 	}
 	if !w.printsText() {
 		if err := w.Show(run, ""); err != nil {
