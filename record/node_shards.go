@@ -41,8 +41,8 @@ func (n *Node) WriteShard() string {
 	return ""
 }
 
-// InWriteShard reports whether the node counts as a member of its WriteShard. A disabled node does not, and neither does a node that has
-// never served or named a shard.
+// InWriteShard reports whether the node counts as a member of its WriteShard. A disabled node does not. Neither does a node without a
+// shard, if it has never served, or has left its cluster.
 func (n *Node) InWriteShard() bool {
-	return !n.Disabled && (len(n.KnownShards()) > 0 || !n.NeverHealthy)
+	return !n.Disabled && (len(n.KnownShards()) > 0 || !n.NeverHealthy && n.Status != StatusNotInCluster)
 }

@@ -60,6 +60,7 @@ const (
 	HarmForeignSource   HarmKind = "foreign_source"   // The server replicates from a server outside its cluster.
 	HarmCannotFollow    HarmKind = "cannot_follow"    // The server cannot replicate from the primary.
 	HarmOwnCluster      HarmKind = "own_cluster"      // The server founds a cluster of its own.
+	HarmOtherMember     HarmKind = "other_member"     // The server has started with another member ID.
 	HarmReplicaLimit    HarmKind = "replica_limit"    // A replica has a lower limit than its primary. See ReplicaLimit.
 	HarmStopsWrites     HarmKind = "stops_writes"     // The server starts with a setting with which it refuses writes as a primary.
 	HarmWritableReplica HarmKind = "writable_replica" // The server is a read-only replica, and starts without that protection.

@@ -209,6 +209,9 @@ func (p *problem) inShard() string {
 	if p.concernsShard() || p.node == nil {
 		return p.shard
 	}
+	if side := p.node.Side(); side != nil && len(p.node.KnownShards()) == 0 { // a server that has left its cluster has no shard
+		return side.Shard
+	}
 	return p.node.WriteShard()
 }
 

@@ -94,7 +94,7 @@ var shardWide = []record.ReasonKey{record.ReasonAlarm, record.ReasonDiskFull, re
 	record.ReasonManagerLost, record.ReasonOtherWork, record.ReasonSettingInTheWay}
 
 // ofSplit are the keys that a split explains.
-var ofSplit = []record.ReasonKey{record.ReasonRoleConflict, record.ReasonSecondPrimary}
+var ofSplit = []record.ReasonKey{record.ReasonRoleConflict, record.ReasonSecondPrimary, record.ReasonNotMember}
 
 // keyExplains reports whether a finding with one key explains a reason with another.
 func keyExplains(cause *problem, effect record.ReasonKey) bool {

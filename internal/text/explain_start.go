@@ -14,6 +14,7 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmForeignSource:   {"would replicate from outside its cluster", "replicates from outside its cluster"},
 	record.HarmCannotFollow:    {"would come back with broken replication", "has come back with broken replication"},
 	record.HarmOwnCluster:      {"would not rejoin its cluster", "has founded a cluster of its own"},
+	record.HarmOtherMember:     {"would come back with a new ID", "has come back with a new ID"},
 	record.HarmReplicaLimit:    {"would break a limit that standbys must match", "breaks a limit that standbys must match"},
 	record.HarmStopsWrites:     {"would refuse writes after a restart", "has come back with a setting that stops writes"},
 	record.HarmWritableReplica: {"would come back as a replica that takes writes", "has come back as a replica that takes writes"},

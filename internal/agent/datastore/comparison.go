@@ -28,6 +28,8 @@ type baseline struct {
 	// Predicted has the settings that the last start check has covered, and Version is the server's version at that time.
 	Predicted driver.Settings `json:"predicted,omitempty"`
 	Version   string          `json:"version,omitempty"`
+	// Member is the ID with which the server has to come back, or "". See lastingID.
+	Member string `json:"member,omitempty"`
 	// Known has the harms of the start that were known of.
 	Known foresight `json:"known,omitzero"`
 	// Uncompared is the ID of the start that has followed, as long as the agent has not been able to read its settings.
@@ -82,6 +84,9 @@ func (a *attempt) saveBaseline(ctx context.Context, status *serverStatus, handOv
 	if err != nil {
 		next.Missing = err.Error()
 	}
+	if !status.stranger {
+		next.Member = lastingID(&status.Facts)
+	}
 	next.Known = a.foreseen
 	next.Known.DataLoss = driver.Facts{Obstacles: a.caveats(ctx, status)}.Has(record.ObstacleDataLoss)
 	return a.pending.change(func(p *pendingWork) {
@@ -96,6 +101,7 @@ func (a *attempt) saveBaseline(ctx context.Context, status *serverStatus, handOv
 		default:
 			p.Baseline = new(*old)
 			p.Baseline.Predicted, p.Baseline.Known = next.Predicted, old.Known.with(next.Known)
+			p.Baseline.Member = cmp.Or(next.Member, old.Member) // a person may have added the server again before this retry
 		}
 	})
 }
@@ -110,6 +116,7 @@ func (a *attempt) checkStart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.addOtherMember(ctx, report)
 	if err := a.failUnaccepted(report); err != nil {
 		return err
 	}

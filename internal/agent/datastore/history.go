@@ -25,6 +25,7 @@ type history struct {
 	PrimaryMode driver.HandOverMode `json:"primary_duty,omitempty"` // see serverStatus
 	TookWrites  bool                `json:"took_writes,omitempty"`  // see writesMemory
 	Durable     bool                `json:"durable,omitempty"`      // see driver.Facts
+	Membership  membership          `json:"membership,omitzero"`
 	// Logs and SentinelLogs let the next agent read the logs of a process that is down.
 	Logs         logPlaces `json:"logs,omitzero"`
 	SentinelLogs logPlaces `json:"sentinel_logs,omitzero"`
@@ -52,7 +53,7 @@ const stallDetectionTime = 5 * time.Second
 // restoreHistory loads the history that the previous agent has saved.
 func (s *server) restoreHistory(l history) {
 	s.history, s.primaryMode, s.writes.tookWrites, s.side = l, l.PrimaryMode, l.TookWrites, l.Side
-	s.log.places, s.sentinelLog.places = l.Logs, l.SentinelLogs
+	s.log.places, s.sentinelLog.places, s.membership = l.Logs, l.SentinelLogs, l.Membership
 	maps.Copy(s.workAges, l.WorkAges)
 	s.beginWatch()
 }

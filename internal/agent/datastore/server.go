@@ -52,6 +52,7 @@ type server struct {
 	last        start // the start ID and PID that the server last reported
 	marks       recentMarks
 	aliases     []string
+	membership  membership
 	side        sideAge
 	writes      writesMemory
 	workAges    workAges
@@ -97,6 +98,7 @@ type serverStatus struct {
 	// been seen in another role since.
 	primaryMode driver.HandOverMode
 	hangs       bool
+	stranger    bool  // see membership
 	err         error // why the status check has failed
 	// last holds the start ID and PID that the server last reported. They remain valid while the server hangs or rejects the
 	// driver's login.
@@ -205,8 +207,11 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.findProcess(&status)
 		durable := s.history.Durable && status.Role == "" || status.Durable // a recovering server does not report its settings yet
 		s.last = start{status.StartID, status.PID}
+		if s.membership, status.stranger = s.membership.with(&status.Facts); status.stranger {
+			estrange(&status.Facts)
+		}
 		status.Marks = s.marks.with(status.Marks, time.Now())
-		if s.probe == nil && (status.MemberID != "" || s.aliases == nil) {
+		if s.probe == nil && (status.MemberID != "" && !status.stranger || s.aliases == nil) {
 			s.aliases = aliases(&status.Facts, s.config.Address)
 		}
 		s.applyHistory(&status, lagUnknown, time.Now())
@@ -222,7 +227,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 	}
 	s.writes.complete(&status, &s.kind)
 	status.CrashSafe = s.crashSafe(&status)
-	s.history.PrimaryMode, s.history.TookWrites = s.primaryMode, s.writes.tookWrites
+	s.history.PrimaryMode, s.history.TookWrites, s.history.Membership = s.primaryMode, s.writes.tookWrites, s.membership
 	observeLogs(ctx, &status)
 	status.history = s.history
 	s.latest.Store(new(status))
@@ -321,7 +326,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 			break
 		}
 	}
-	if s.refusesConnections(context.WithoutCancel(ctx)) {
+	if !s.hangsHere(err) && s.refusesConnections(context.WithoutCancel(ctx)) {
 		return s.unavailable(), nil
 	}
 	why := reason.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
@@ -378,6 +383,15 @@ func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 
 func (s *server) unavailable() driver.Facts {
 	return driver.Degraded(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "nothing listens at %s", s.config.Address))
+}
+
+// hangsHere reports whether a query has timed out while a local process listens. A further connection would only stay in its queue.
+func (s *server) hangsHere(err error) bool {
+	if !errors.Is(err, context.DeadlineExceeded) {
+		return false
+	}
+	_, err = machine.SocketHolder(s.config.Address)
+	return err == nil
 }
 
 // refusesConnections reports whether nothing listens at the server's address. This is the only proof that the server is down. Other errors,
