@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/command"
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -125,8 +126,13 @@ func TestRetriesWithAnotherRevisionAtOnceStartOneRunOfTheNodesThatAreLeft(t *tes
 		if again, err := retry(winner); err != nil || again.ID != started.ID {
 			t.Errorf("want the same run under the same key; got %s, %v", again.ID, err)
 		}
-		h.wantRefused(old.ID, record.Command{Latest: true}, "Run "+started.ID+" of revision")
+		h.wantRefused(old.ID, record.Command{Latest: true}, "Run "+started.ID+" has taken over")
 		h.await(started.ID, record.RunDone)
+		h.wantRefused(old.ID, record.Command{}, "Run "+started.ID+" has taken over")
+		h.wantRefused(old.ID, record.Command{Nodes: []string{"k1.2"}}, "Run "+started.ID+" has taken it over")
+		if next := command.NextSteps(new(h.read(old.ID)), command.Sample{}); !slices.Equal(next, []command.Next{{Move: command.SeeSuccessor, Run: started.ID}}) {
+			t.Errorf("want only the successor suggested; got %+v", next)
+		}
 		h.wantStartedTwice("k1.2")
 		if state := h.read(old.ID).State; state != record.RunFailed {
 			t.Errorf("want the old run to stay FAILED; got %s", state)
@@ -160,6 +166,27 @@ func TestARetryWithAnotherRevisionLeavesOutWhatAnEarlierOneHasTaken(t *testing.T
 			t.Fatalf("want a run of k1.2 that warns of k1.1; got %v, %+v, %v", rest.Nodes, rest.Warnings, err)
 		}
 		h.await(rest.ID, record.RunDone)
+		h.wantStartedTwice("k1.1")
+	})
+}
+
+func TestAPlainRetryTakesOnlyTheNodesThatNoSuccessorHasTaken(t *testing.T) {
+	withCampaigns(t, 1, func(t *testing.T, h *campaigns) {
+		h.document("Playbook", "test", `stages: [{name: s, health: none, steps: [{name: t, action: x/t}]}]`)
+		h.broken("k1.1")
+		old, err := h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "k1"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.await(old.ID, record.RunFailed)
+		h.broken()
+		h.document("Playbook", "test", `stages: [{name: s, health: none, steps: [{name: corrected, action: x/t}]}]`)
+		h.tell(old.ID, record.Command{Verb: record.VerbRetry, Latest: true, Failed: true})
+		h.await(h.read(old.ID).Successors[0].RunID, record.RunDone)
+		h.tell(old.ID, record.Command{Verb: record.VerbRetry})
+		if ended := h.await(old.ID, record.RunFailed); ended.Counts[record.NodeDone] != 1 {
+			t.Errorf("want only k1.2 DONE in the old run; got %v", ended.Counts)
+		}
 		h.wantStartedTwice("k1.1")
 	})
 }

@@ -368,7 +368,7 @@ const (
 	// A node named in the request cannot be retried. The node is done, was removed, may still be running an action, or did not fail
 	// in the paused run's current stage. A retry with another revision also refuses disabled nodes. If such a retry merely leaves nodes
 	// out, this code is a warning.
-	// Data: run, node, state, why (`state`, `unsettled`, `removed`, `stage` or `disabled`).
+	// Data: run, node, state, why (`state`, `unsettled`, `removed`, `stage`, `disabled` or `successor`), successor (the run that has taken the node).
 	CodeNotRetried = "not_retried"
 	// A run must end before it can be retried with another revision.
 	// Data: run, state, revision.

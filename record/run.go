@@ -206,6 +206,8 @@ type Run struct {
 	Accepted []UnpredictedChange `json:"accepted,omitempty"`
 	// Retries counts how often a person has retried the run.
 	Retries int `json:"retries,omitempty"`
+	// Successors lists the runs of other revisions that have taken over unfinished nodes.
+	Successors []Successor `json:"successors,omitempty"`
 	// HasPrimaries is true once the run has seen a primary in its cluster. From then on, a shard without a primary counts as having
 	// lost its primary.
 	HasPrimaries bool `json:"has_primaries,omitempty"`

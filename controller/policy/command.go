@@ -22,6 +22,10 @@ var commands = map[record.Verb]func(*Engine, Command){
 }
 
 func (e *Engine) onCommand(c Command) *record.RejectedError {
+	if c.Successor != nil {
+		e.ledger.AddSuccessor(*c.Successor)
+		return nil
+	}
 	if rejected := c.Refusal(e.ledger); rejected != nil {
 		return rejected
 	}

@@ -139,6 +139,8 @@ type Command struct {
 	Caller    record.Caller
 	Revisions map[string]int64      // playbook revisions for the child runs of a retried campaign; nil keeps the current ones
 	Request   *record.RequestRecord // committed with the command's changes
+	// Successor is set if a retry has started a run of another revision. The command then only records that.
+	Successor *record.Successor
 }
 
 func (Tick) input()         {}

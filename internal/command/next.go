@@ -35,6 +35,7 @@ const (
 	SeeNodes          // see the roles and statuses in the cluster
 	SeeFreeze         // that the run waits for
 	SeeCampaign       // of which the run is a child
+	SeeSuccessor      // which has taken over nodes
 	SeeBlockingRun    // behind which the run is queued
 	ResumeBlockingRun // if that run is paused
 	CancelBlockingRun
@@ -94,6 +95,9 @@ func NextSteps(run *record.Run, sample Sample) []Next {
 	}
 	all := slices.Concat(r.nextForMaintenance(), r.nextForAwaitedNode(), r.nextForGone(sample.Gone), r.nextToGoOn(), r.nextForHoldUp(), r.nextForRule(),
 		r.nextForApproval(), r.NextForCancel(), r.nextForQueue(), r.nextForFreeze(), r.nextForUnsettled(sample.Problems))
+	for _, s := range r.Successors {
+		all = append(all, Next{Move: SeeSuccessor, Run: s.RunID})
+	}
 	if r.Parent != nil {
 		all = append(all, Next{Move: SeeCampaign, Run: r.Parent.RunID})
 	}
@@ -269,7 +273,7 @@ func (r Run) nextForUnsettled(problems []record.RunNode) (all []Next) {
 		}
 		if n.State == record.NodeUnknown {
 			unknown = append(unknown, n.Node)
-		} else if stopped && mayBeHealthy(n) {
+		} else if stopped && mayBeHealthy(n) && r.SuccessorOf(n.Node) == nil {
 			failed = append(failed, n.Node)
 		}
 	}

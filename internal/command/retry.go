@@ -13,6 +13,7 @@ const (
 	WhyUnsettled = "unsettled" // an action may still be running on the node
 	WhyRemoved   = "removed"   // the node was removed, and has not returned
 	WhyStage     = "stage"     // the node did not fail in the paused run's current stage
+	WhySuccessor = "successor" // a run of another revision has taken the node
 )
 
 // Doubtful returns the node states whose records callers must load. For nodes in these states, the run's counts alone cannot tell
@@ -27,7 +28,7 @@ func Doubtful(run *record.Run) []record.NodeState {
 		case state == record.NodeRemoved:
 			return !run.State.Final()
 		}
-		return !state.Retried() || run.State != record.RunPaused && (!run.State.Final() || run.Unsettled == 0)
+		return !state.Retried() || run.State != record.RunPaused && (!run.State.Final() || run.Unsettled+len(run.Successors) == 0)
 	})
 }
 
@@ -38,6 +39,8 @@ func (r Run) WhyNoRetry(n Node) string {
 		return ""
 	case r.Campaign != nil, !removed && !n.State.Retried():
 		return WhyState
+	case r.SuccessorOf(n.Node) != nil:
+		return WhySuccessor
 	case removed && (!r.State.Final() || !n.Present):
 		return WhyRemoved
 	case n.Unsettled():
@@ -93,11 +96,18 @@ func (r Run) unread() map[record.NodeState]int {
 	case r.State.Final():
 		maps.Copy(counts, r.Counts)
 		counts[record.NodeUnknown] -= r.Unsettled
+		for _, s := range r.Successors {
+			for state, taken := range s.Counts {
+				counts[state] -= taken
+			}
+		}
 	case st != nil:
 		counts[record.NodeFailed] = min(st.Counts[record.NodeFailed], r.Counts[record.NodeFailed])
 	}
 	for _, n := range r.Nodes {
-		counts[n.State]--
+		if r.SuccessorOf(n.Node) == nil || !r.State.Final() {
+			counts[n.State]--
+		}
 		if n.Unsettled() && r.State.Final() {
 			counts[record.NodeUnknown]++
 		}
@@ -155,7 +165,7 @@ func (r Run) CheckNodes(c record.Command) *record.RejectedError {
 			return r.Rejection(record.CodeNoSuchNode, record.Document{"node": id})
 		}
 		if why := r.WhyNoRetry(n); why != "" {
-			return r.Rejection(record.CodeNotRetried, record.Document{"node": id, "state": string(n.State), "why": why})
+			return r.Rejection(record.CodeNotRetried, r.NotRetried(n, why))
 		}
 	}
 	if _, total := r.Retries(c); total > 0 {
@@ -165,5 +175,17 @@ func (r Run) CheckNodes(c record.Command) *record.RejectedError {
 	if c.Failed {
 		data["failed"] = true
 	}
+	if last := len(r.Successors) - 1; last >= 0 && unsettled == 0 {
+		data["successor"] = r.Successors[last].RunID
+	}
 	return r.Rejection(record.CodeNothingToRetry, data)
+}
+
+// NotRetried returns the data of record.CodeNotRetried.
+func (r Run) NotRetried(n Node, why string) record.Document {
+	data := record.Document{"run": r.ID, "node": n.Node, "state": string(n.State), "why": why}
+	if why == WhySuccessor {
+		data["successor"] = r.SuccessorOf(n.Node).RunID
+	}
+	return data
 }

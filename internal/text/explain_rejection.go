@@ -235,6 +235,8 @@ func explainNothingToRetry(v values) draft {
 	switch paused := v.text("state") == string(record.RunPaused); {
 	case v.text("begun") == "false":
 		return v.headline("run {run} cannot be retried").cause("It ended before it began any work.").advice("Start a new run.")
+	case v.text("successor") != "":
+		return d.cause("Run {successor} has taken over its unfinished nodes.").advice("Retry that run, if it has failed.")
 	case v["failed"] == true && v.number("unsettled") == 0 && !paused:
 		return v.headline("no {Noun} of run {run} has failed").advice(`To retry every {Noun} that is not done, leave out the option "failed".`)
 	case v["campaign"] == true:
@@ -256,6 +258,8 @@ func explainNotRetried(v values) draft {
 		return d.cause("It was removed, and its agent is not back.").advice("Start its agent first.")
 	case "disabled":
 		return d.cause("It is disabled, or no longer known.").advice("Enable it first.")
+	case "successor":
+		return d.cause("Run {successor} has taken it over.").advice("Retry that run, if it has failed.")
 	case "stage":
 		return d.cause("It did not fail in the current stage.").advice("Retry it once the run has ended.")
 	}

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/internal/command"
@@ -19,6 +20,9 @@ import (
 
 // recentRuns limits how many runs are searched to find out whether a node has already been retried.
 const recentRuns = 100
+
+// linkTimeout limits how long a retry waits for the old run to record its successor.
+const linkTimeout = 30 * time.Second
 
 // RetryWithRevision carries out a retry command that names a playbook revision. A campaign switches to the latest revisions and
 // continues. An ordinary run cannot change its playbook, so another revision starts a new run for the unfinished nodes.
@@ -68,7 +72,17 @@ func (s *Starter) startLeft(ctx context.Context, request record.Request, old *re
 	if rejected, ok := errors.AsType[*record.RejectedError](err); ok && rejected.Code == record.CodeBadParams { // a person has to start the run with other params
 		rejected.Data = record.Document{"playbook": req.Playbook, "revision": revision, "cluster": req.Cluster, "nodes": strings.Join(req.Nodes, " ")}
 	}
-	return started, err
+	if err != nil {
+		return started, err
+	}
+	// The new run exists, so the old run has to learn of it even if the caller has gone.
+	link := policy.Command{Command: c, Successor: &record.Successor{RunID: started.ID, Revision: revision, Nodes: req.Nodes}}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), linkTimeout)
+	defer cancel()
+	if _, err := s.runners.Tell(ctx, old.ID, link); err != nil {
+		return started, fmt.Errorf("run %s has started, but run %s has not recorded that: %w", started.ID, old.ID, err)
+	}
+	return started, nil
 }
 
 // takenSince finds the runs of a revision that were started after the old run, and indexes them by node. The key "" means all nodes.
@@ -119,7 +133,7 @@ func (s *Starter) nodesLeft(ctx context.Context, old *record.Run, revision int64
 		case since != nil:
 			warnings = append(warnings, record.Error{Code: record.CodeAlreadyRetried, Data: record.Document{"run": since.ID, "node": n.Node, "state": string(since.State), "revision": revision}})
 		default:
-			warnings = append(warnings, record.Error{Code: record.CodeNotRetried, Data: record.Document{"run": old.ID, "node": n.Node, "state": string(n.State), "why": why}})
+			warnings = append(warnings, record.Error{Code: record.CodeNotRetried, Data: run.NotRetried(n, why)})
 		}
 	}
 	if len(warnings) > 0 && (len(left) == 0 || len(c.Nodes) > 0) {

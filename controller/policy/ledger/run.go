@@ -172,6 +172,15 @@ func (l *runWriter) Reopen(place time.Time, stages []string) {
 // CountRetry records that a person has retried the run.
 func (l *runWriter) CountRetry() { l.change().Retries++ }
 
+// AddSuccessor records that another run has taken over some nodes. It counts their states itself.
+func (l *runWriter) AddSuccessor(s record.Successor) {
+	s.Nodes, s.Counts = slices.SortedFunc(slices.Values(s.Nodes), record.CompareIDs), map[record.NodeState]int{}
+	for _, n := range l.Named(s.Nodes) {
+		s.Counts[n.State]++
+	}
+	l.change().Successors = append(slices.Clip(l.Run.Successors), s)
+}
+
 // SetPutBack records the finished nodes that a retry has yet to requeue.
 func (l *runWriter) SetPutBack(nodes []string) { l.change().PutBack = nodes }
 

@@ -510,6 +510,7 @@ export interface Run {
   stamped?: boolean
   start_ts?: string
   state: string
+  successors?: Successor[]
   term: number
   timeout_since?: string
   timeout_spent_ms?: number
@@ -721,6 +722,15 @@ export interface StageGroup {
   size?: number
   state: string
   waiting?: Wait
+}
+
+export interface Successor {
+  counts: {
+    [k: string]: number
+  }
+  nodes: string[]
+  revision: number
+  run_id: string
 }
 
 export interface RunWrites {

@@ -30,6 +30,11 @@ export function Notes({run}: {run: Run}): JSX.Element {
           Started by {run.parent.campaign !== run.playbook.name && `stage ${run.parent.stage} of `}the campaign <a href={`/runs/${run.parent.run_id}?node=${encodeURIComponent(run.cluster)}`}>{run.parent.campaign}</a>.
         </p>
       )}
+      {run.successors?.map(({run_id, revision, nodes}) => (
+        <p class="soft">
+          <a href={'/runs/' + run_id}>A run of revision {revision}</a> has taken over {nodes.length === 1 ? nodes[0] : `${nodes.length} nodes`}. This page shows how the earlier run ended.
+        </p>
+      ))}
       {run.warnings
         ?.filter(({code}) => code === 'ran_differently' || code === 'action_warns' || code === 'node_moved' || (code === 'rules_changed' && code !== run.error?.code))
         .map((warning) => (

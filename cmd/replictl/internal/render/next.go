@@ -180,6 +180,8 @@ func suggestNext(run *record.Run, next command.Next) Suggestion {
 		return Suggest("see what is frozen, and until when", "freeze get "+next.Freeze)
 	case command.SeeCampaign:
 		return Suggest("see its campaign", "run get "+next.Run)
+	case command.SeeSuccessor:
+		return Suggest("see the run that has taken over", "run get "+next.Run)
 	case command.SeeBlockingRun:
 		return Suggest("see what that run waits for", "run get "+next.Run)
 	case command.ResumeBlockingRun:

@@ -98,6 +98,9 @@ func stateLines(v View, now time.Time) []string {
 	if v.Lost != nil {
 		lines = append(lines, "connection lost, connecting again: "+v.Lost.Error())
 	}
+	for _, s := range run.Successors {
+		lines = append(lines, fmt.Sprintf("continued: run %s of revision %d has taken over %s; what follows is how this run ended", s.RunID, s.Revision, text.Plural(len(s.Nodes), "node")))
+	}
 	nodes := problemNodeLines(v)
 	if run.Error != nil {
 		why := headError(v)
