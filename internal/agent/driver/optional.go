@@ -42,6 +42,7 @@ type Predictor interface {
 	//
 	// Predict reports a harm only if the harm is certain. If a part is in doubt, Predict says so in NotChecked and reports the
 	// rest. An error means that nothing was checked. Neither the report nor the error may quote a file or a free-text value.
+	// If the server is too slow for a check, Predict returns an error that wraps context.DeadlineExceeded, such as a SlowError.
 	Predict(ctx context.Context, restart Restart) (Prediction, error)
 }
 
