@@ -164,7 +164,7 @@ type HoldStatus struct {
 	Waiting  *Wait   `json:"waiting,omitempty"`
 	Error    *Error  `json:"error,omitempty"`
 	Warnings []Error `json:"warnings,omitempty"`
-	// Accepted is true if a forced release has accepted the data of a node that has missed writes. There is no run then.
+	// Accepted is true if a forced release has accepted the data of a node (see NodeReason.EndsByAcceptance). There is no run then.
 	Accepted bool `json:"accepted,omitempty"`
 	// Activity and Writes are those of the run.
 	Activity Activity   `json:"activity,omitempty"`

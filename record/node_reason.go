@@ -204,3 +204,11 @@ func (r NodeReason) Storable() NodeReason {
 	})
 	return r
 }
+
+// SubjectStranger marks the ReasonNotMember of a server that has left its cluster for one of its own.
+const SubjectStranger = "stranger"
+
+// EndsByAcceptance reports whether the agent keeps the reason until the node is repaired, or a person accepts the node as it is.
+func (r NodeReason) EndsByAcceptance() bool {
+	return r.Key == ReasonMissedWrites || r.Key == ReasonNotMember && r.Subject == SubjectOf(SubjectStranger)
+}

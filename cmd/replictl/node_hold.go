@@ -91,7 +91,7 @@ func nodeRelease(t *tool) *cobra.Command {
 	var f holdFlags
 	var force bool
 	cmd := &cobra.Command{Use: "release NODE [--cluster C]", Short: "Release a held node, and wait until it is healthy", Args: usage.Needs("NODE"),
-		Long: "Release your own hold, or one that is overdue, and wait until the node is healthy again. If nobody holds the node,\nthe command still succeeds. With --force, it then accepts the data of a replica that has missed writes.",
+		Long: "Release your own hold, or one that is overdue, and wait until the node is healthy again. If nobody holds the node,\nthe command still succeeds. With --force, it then accepts the data of a replica that has missed writes,\nor of a server that has left its cluster on purpose.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if force && f.reason == "" {
 				return exit.Usagef("--force requires --reason\n  Give the reason why the holder cannot release the node.")

@@ -74,10 +74,10 @@ func (v *Inventory) AskSettings(ctx context.Context, nodes []record.Node) map[st
 	})
 }
 
-// AcceptMissedWrites tells a node's agent that a person accepts its data, if the node is known to lack writes. It reports whether it was.
+// AcceptMissedWrites tells a node's agent that a person accepts its data, if the node lacks writes or is a stranger. It reports whether it was.
 func (v *Inventory) AcceptMissedWrites(ctx context.Context, key record.NodeKey) (bool, error) {
 	for _, n := range v.Known(key.Cluster) {
-		if n.NodeID == key.Node && slices.ContainsFunc(n.StatusReasons(), func(r record.NodeReason) bool { return r.Key == record.ReasonMissedWrites }) {
+		if n.NodeID == key.Node && slices.ContainsFunc(n.StatusReasons(), record.NodeReason.EndsByAcceptance) {
 			return v.Agents.AcceptMissedWrites(ctx, agentOf(&n))
 		}
 	}

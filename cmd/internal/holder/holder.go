@@ -380,7 +380,7 @@ func (h *Holder) End(ctx context.Context, release record.ReleaseRequest, timeout
 		return status, err
 	}
 	if status.Accepted {
-		h.Say("the data of node %s is accepted, although it has missed writes", h.Node)
+		h.Say("the data of node %s is accepted as it is", h.Node)
 		return status, nil
 	}
 	h.Say("node %s is released (run %s)", h.Node, status.RunID)

@@ -72,6 +72,13 @@ func (m membership) with(f *driver.Facts) (_ membership, stranger bool) {
 	return now, false
 }
 
+// forgetMembership lets the next status check take the server's present cluster as its own.
+func (s *server) forgetMembership() {
+	s.checking.Lock()
+	defer s.checking.Unlock()
+	s.membership = membership{}
+}
+
 // estrange replaces what a stranger says of its own cluster. It keeps the side, because clients may write to the stranger, and all that
 // protects it from a stop.
 func estrange(f *driver.Facts) {
@@ -80,7 +87,7 @@ func estrange(f *driver.Facts) {
 		return
 	}
 	f.Status, f.Reasons = wire.StatusNotInCluster, nil
-	f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "it has left its cluster, and knows none of the former members").On("stranger").
+	f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "it has left its cluster, and knows none of the former members").On(record.SubjectStranger).
 		Advise("check that it has started with its own data and settings, or else empty it, and add it to its cluster again"))
 }
 

@@ -59,3 +59,23 @@ func TestAServerIsAStrangerOnlyIfItKnowsNoFormerMemberAndHasChanged(t *testing.T
 		})
 	}
 }
+
+func TestAPersonMayAcceptAStranger(t *testing.T) {
+	p := (&primary{adjust: inTrio.fill}).start(t)
+	for _, stranger := range []bool{false, true} {
+		p.facts()
+		if stranger {
+			p.with(func() { p.adjust = view{"2", "theirs", "t", "x@h1:1"}.fill })
+			if reasons := p.facts().AllReasons(); len(reasons) == 0 || !reasons[0].Storable().EndsByAcceptance() {
+				t.Fatalf("want a reason that the control plane offers to accept; got %+v", reasons)
+			}
+		}
+		if accepted, err := p.store.AcceptMissedWrites(t.Context()); err != nil || accepted != stranger {
+			t.Fatalf("want it accepted: %t; got %t, %v", stranger, accepted, err)
+		}
+	}
+	p.startAgent()
+	if got := p.facts(); got.Status != wire.StatusHealthy {
+		t.Errorf("want it healthy for a new agent too; got %+v", got)
+	}
+}

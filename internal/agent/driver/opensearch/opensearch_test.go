@@ -249,7 +249,9 @@ func TestARestartShowsItsChangesAndAnEmptyStartAndASplit(t *testing.T) {
 	}
 
 	t.Log("the node starts on an empty directory, and founds a cluster")
-	l.WriteFile(file, strings.NewReplacer("os-3/data", "os-3/empty", "os-1,os-2,", "", "discovery.seed_hosts:", "discovery.seed_hosts: [] #").Replace(original))
+	s.OnStop(func() { // a plan would refuse an earlier edit
+		l.WriteFile(file, strings.NewReplacer("os-3/data", "os-3/empty", "os-1,os-2,", "", "discovery.seed_hosts:", "discovery.seed_hosts: [] #").Replace(original))
+	})
 	run = restart(f, "--node", s.Name)
 	f.AwaitState(run.ID, record.RunFailed)
 	wait.ForText(t, "without its data directory", func() string { return f.Try("", nil, "run", "get", run.ID).Stdout })

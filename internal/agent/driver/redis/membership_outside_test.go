@@ -53,7 +53,6 @@ func TestAReplicaThatLosesItsIdentityIsBackOnlyOnceItHasJoinedAgain(t *testing.T
 		t.Fatalf("want no shard, no report on writes, and no further stop; got %+v, %+v", n, n.Upkeep)
 	}
 
-	s.OnStop(func() {})
 	l.rejoin(3, id)
 	f.AwaitHealthy()
 	says(f, 0, "run retry last --wait")
