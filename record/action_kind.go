@@ -85,7 +85,16 @@ func (a *Action) StopsInPlace(node *Node) bool {
 // HandedOver reports whether the action is a hand-over that has succeeded.
 func (a *Action) HandedOver() bool { return a.Kind == ActionHandOver && a.State == ActionDone }
 
+// GivesUpRole reports whether the action moves the node's role of primary. A built-in stop does that too, if no step has done it before.
+func (a *Action) GivesUpRole(node *Node) bool {
+	return a.MovesRole(node) || slices.Contains(StopActions, a.Kind) && node.hasRoleToMove()
+}
+
+func (n *Node) hasRoleToMove() bool {
+	return n.Role == RolePrimary && (n.Upkeep == nil || !n.Upkeep.StopsInPlace)
+}
+
 // MovesRole reports whether the action is a hand-over on a node that has a role to move.
 func (a *Action) MovesRole(node *Node) bool {
-	return a.Kind == ActionHandOver && node.Role == RolePrimary && (node.Upkeep == nil || !node.Upkeep.StopsInPlace)
+	return a.Kind == ActionHandOver && node.hasRoleToMove()
 }

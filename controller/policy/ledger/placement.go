@@ -19,10 +19,9 @@ func (l *Ledger) SetPlacement(n *Node, now *record.Placement, warning *record.Er
 	}
 }
 
-// noteRoleGivenUp marks a primary whose action hands its role over. A built-in stop does that too, if no step has done it before.
+// noteRoleGivenUp marks a primary whose action hands its role over.
 func (n *Node) noteRoleGivenUp(action *record.Action) {
-	movesRole := action.Kind == record.ActionHandOver || slices.Contains(record.StopActions, action.Kind)
-	if movesRole && n.Placement != nil && n.Fact.Role == record.RolePrimary && (n.Fact.Upkeep == nil || !n.Fact.Upkeep.StopsInPlace) {
+	if n.Placement != nil && action.GivesUpRole(&n.Fact) {
 		n.Placement = new(*n.Placement)
 		n.Placement.GaveUpRole = true
 	}

@@ -207,7 +207,8 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.findProcess(&status)
 		durable := s.history.Durable && status.Role == "" || status.Durable // a recovering server does not report its settings yet
 		s.last = start{status.StartID, status.PID}
-		if s.membership, status.stranger = s.membership.with(&status.Facts); status.stranger {
+		s.membership, status.stranger = s.membership.with(&status.Facts)
+		if status.stranger {
 			estrange(&status.Facts)
 		}
 		status.Marks = s.marks.with(status.Marks, time.Now())
