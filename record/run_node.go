@@ -341,6 +341,8 @@ type Action struct {
 	// SeenUp is true if the action stops a server that the run did not know to be down. If a primary has crashed since, its agent
 	// postpones the action, so that the run decides again.
 	SeenUp bool `json:"seen_up,omitempty"`
+	// KeepsRunning is true for a hand-over that no stop follows directly. Only the harms of the hand-over itself refuse it.
+	KeepsRunning bool `json:"keeps_running,omitempty"`
 	// Facts has the node's facts that the step's condition has read, if the step takes the node out of service.
 	Facts Document `json:"facts,omitempty"`
 	// Warning is the agent's description of what the action skipped or could not verify.

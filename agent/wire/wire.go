@@ -82,6 +82,8 @@ const (
 	MetaStartCheck = "replicante.io/start-check"
 	// MetaSeenUp is "true" if the sender believes that the server runs, and so has not decided whether a crashed primary may start.
 	MetaSeenUp = "replicante.io/seen-up"
+	// MetaKeepsRunning is "true" for a hand-over that no stop follows directly.
+	MetaKeepsRunning = "replicante.io/keeps-running"
 	// MetaTraceParent is the trace that the action belongs to, in the W3C traceparent format.
 	MetaTraceParent = "replicante.io/traceparent"
 	// MetaRun, MetaStage and MetaStep are the run, the stage and the step that the action belongs to.

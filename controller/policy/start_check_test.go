@@ -44,6 +44,16 @@ func TestOnlyAPersonsOverrideOfAHoldAcceptsALossOfData(t *testing.T) {
 	}
 }
 
+func TestOnlyAHandOverThatAStopFollowsIsCheckedLikeThatStop(t *testing.T) {
+	for playbook, want := range map[string]bool{"restart": false, "switchover": true} {
+		w := copyOf(t, playbook)
+		w.wantArg("node-1", "start_check", "refuse")
+		if a := w.orders["node-1"].Action; a.Kind != record.ActionHandOver || a.KeepsRunning != want {
+			t.Errorf("%s: want a hand-over with KeepsRunning %t; got %+v", playbook, want, a)
+		}
+	}
+}
+
 func TestABadStartIsNotRetriedUntilAnOperatorOverridesIt(t *testing.T) {
 	w := copyOf(t, "restart")
 	w.wantArg("node-1", "start_check", "refuse") // the hand-over, which has ten attempts

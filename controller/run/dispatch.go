@@ -254,6 +254,9 @@ func (d *dispatcher) post(ctx context.Context) (wire.Action, error) {
 	if d.Action.SeenUp {
 		metadata[wire.MetaSeenUp] = "true"
 	}
+	if d.Action.KeepsRunning {
+		metadata[wire.MetaKeepsRunning] = "true"
+	}
 	if len(d.Action.Secrets) > 0 {
 		metadata[wire.MetaSecrets] = secretRefs(d.Action.Secrets)
 	}

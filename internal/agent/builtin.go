@@ -140,6 +140,9 @@ func (c *Call) RunID() string { return c.action.Metadata[wire.MetaRun] }
 // SeenUp reports whether the run believed that the server runs when it prepared this attempt.
 func (c *Call) SeenUp() bool { return c.action.Metadata[wire.MetaSeenUp] == "true" }
 
+// KeepsRunning reports whether this attempt is a hand-over that no stop follows directly.
+func (c *Call) KeepsRunning() bool { return c.action.Metadata[wire.MetaKeepsRunning] == "true" }
+
 // ID identifies the attempt.
 func (c *Call) ID() string { return c.action.ID }
 

@@ -80,7 +80,18 @@ func Checked(v *View, n *ledger.Node, step *playbook.Step, a record.Action) reco
 		a.StartCheck = check
 	}
 	a.SeenUp = StopsServer(step, &n.Fact) && !mayBeDead(n)
+	a.KeepsRunning = step.HandsOver() && !stopFollows(v.Records, n, a)
 	return a
+}
+
+// stopFollows reports whether a node's next step after an action stops its server, so that no step can repair a harm in between.
+func stopFollows(r *ledger.Records, n *ledger.Node, a record.Action) bool {
+	if a.Pass == record.PassMaintenance {
+		return false
+	}
+	later := r.StageSpec().Steps[n.LastEntry().Step+1:]
+	next := slices.IndexFunc(later, func(step playbook.Step) bool { return step.Action != "" })
+	return next >= 0 && StopsServer(&later[next], &n.Fact)
 }
 
 // FirstStop is the first step of a run that stops a node's server.

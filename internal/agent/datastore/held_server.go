@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/retry"
@@ -20,7 +19,7 @@ func (d *Datastore) AwaitServer(ctx context.Context, began time.Time) error {
 	watch := &startWatch{d: d, began: began}
 	for active := time.Now(); ; {
 		status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
-		if status.Status != wire.StatusUnavailable && ctx.Err() == nil {
+		if !status.absent() && ctx.Err() == nil {
 			return nil
 		}
 		o, proof := watch.judge(ctx, &status)

@@ -69,10 +69,22 @@ func TestACheckThatTimesOutRefusesTheStopOnlyIfItHasWorkedBefore(t *testing.T) {
 func TestAHoldersCommandMustLeaveTheServerRunning(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	for state, wantDown := range map[string]bool{"": false, "hung": false, "down": true} {
+	for state, wantDown := range map[string]bool{"": false, "hung": false, "down": true, "drops": true} {
 		n.write("state", state)
 		if err := n.store.AwaitServer(t.Context(), time.Now()); (err != nil) != wantDown {
 			t.Errorf("state %q: want down %t; got %v", state, wantDown, err)
+		}
+	}
+}
+
+func TestAHandOverThatNoStopFollowsIsRefusedOnlyForItsOwnHarms(t *testing.T) {
+	t.Parallel()
+	for harm, wantRan := range map[record.HarmKind]string{record.HarmFileError: "hand_over", record.HarmCannotFollow: ""} {
+		n := checkedNode(t)
+		n.write("next", string(harm))
+		n.meta = map[string]string{wire.MetaKeepsRunning: "true"}
+		if end, ran := n.run(record.ActionHandOver, refuse); ran != wantRan {
+			t.Errorf("%s: want %q; got %s after %q", harm, wantRan, end.Error, ran)
 		}
 	}
 }
