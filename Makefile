@@ -151,7 +151,7 @@ generated: ## regenerate the reference pages and the Grafana dashboards; commit 
 	UPDATE=1 go test -vet=off -count=1 -run '^TestGenerated' ./cmd/... ./docs
 	cd tools && go run ./dashboards ../deploy/grafana
 
-web: $(MODULES) ## generate the web page's types from the API, and build the page into internal/web/dist; commit the result (needs Node.js)
+web: $(MODULES) ## generate the web page's types from the API, and build the page into internal/web/dist; commit the result (needs Node.js 26)
 	set -o pipefail; go run ./tests/openapi | (cd web && node types.mjs)
 	cd web && npx tsc && npm test --silent && node build.mjs
 

@@ -1,7 +1,7 @@
 // Linters, and what makes the dashboards. A module of their own, so that they choose nothing for the house.
 module github.com/replicante-io/playbooks/tools
 
-go 1.26.4
+go 1.27.0
 
 tool (
 	github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod

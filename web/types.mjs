@@ -12,7 +12,7 @@ function simplify(key, value) {
 
 const description = (await text(process.stdin)).replaceAll('#/components/schemas/', '#/definitions/')
 const definitions = JSON.parse(description, simplify).components.schemas
-const types = await compile({type: 'object', definitions}, 'Description', {
+const types = await compile({type: 'object', additionalProperties: false, definitions}, 'Description', {
   bannerComment: '// Generated from /openapi.json by make web. Do not edit.',
   unreachableDefinitions: true,
   additionalProperties: false, // otherwise, code that uses a removed field would still compile

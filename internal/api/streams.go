@@ -57,13 +57,14 @@ func (s *server) registerStreams() {
 	}, onRun(s, access.Read, func(in *idInput) string { return in.ID }), func(ctx context.Context, in *idInput) (*huma.StreamResponse, error) {
 		return streamed(s.streams.Live(ctx, in.ID))
 	})
-	s.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[record.Output](), true, "")
+	output := textResponse("text/event-stream") // huma leaves out a schema to which nothing refers
+	output["200"].Extensions = map[string]any{"x-message": s.api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[record.Output](), true, "")}
 	register(s, huma.Operation{OperationID: streamOutput, Method: http.MethodGet, Path: "/runs/{id}/output",
 		Summary: "Stream the output of a run's actions on selected nodes",
 		Description: "Server-sent events. The data of each message is an Output, and the messages of each node are in order. The replicore process that " +
 			"serves the stream reads the output from the agents. An `end` message means that everything was sent. If the stream stops " +
 			"without `end`, reconnect to any replicore process with the last cursor of each node.",
-		Responses: textResponse("text/event-stream"),
+		Responses: output,
 	}, onRun(s, access.Read, func(in *stream.OutputRequest) string { return in.ID }), func(ctx context.Context, in *stream.OutputRequest) (*huma.StreamResponse, error) {
 		return streamed(s.streams.Output(ctx, in))
 	})

@@ -18,7 +18,7 @@ func module(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Setenv("REQUIRE", "")
 	t.Chdir(t.TempDir())
-	files["go.mod"] = "module example.test/m\n\ngo 1.26\n"
+	files["go.mod"] = "module example.test/m\n\ngo 1.27\n"
 	for name, text := range files {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)

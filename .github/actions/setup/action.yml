@@ -12,9 +12,13 @@ runs:
   steps:
     - uses: actions/setup-go@v5
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         check-latest: true
         cache: false
+    - if: contains(inputs.deps, 'npm') || inputs.deps == 'all'
+      uses: actions/setup-node@v4
+      with:
+        node-version: 26
     - if: inputs.cache != ''
       uses: actions/cache@v4
       with:

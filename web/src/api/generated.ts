@@ -1,5 +1,8 @@
 // Generated from /openapi.json by make web. Do not edit.
 
+export interface Description {
+  [k: string]: never
+}
 export interface Action {
   agent_url: string
   args: {
@@ -22,6 +25,7 @@ export interface Action {
   hand_over?: HandOver
   id: string
   journal_id?: string
+  keeps_running?: boolean
   kind: string
   pass: string
   pass_number: number
@@ -44,7 +48,6 @@ export interface Action {
   unsettled?: boolean
   warning?: string
 }
-
 export interface SettingChange {
   after?: string
   after_unknown?: boolean
@@ -54,14 +57,12 @@ export interface SettingChange {
   line?: number
   name: string
 }
-
 export interface Digest {
   action?: string
   files?: string
   program?: string
   shape?: string
 }
-
 export interface Error {
   code: string
   data?: {
@@ -70,25 +71,21 @@ export interface Error {
   explanation?: Explanation
   message?: string
 }
-
 export interface Explanation {
   advice?: string
   cause?: string[]
   command?: string
   headline: string
 }
-
 export interface HandOver {
   pause_ms?: number
   to?: string
 }
-
 export interface SecretRef {
   at: number
   name: string
   path: string
 }
-
 export interface StartReport {
   caveats?: Caveat[]
   changes?: SettingChange[]
@@ -103,7 +100,6 @@ export interface StartReport {
   unchanged?: string[]
   unpredicted?: UnpredictedChange[]
 }
-
 export interface Caveat {
   actions?: string[]
   code: string
@@ -113,30 +109,25 @@ export interface Caveat {
   reason?: Reason
   subject?: string
 }
-
 export interface Reason {
   advice?: string
   cause: string
 }
-
 export interface Harm {
   advice?: string
   cause: string
   kind: string
   setting?: string
 }
-
 export interface ReplicaLimit {
   after: number
   before: number
   name: string
 }
-
 export interface SuccessorHarm {
   harm: Harm
   member: string
 }
-
 export interface UnpredictedChange {
   hidden?: boolean
   kept?: boolean
@@ -146,7 +137,6 @@ export interface UnpredictedChange {
   seen?: string
   seen_ts: string
 }
-
 export interface Agenda {
   /** How many of the starts have a collision. */
   colliding: number
@@ -158,7 +148,6 @@ export interface Agenda {
   unlisted?: number
   until_ts: string
 }
-
 export interface AgendaDay {
   colliding: number
   /** Such as 2026-12-31. */
@@ -172,7 +161,6 @@ export interface AgendaDay {
   runs?: AgendaRun[]
   starts: number
 }
-
 export interface AgendaLine {
   /** The first of them. */
   clusters?: string[]
@@ -196,7 +184,6 @@ export interface AgendaLine {
   total: number
   ts: string
 }
-
 export interface Collision {
   cause: 'freeze' | 'window' | 'schedule'
   /** In how many clusters. */
@@ -211,7 +198,6 @@ export interface Collision {
   /** The freeze, or the schedule, in its way. */
   with?: string
 }
-
 export interface AgendaRun {
   campaign?: boolean
   /** For a campaign, the cluster that can begin first. */
@@ -220,7 +206,6 @@ export interface AgendaRun {
   run_id: string
   ts: string
 }
-
 export interface Applied {
   created: boolean
   kind: string
@@ -230,7 +215,6 @@ export interface Applied {
   version?: string
   warnings?: Problem[]
 }
-
 export interface Problem {
   code: string
   column: number
@@ -239,32 +223,14 @@ export interface Problem {
   message: string
   path?: string
 }
-
 export interface AppliedOutputBody {
   items: Applied[]
 }
-
-export interface Approval {
-  by: Caller
-  stage?: string
-}
-
-export interface Caller {
-  address?: string
-  groups?: string[]
-  how?: string
-  kind: string
-  name: string
-  on_behalf_of?: string
-  token_id?: string
-}
-
 export interface Attention {
   cluster: string
   needs: string
   run_id: string
 }
-
 export interface AuditEntry {
   call?: string
   caller: Caller
@@ -277,7 +243,15 @@ export interface AuditEntry {
   target: AuditTarget
   ts: string
 }
-
+export interface Caller {
+  address?: string
+  groups?: string[]
+  how?: string
+  kind: string
+  name: string
+  on_behalf_of?: string
+  token_id?: string
+}
 export interface AuditTarget {
   cluster?: string
   node?: string
@@ -287,12 +261,10 @@ export interface AuditTarget {
   run_id?: string
   stage?: string
 }
-
 export interface BarredMember {
   id: string
   why: string
 }
-
 export interface Batch {
   batch: number
   group?: string
@@ -300,7 +272,6 @@ export interface Batch {
   pass_number: number
   stage: string
 }
-
 export interface Behind {
   clusters: BehindCluster[]
   needs: {
@@ -316,7 +287,6 @@ export interface Behind {
   updates_unknown?: number
   versions: VersionUse[]
 }
-
 export interface BehindCluster {
   cluster_id: string
   needs?: {
@@ -326,7 +296,6 @@ export interface BehindCluster {
   primary?: string
   versions?: VersionUse[]
 }
-
 export interface VersionUse {
   clusters?: number
   datastore?: string
@@ -334,7 +303,6 @@ export interface VersionUse {
   older?: number
   version: string
 }
-
 export interface BehindNode {
   cluster_id: string
   datastore?: string
@@ -349,18 +317,15 @@ export interface BehindNode {
   updates?: Updates
   version?: string
 }
-
 export interface Lag {
   unit: string
   value: number
 }
-
 export interface Updates {
   count?: number
   lists_ts?: string
   unknown?: string
 }
-
 export interface Remedy {
   action: string
   clusters: number
@@ -372,7 +337,6 @@ export interface Remedy {
   start?: RunRequest
   version?: string
 }
-
 export interface RunRequest {
   /** Required for a playbook. For a campaign it is a pattern, by default *. */
   cluster?: string
@@ -390,7 +354,6 @@ export interface RunRequest {
   revision?: number
   where?: string
 }
-
 export interface BindInputBody {
   /**
    * Patterns of cluster names: * matches any characters, and ? matches one character. Default: all clusters.
@@ -412,7 +375,6 @@ export interface BindInputBody {
   token?: string
   user?: string
 }
-
 export interface Binding {
   clusters: string[]
   created_by?: string
@@ -424,7 +386,6 @@ export interface Binding {
   token?: string
   user?: string
 }
-
 export interface Campaign {
   attention?: Attention[]
   attention_total?: number
@@ -441,7 +402,6 @@ export interface Campaign {
     [k: string]: number
   }
 }
-
 export interface CampaignCluster {
   activity: string
   cluster: string
@@ -453,7 +413,6 @@ export interface CampaignCluster {
   start_ts?: string
   state: string
 }
-
 export interface Run {
   accepted?: UnpredictedChange[]
   activity?: string
@@ -521,7 +480,6 @@ export interface Run {
   where?: string
   writes?: RunWrites
 }
-
 export interface Conclusion {
   clusters?: boolean
   left_out?: Omission[]
@@ -531,7 +489,6 @@ export interface Conclusion {
   unchanged?: UnchangedSetting[]
   unfinalized?: Unfinalized
 }
-
 export interface Omission {
   code: string
   count: number
@@ -540,18 +497,15 @@ export interface Omission {
   nodes: string[]
   unwatched?: string
 }
-
 export interface SomeNodes {
   count: number
   nodes: string[]
 }
-
 export interface UnchangedSetting {
   count: number
   name: string
   nodes: string[]
 }
-
 export interface Unfinalized {
   command: string
   gives_up: string
@@ -559,7 +513,6 @@ export interface Unfinalized {
   value: string
   where: string
 }
-
 export interface Wait {
   brief?: string
   data?: {
@@ -573,7 +526,6 @@ export interface Wait {
   stage?: string
   until?: string
 }
-
 export interface Forecast {
   changes?: ForecastChange[]
   left_out?: SomeNodes
@@ -581,7 +533,6 @@ export interface Forecast {
   nodes: number
   not_checked?: ForecastGap[]
 }
-
 export interface ForecastChange {
   after?: string
   after_unknown?: boolean
@@ -593,14 +544,12 @@ export interface ForecastChange {
   name: string
   nodes: string[]
 }
-
 export interface ForecastGap {
   count: number
   key?: string
   nodes: string[]
   why: string
 }
-
 export interface Hold {
   actor: string
   boot_id?: string
@@ -623,14 +572,12 @@ export interface Hold {
   run_id: string
   state: string
 }
-
 export interface LastCommand {
   actor?: string
   reason?: string
   ts: string
   verb: string
 }
-
 export interface Maintenance {
   agents_until?: string
   already_on?: boolean
@@ -645,13 +592,11 @@ export interface Maintenance {
   since: string
   state: string
 }
-
 export interface Parent {
   campaign: string
   run_id: string
   stage: string
 }
-
 export interface PlaybookCopy {
   name: string
   revision: number
@@ -661,13 +606,11 @@ export interface PlaybookCopy {
   }
   version?: string
 }
-
 export interface Source {
   commit?: string
   path?: string
   repository?: string
 }
-
 export interface Progress {
   counts: {
     [k: string]: number
@@ -677,7 +620,6 @@ export interface Progress {
   stage?: string
   total: number
 }
-
 export interface RunRollback {
   failed: number
   number: number
@@ -686,7 +628,6 @@ export interface RunRollback {
   stages: string[]
   state: string
 }
-
 export interface RunStage {
   accepted_failures?: number
   approved?: boolean
@@ -713,7 +654,6 @@ export interface RunStage {
   unseen?: number
   waiting?: Wait
 }
-
 export interface StageGroup {
   acted?: number
   batch: number
@@ -723,7 +663,6 @@ export interface StageGroup {
   state: string
   waiting?: Wait
 }
-
 export interface Successor {
   counts: {
     [k: string]: number
@@ -732,19 +671,16 @@ export interface Successor {
   revision: number
   run_id: string
 }
-
 export interface RunWrites {
   longest_pause?: WritePause
   more_shards?: number
   shards: ShardWrites[]
 }
-
 export interface WritePause {
   ms: number
   shard?: string
   since: string
 }
-
 export interface ShardWrites {
   advice?: string
   alarm?: boolean
@@ -758,34 +694,29 @@ export interface ShardWrites {
   since?: string
   state: string
 }
-
 export interface CampaignClusters {
   items: CampaignCluster[]
   next_cursor: string
   /** How many clusters the query selects. */
   total: number
 }
-
 export interface CanAnswer {
   allowed: boolean
   /** Up to three admins who can grant one of the roles. Present only if the caller lacks the permission. */
   ask?: string[]
   roles: string[]
 }
-
 export interface Cancel {
   /** Stop the actions in flight instead of waiting for them. */
   kill?: boolean
   reason?: string
 }
-
 export interface Case {
   advice?: string
   cluster?: string
   detail?: string
   name?: string
 }
-
 export interface Certificate {
   authority?: boolean
   name?: string
@@ -793,7 +724,6 @@ export interface Certificate {
   not_before: string
   renewed?: boolean
 }
-
 export interface Change {
   before?: string
   kind: string
@@ -802,20 +732,17 @@ export interface Change {
   now?: string
   reason?: string
 }
-
 export interface Changes {
   items: Change[]
   nodes_compared: boolean
   total: number
 }
-
 export interface CheckedDraft {
   /** Empty if there are problems. */
   documents: DraftDocument[]
   /** Why apply would refuse the text. */
   problems: Problem[]
 }
-
 export interface DraftDocument {
   /** The collisions that the next start would have. Only for a schedule. */
   collisions?: Collision[]
@@ -831,7 +758,6 @@ export interface DraftDocument {
   text?: string
   warnings?: Problem[]
 }
-
 export interface Checkup {
   conditions?: Condition[]
   etcd?: EtcdState
@@ -844,7 +770,6 @@ export interface Checkup {
   store?: StoreState
   ts: string
 }
-
 export interface Condition {
   cluster: string
   excused?: string[]
@@ -856,20 +781,17 @@ export interface Condition {
   writes_excused?: boolean
   writes_unknown?: boolean
 }
-
 export interface Excuse {
   held?: boolean
   holder?: string
   nodes: string[]
   run_id?: string
 }
-
 export interface Failover {
   from: string
   to: string
   ts: string
 }
-
 export interface ClusterFinding {
   code: string
   data?: {
@@ -887,14 +809,12 @@ export interface ClusterFinding {
   since: string
   summary?: string
 }
-
 export interface EtcdState {
   disagreement?: string
   embedded: boolean
   members?: EtcdMember[]
   uncompacted?: number
 }
-
 export interface EtcdMember {
   alarms?: string[]
   bytes?: number
@@ -904,7 +824,6 @@ export interface EtcdMember {
   quota?: number
   version?: string
 }
-
 export interface Finding {
   advice: string
   cases: Case[]
@@ -913,7 +832,6 @@ export interface Finding {
   message: string
   severity: string
 }
-
 export interface FleetState {
   agents?: {
     [k: string]: number
@@ -932,11 +850,9 @@ export interface FleetState {
   without_findings?: number
   writes_unknown?: number
 }
-
 export interface Redundancy {
   gaps: RedundancyGap[]
 }
-
 export interface RedundancyGap {
   count?: number
   down?: string[]
@@ -944,7 +860,6 @@ export interface RedundancyGap {
   not_checked?: string
   part: string
 }
-
 export interface ReplicaState {
   authority_error?: string
   certificates?: Certificate[]
@@ -957,14 +872,12 @@ export interface ReplicaState {
   ts?: string
   version?: string
 }
-
 export interface StoreState {
   fcv?: string
   kind: string
   schema?: number
   term?: number
 }
-
 export interface Child {
   begun?: boolean
   canary?: boolean
@@ -988,14 +901,12 @@ export interface Child {
   unchanged?: string[]
   unfinalized?: Unfinalized
 }
-
 export interface OmissionReason {
   code: string
   forgotten?: boolean
   need?: string
   unwatched?: string
 }
-
 export interface Cluster {
   cluster_id: string
   condition?: Condition
@@ -1015,14 +926,12 @@ export interface Cluster {
   servers?: Servers
   unhealthy?: number
 }
-
 export interface ClusterFreeze {
   name: string
   reason?: string
   /** When the freeze ends. Absent if it lasts until it is deleted. */
   until_ts?: string
 }
-
 export interface HeldNodes {
   /** The number of unhealthy nodes, without those that a hold excuses. */
   faults: number
@@ -1031,13 +940,11 @@ export interface HeldNodes {
   /** The number of overdue holds. */
   overdue?: number
 }
-
 export interface Servers {
   datastores?: string[]
   more_primaries?: number
   primaries?: string[]
 }
-
 export interface ClusterDocument {
   created_ts: string
   labels?: {
@@ -1050,28 +957,23 @@ export interface ClusterDocument {
   }
   update_ts: string
 }
-
 export interface ColumnBatch {
   /** One index into values per node, in the order of the grid. The index is -1 if the node has no value. */
   of: number[]
   values: Batch[]
 }
-
 export interface ColumnString {
   /** One index into values per node, in the order of the grid. The index is -1 if the node has no value. */
   of: number[]
   values: string[]
 }
-
 export interface Command {
   reason?: string
   stage?: string
 }
-
 export interface Consequence {
   consequence: string
 }
-
 export interface CreateTokenInputBody {
   /** When the token expires, at most 366 days from now. */
   expire_ts: string
@@ -1082,7 +984,6 @@ export interface CreateTokenInputBody {
   /** The user who owns the token; absent for a program's token. */
   user?: string
 }
-
 export interface Delivery {
   attempts?: number
   cluster: string
@@ -1096,7 +997,6 @@ export interface Delivery {
   undelivered?: Undelivered
   until: number
 }
-
 export interface Undelivered {
   attempts: number
   from: number
@@ -1105,7 +1005,6 @@ export interface Undelivered {
   since_ts: string
   to: number
 }
-
 export interface Difference {
   after?: DocumentVersion
   before?: DocumentVersion
@@ -1116,20 +1015,17 @@ export interface Difference {
   revision?: number
   warnings?: Problem[]
 }
-
 export interface DocumentVersion {
   manifest: Manifest
   /** The source text of a playbook or campaign. Absent if an earlier version stored the revision without its text. */
   text?: string
 }
-
 export interface Manifest {
   apiVersion: string
   kind: string
   metadata: ManifestMetadata
   spec: unknown
 }
-
 export interface ManifestMetadata {
   labels?: {
     [k: string]: string
@@ -1138,24 +1034,20 @@ export interface ManifestMetadata {
   source?: Source
   version?: string
 }
-
 export interface DifferenceCell {
   marked?: boolean
   value?: string
 }
-
 export interface DifferenceColumn {
   kind: 'version' | 'attribute' | 'setting'
   name: string
 }
-
 export interface DifferenceRow {
   cells: DifferenceCell[]
   count: number
   nodes: string[]
   role?: string
 }
-
 export interface Differences {
   columns: DifferenceColumn[]
   compared?: number
@@ -1171,11 +1063,9 @@ export interface Differences {
   rows: DifferenceRow[]
   unreachable?: SomeNodes
 }
-
 export interface Disable {
   reason?: string
 }
-
 export interface DisabledNode {
   at_join?: boolean
   cluster_id: string
@@ -1184,14 +1074,12 @@ export interface DisabledNode {
   node_id: string
   reason?: string
 }
-
 export interface Draft {
   /** The file name to report problems under. */
   file?: string
   /** One or more documents, in the format that apply accepts. */
   text: string
 }
-
 export interface DraftPlanRequest {
   /** The cluster to plan for. For a campaign this is a pattern, by default *. */
   cluster?: string
@@ -1208,7 +1096,6 @@ export interface DraftPlanRequest {
   text: string
   where?: string
 }
-
 export interface EnrollInputBody {
   cluster: string
   node: string
@@ -1216,7 +1103,6 @@ export interface EnrollInputBody {
   request: string
   token: string
 }
-
 export interface EnrollToken {
   cluster?: string
   created_by?: string
@@ -1235,14 +1121,12 @@ export interface EnrollToken {
   user?: string
   uses?: number
 }
-
 export interface Guest {
   datastore?: Upkeep
   foreign?: boolean
   machine?: string
   node: string
 }
-
 export interface Upkeep {
   aliases?: string[]
   boot_ts?: string
@@ -1286,7 +1170,6 @@ export interface Upkeep {
   watches_files?: boolean
   writes?: WritesReport
 }
-
 export interface FailedStart {
   advice?: string
   log_command?: string
@@ -1294,7 +1177,6 @@ export interface FailedStart {
   logged?: string
   proof: string
 }
-
 export interface Obstacle {
   actions?: string[]
   advice?: string
@@ -1303,32 +1185,27 @@ export interface Obstacle {
   since?: string
   work?: string
 }
-
 export interface Member {
   address?: string
   id: string
 }
-
 export interface NextStart {
   changes?: number
   harms?: Harm[]
   not_checked?: boolean
   pending?: boolean
 }
-
 export interface OtherWork {
   advice?: string
   kind: string
   since: string
   what: string
 }
-
 export interface RefusedHold {
   holder: string
   ts: string
   why: string
 }
-
 export interface Side {
   id: string
   origins?: string[]
@@ -1339,20 +1216,17 @@ export interface Side {
   silent_ts?: string
   size: number
 }
-
 export interface Switchover {
   barred?: BarredMember[]
   impossible?: string
   no_choice?: string
 }
-
 export interface WritesReport {
   advice?: string
   cause?: string
   for_ms?: number
   state: string
 }
-
 export interface EnrollTokenInputBody {
   /** When the token expires, at most 7 days from now. */
   expire_ts: string
@@ -1361,7 +1235,6 @@ export interface EnrollTokenInputBody {
   /** Default: any node of the cluster. */
   node?: string
 }
-
 export interface Event {
   actor?: string
   data?: {
@@ -1378,14 +1251,12 @@ export interface Event {
   ts: string
   type: string
 }
-
 export interface Exec {
   action: string
   answers: ExecGroup[]
   cluster: string
   disabled?: string[]
 }
-
 export interface ExecGroup {
   exit_code?: number
   nodes: string[]
@@ -1395,7 +1266,6 @@ export interface ExecGroup {
   stdout?: string
   truncated?: boolean
 }
-
 export interface ExecInputBody {
   /** An action that is marked read_only in the agents' config files. */
   action: string
@@ -1408,7 +1278,6 @@ export interface ExecInputBody {
   timeout?: string
   where?: string
 }
-
 export interface ExplainedCron {
   /** When the window closes. Present only if it is open now. */
   closes_ts?: string
@@ -1418,7 +1287,6 @@ export interface ExplainedCron {
   /** The expression in English, such as Monday to Friday at 22:00 Europe/Rome. Absent if the expression is too complex to describe. */
   words?: string
 }
-
 export interface FailingNode {
   cluster: string
   last: LastFailure
@@ -1426,13 +1294,11 @@ export interface FailingNode {
   /** The number of runs in which the node failed. */
   runs: number
 }
-
 export interface LastFailure {
   error?: Error
   node: string
   run_id: string
 }
-
 export interface FailingStep {
   /** The code of the error, if the nodes failed outside a step. */
   code?: string
@@ -1444,7 +1310,6 @@ export interface FailingStep {
   stage?: string
   step?: string
 }
-
 export interface Failure {
   /** The codes of the further reasons that refuse a start or a hold. */
   also?: string[]
@@ -1458,7 +1323,6 @@ export interface Failure {
   title: string
   type?: string
 }
-
 export interface FleetFinding {
   cluster: string
   code: string
@@ -1477,7 +1341,6 @@ export interface FleetFinding {
   since: string
   summary?: string
 }
-
 export interface FleetFindings {
   /** The number of errors, including those beyond the limit. */
   errors: number
@@ -1485,13 +1348,11 @@ export interface FleetFindings {
   /** The number of warnings, including those beyond the limit. */
   warnings: number
 }
-
 export interface FoundNodes {
   items: NodeHead[]
   /** True if more nodes match than the limit allows. */
   more: boolean
 }
-
 export interface NodeHead {
   cluster_id: string
   disabled?: boolean
@@ -1499,7 +1360,6 @@ export interface NodeHead {
   role?: string
   status: string
 }
-
 export interface Freeze {
   created_ts: string
   labels?: {
@@ -1511,13 +1371,11 @@ export interface Freeze {
   spec: FreezeSpec
   update_ts: string
 }
-
 export interface FreezeNow {
   holds: boolean
   next_ts?: string
   until_ts?: string
 }
-
 export interface FreezeSpec {
   clusters: string[]
   from?: string
@@ -1528,13 +1386,11 @@ export interface FreezeSpec {
   to?: string
   windows?: Window[]
 }
-
 export interface Window {
   cron: string
   for: string
   time_zone: string
 }
-
 export interface Grid {
   /** One column per attribute, limited to the 32 most common attributes. */
   attributes?: {
@@ -1544,7 +1400,6 @@ export interface Grid {
   nodes: string[]
   revision: string
 }
-
 export interface Health {
   alive: boolean
   instance?: string
@@ -1553,7 +1408,6 @@ export interface Health {
   ready?: boolean
   version?: string
 }
-
 export interface HistoryEntry {
   cluster: string
   explanation?: Explanation
@@ -1574,7 +1428,6 @@ export interface HistoryEntry {
   ts: string
   unplanned?: boolean
 }
-
 export interface HistoryLine {
   cluster?: string
   entries?: HistoryEntry[]
@@ -1589,7 +1442,6 @@ export interface HistoryLine {
   text: string
   ts: string
 }
-
 export interface HoldRequest {
   /** The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate. */
   by_node?: boolean
@@ -1607,7 +1459,6 @@ export interface HoldRequest {
   /** The next boot of the machine releases the hold. */
   reboot?: boolean
 }
-
 export interface HoldStatus {
   accepted?: boolean
   activity?: string
@@ -1620,23 +1471,19 @@ export interface HoldStatus {
   warnings?: Error[]
   writes?: RunWrites
 }
-
 export interface IfEnrolsInputBody {
   node?: string
 }
-
 export interface IfTokenInputBody {
   name?: string
   user?: string
 }
-
 export interface Interruption {
   done?: boolean
   error?: Error
   state?: string
   step: number
 }
-
 export interface InviteInputBody {
   /** When the token expires, at most 7 days from now. */
   expire_ts: string
@@ -1647,12 +1494,10 @@ export interface InviteInputBody {
   /** How many nodes may join. Default: 10. An invitation that names a node can be used only once, and may replace an existing node of that name. */
   uses?: number
 }
-
 export interface Issued {
   /** The certificate chain as PEM, from the node's certificate to the root. */
   certificate: string
 }
-
 export interface JoinAnswer {
   /** The node's certificate chain as PEM, with the root last. It is absent if the request only checks the invitation. */
   certificate?: string
@@ -1666,7 +1511,6 @@ export interface JoinAnswer {
   status?: string
   status_reason?: string
 }
-
 export interface JoinRequest {
   /** The node's server is a primary without other members. */
   alone?: boolean
@@ -1686,7 +1530,6 @@ export interface JoinRequest {
   request?: string
   token: string
 }
-
 export interface KnownAction {
   action: string
   /** The number of clusters in which a node offers the action. */
@@ -1694,7 +1537,6 @@ export interface KnownAction {
   /** The number of nodes that offer the action. */
   nodes: number
 }
-
 export interface LaterRun {
   /** When the run starts. */
   at: string
@@ -1714,7 +1556,6 @@ export interface LaterRun {
   revision?: number
   where?: string
 }
-
 export interface Leader {
   advertise: string
   instance: string
@@ -1725,91 +1566,78 @@ export interface Leader {
   tunnels?: boolean
   version?: string
 }
-
 export interface ListAuditEntry {
   items: AuditEntry[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListBinding {
   items: Binding[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListCluster {
   items: Cluster[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListDelivery {
   items: Delivery[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListDifference {
   items: Difference[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListEvent {
   items: Event[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListFreeze {
   items: Freeze[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListHistoryEntry {
   items: HistoryEntry[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListHistoryLine {
   items: HistoryLine[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListKnownAction {
   items: KnownAction[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListLeader {
   items: Leader[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListNode {
   items: Node[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface Node {
   agent_release?: number
   agent_too_old?: boolean
@@ -1862,14 +1690,12 @@ export interface Node {
   unsafe_to_stop?: string
   upkeep?: Upkeep
 }
-
 export interface Shard {
   id: string
   lag?: Lag
   min_healthy_copies?: number
   role?: string
 }
-
 export interface NodeReason {
   actions?: string[]
   advice?: string
@@ -1885,13 +1711,11 @@ export interface NodeReason {
   subject?: string
   work?: string
 }
-
 export interface NamedMember {
   name: string
   node?: string
   state?: string
 }
-
 export interface RefusedAgent {
   agent_url?: string
   id: string
@@ -1899,14 +1723,12 @@ export interface RefusedAgent {
   machine?: string
   machine_id?: string
 }
-
 export interface ListNodeRun {
   items: NodeRun[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface NodeRun {
   /** When the run was created. */
   created_ts: string
@@ -1924,7 +1746,6 @@ export interface NodeRun {
   steps: NodeStep[]
   steps_total: number
 }
-
 export interface NodeStep {
   attempts: number
   kind: string
@@ -1933,14 +1754,12 @@ export interface NodeStep {
   state: string
   step: string
 }
-
 export interface ListOffer {
   items: Offer[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface Offer {
   /** The command sets all, so it also applies to the campaign's child runs. */
   all?: boolean
@@ -1965,14 +1784,12 @@ export interface Offer {
   state?: string
   verb: string
 }
-
 export interface ListPlaybook {
   items: Playbook[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface Playbook {
   applied_by?: string
   created_ts: string
@@ -1991,21 +1808,18 @@ export interface Playbook {
   text?: string
   version?: string
 }
-
 export interface ListRun {
   items: Run[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface ListRunNode {
   items: RunNode[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface RunNode {
   absent?: boolean
   actions?: Action[]
@@ -2036,20 +1850,17 @@ export interface RunNode {
   unwell_at_start?: boolean
   watch?: Watch
 }
-
 export interface NodeBaseline {
   role?: string
   status?: string
   store_version?: string
 }
-
 export interface NodeChange {
   cause?: Error
   reason?: string
   state: string
   ts: string
 }
-
 export interface NodeMaintenance {
   entered?: boolean
   failed_attempts?: number
@@ -2059,13 +1870,11 @@ export interface NodeMaintenance {
   until?: string
   was_down?: boolean
 }
-
 export interface Placement {
   gave_up_role?: boolean
   shard?: string
   source?: string
 }
-
 export interface NodeStage {
   batch: number
   before?: {
@@ -2097,7 +1906,6 @@ export interface NodeStage {
   was_healthy?: boolean
   well?: boolean
 }
-
 export interface Watch {
   down?: string[]
   lost?: string[]
@@ -2108,14 +1916,12 @@ export interface Watch {
   timeout_ms: number
   well_ts?: string
 }
-
 export interface ListToken {
   items: Token[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface Token {
   cluster?: string
   created_by?: string
@@ -2133,14 +1939,12 @@ export interface Token {
   user?: string
   uses?: number
 }
-
 export interface ListWarnedSchedule {
   items: WarnedSchedule[]
   next_cursor: string
   /** True if only unfinished runs are listed, because the primary store is unavailable. */
   partial?: boolean
 }
-
 export interface WarnedSchedule {
   applied_by?: string
   applied_through?: string
@@ -2168,7 +1972,6 @@ export interface WarnedSchedule {
   /** The cron expression in English. Absent if it is too complex to describe. */
   words?: string
 }
-
 export interface ScheduleResult {
   due_ts: string
   reason?: Error
@@ -2179,7 +1982,6 @@ export interface ScheduleResult {
   ts: string
   untold?: string[]
 }
-
 export interface ScheduleSpec {
   at?: string
   cluster: string
@@ -2199,20 +2001,17 @@ export interface ScheduleSpec {
   time_zone: string
   where?: string
 }
-
 export interface ScheduleWait {
   due_ts: string
   message?: string
   run_id: string
   until_ts?: string
 }
-
 export interface LoginCodeAnswer {
   /** A one-time code. To log in, open /#code=… at this replicore process. */
   code: string
   expire_ts: string
 }
-
 export interface Output {
   action: string
   attempt?: OutputAttempt
@@ -2224,7 +2023,6 @@ export interface Output {
   text?: string
   type: string
 }
-
 export interface OutputAttempt {
   attempt: number
   error?: Error
@@ -2236,20 +2034,17 @@ export interface OutputAttempt {
   stdout_tail?: string
   step: string
 }
-
 export interface OwnTokenInputBody {
   /** The SHA-256 of the token, in hex. */
   hash: string
   kind: 'api' | 'session'
 }
-
 export interface Pause {
   /** For a campaign: also pause its unfinished child runs. */
   all?: boolean
   reason?: string
   stage?: string
 }
-
 export interface Picture {
   condition?: Condition
   datastores?: Tally[]
@@ -2280,13 +2075,11 @@ export interface Picture {
   versions?: Tally[]
   zones?: Tally[]
 }
-
 export interface Tally {
   nodes: number
   older?: boolean
   value: string
 }
-
 export interface PictureNode {
   agent_release?: number
   agent_too_old?: boolean
@@ -2355,7 +2148,6 @@ export interface PictureNode {
   /** The node's zone attribute. */
   zone?: string
 }
-
 export interface RunMark {
   /** The node's phase within its batch. Only while state is RUNNING. */
   phase?: string
@@ -2363,14 +2155,12 @@ export interface RunMark {
   /** The step that the node is currently running. */
   step?: string
 }
-
 export interface PictureShard {
   copies: PictureCopy[]
   id: string
   /** Set if all copies are in this one zone, although the cluster spans several zones. */
   one_zone?: string
 }
-
 export interface PictureCopy {
   behind?: boolean
   lag?: Lag
@@ -2381,14 +2171,12 @@ export interface PictureCopy {
   /** The node that this copy replicates from, if known. */
   source?: string
 }
-
 export interface PictureRequest {
   /** A node that is always queried and listed, even in a large cluster. */
   node?: string
   /** The run whose progress is shown on the nodes. Default: the oldest run in progress. */
   run_id?: string
 }
-
 export interface Plan {
   approval?: PlanApproval
   behind?: string
@@ -2431,20 +2219,17 @@ export interface Plan {
   windows?: PlanWindows
   would_wait?: Wait
 }
-
 export interface PlanApproval {
   confirmation?: boolean
   message?: string
   on_timeout?: string
   timeout?: string
 }
-
 export interface PlanCampaign {
   stages: PlanCampaignStage[]
   unselected?: string[]
   without_nodes?: string[]
 }
-
 export interface PlanCampaignStage {
   approval?: PlanApproval
   at_once: number[]
@@ -2456,7 +2241,6 @@ export interface PlanCampaignStage {
   revision: number
   wait_after?: string
 }
-
 export interface PlanCluster {
   cluster: string
   error?: Error
@@ -2468,14 +2252,12 @@ export interface PlanCluster {
   selected?: number
   waiting?: Wait
 }
-
 export interface PlanRules {
   guard?: PlanGuard
   max_unavailable?: number
   overridden?: boolean
   windows?: PlanWindows
 }
-
 export interface PlanGuard {
   checks: PlanCheck[]
   error?: Error
@@ -2483,35 +2265,29 @@ export interface PlanGuard {
   on_timeout: string
   timeout: string
 }
-
 export interface PlanCheck {
   check: string
   name?: string
 }
-
 export interface PlanWindows {
   closes_ts?: string
   opens_ts?: string
   windows: Window[]
 }
-
 export interface PlanFreeze {
   name: string
   overridden?: boolean
   reason?: string
   until?: string
 }
-
 export interface PlanMaintenance {
   enter: PlanSwitch
   exit: PlanSwitch
 }
-
 export interface PlanSwitch {
   pick?: number
   steps: PlanStep[]
 }
-
 export interface PlanStep {
   action: string
   always?: boolean
@@ -2525,19 +2301,16 @@ export interface PlanStep {
   wait_for?: string
   when?: string
 }
-
 export interface PlanOverride {
   consequence: string
   label: string
   rule: string
 }
-
 export interface PlanPlaybook {
   name: string
   revision: number
   version?: string
 }
-
 export interface PlanStage {
   approval?: PlanApproval
   at_once?: number
@@ -2563,13 +2336,11 @@ export interface PlanStage {
   total: number
   undecided?: number
 }
-
 export interface PlanBatch {
   batch: number
   group?: string
   nodes: PlanNode[]
 }
-
 export interface PlanNode {
   down?: boolean
   in_place?: boolean
@@ -2577,7 +2348,6 @@ export interface PlanNode {
   role?: string
   steps: PlanNodeStep[]
 }
-
 export interface PlanNodeStep {
   args?: {
     [k: string]: unknown
@@ -2586,7 +2356,6 @@ export interface PlanNodeStep {
   skipped?: boolean
   step: string
 }
-
 export interface PlanHealth {
   checks?: PlanCheck[]
   error?: Error
@@ -2595,12 +2364,10 @@ export interface PlanHealth {
   settle?: string
   timeout: string
 }
-
 export interface PlanPick {
   at_least: number
   count: number
 }
-
 export interface PlanSummary {
   folded?: Explanation[]
   headline: string
@@ -2610,13 +2377,11 @@ export interface PlanSummary {
   verdict?: string
   warnings?: Explanation[]
 }
-
 export interface PlanUndecided {
   error: Error
   node: string
   stage?: string
 }
-
 export interface PlaybookStats {
   cancelled: number
   /** If set, the statistics cover only runs on this cluster. */
@@ -2636,7 +2401,6 @@ export interface PlaybookStats {
   truncated?: boolean
   usual?: UsualDuration
 }
-
 export interface RunSummary {
   cluster: string
   counts?: {
@@ -2654,7 +2418,6 @@ export interface RunSummary {
   state: string
   subset?: boolean
 }
-
 export interface UsualDuration {
   longest_ms: number
   median_ms: number
@@ -2662,7 +2425,6 @@ export interface UsualDuration {
   runs: number
   shortest_ms: number
 }
-
 export interface ReleaseRequest {
   /** Release somebody else's hold although it is not overdue, or accept the data of a node that nobody holds and that has missed writes. It needs a reason. */
   force?: boolean
@@ -2674,26 +2436,21 @@ export interface ReleaseRequest {
   /** The run ID of the hold to release. The default is the holder's own hold, or else the hold that currently has the node. */
   run_id?: string
 }
-
 export interface RenewInputBody {
   /** A certificate request (PKCS #10, DER) for an ECDSA P-256 key. Only the public key is used. */
   request: string
 }
-
 export interface Replace {
   /** The node's new certificate, as PEM. */
   certificate: string
 }
-
 export interface Report {
   markdown: string
 }
-
 export interface Resolve {
   reason: string
   state: 'DONE' | 'FAILED'
 }
-
 export interface Resume {
   /** For a campaign: also resume the child runs that were paused together with the campaign. */
   all?: boolean
@@ -2704,7 +2461,6 @@ export interface Resume {
   reason?: string
   stage?: string
 }
-
 export interface Retry {
   /** Retry only the nodes that are FAILED, UNKNOWN or ROLLBACK_FAILED. Cannot be combined with the nodes field. */
   failed?: boolean
@@ -2725,19 +2481,16 @@ export interface Retry {
   /** Start a new run of this revision for the nodes that are not done. Not allowed for a campaign. */
   revision?: number
 }
-
 export interface RunPlanRequest {
   /** Include the steps of only the first 1,000 nodes of each stage. */
   brief?: boolean
   /** Query all agents first. Requires permission to approve or start the run. */
   fresh?: boolean
 }
-
 export interface RunSuggestions {
   reasons: string[]
   requested_by: string[]
 }
-
 export interface StageGrid {
   batches: ColumnBatch
   /** The revision of the run's grid. */
@@ -2746,7 +2499,6 @@ export interface StageGrid {
   seq: number
   states: ColumnString
 }
-
 export interface Status {
   leader?: Leader
   replica: string
@@ -2754,12 +2506,10 @@ export interface Status {
   ts: string
   version: string
 }
-
 export interface StoreUnavailable {
   reason?: string
   since: string
 }
-
 export interface Timeline {
   /** The last 200 commands. */
   commands: TimelineSpan[]
@@ -2775,7 +2525,6 @@ export interface Timeline {
   /** The waits of the run. If there are many, only the longest are listed. */
   waits: TimelineSpan[]
 }
-
 export interface TimelineSpan {
   actor?: string
   at: number
@@ -2787,7 +2536,6 @@ export interface TimelineSpan {
   ts: string
   width: number
 }
-
 export interface TimelineLane {
   node: string
   /** True if the node took much longer than the other nodes. */
@@ -2798,7 +2546,6 @@ export interface TimelineLane {
   /** How long the run worked on the node. */
   took_ms: number
 }
-
 export interface WarnedPlaybook {
   applied_by?: string
   created_ts: string
@@ -2818,7 +2565,6 @@ export interface WarnedPlaybook {
   version?: string
   warnings?: Error[]
 }
-
 export interface WhoAmI {
   address?: string
   bindings: Binding[]
