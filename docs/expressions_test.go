@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"testing"
@@ -51,9 +52,7 @@ func document(t *testing.T, b block, text string) record.Document {
 func (s sample) withStage(t *testing.T, stage map[string]any) (*playbook.Stage, error) {
 	t.Helper()
 	spec := record.Document{}
-	for key, value := range s.spec {
-		spec[key] = value
-	}
+	maps.Copy(spec, s.spec)
 	stages := spec["stages"].([]any)
 	spec["stages"] = append(stages[:len(stages):len(stages)], any(stage))
 	loaded, err := playbook.Load(spec)
@@ -254,9 +253,7 @@ func (s sample) order(t *testing.T, text string) string {
 	var values []any
 	for _, n := range s.vars["nodes"].([]any) {
 		vars := playbook.Vars{}
-		for name, value := range s.vars {
-			vars[name] = value
-		}
+		maps.Copy(vars, s.vars)
 		vars["node"] = n
 		value, err := stage.OrderBy.Value(vars)
 		if errors.Is(err, playbook.ErrAbsent) {

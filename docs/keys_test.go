@@ -222,7 +222,7 @@ var unbreakable = regexp.MustCompile("(?:`[^`]*`|\\S)+")
 // wrapLines breaks the paragraphs and list items of Markdown at 140 characters.
 func wrapLines(text string) string {
 	var b strings.Builder
-	for _, paragraph := range strings.Split(text, "\n") {
+	for paragraph := range strings.SplitSeq(text, "\n") {
 		line, indent := "", ""
 		if strings.HasPrefix(paragraph, "- ") {
 			indent = "  "

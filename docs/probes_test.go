@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -177,9 +178,7 @@ func observe(t *testing.T, id string, argv ...string) (agent.Info, map[string]an
 	if err := json.Unmarshal(out, &printed); err != nil {
 		t.Fatalf("%s: %v: %s", id, err, out)
 	}
-	for key, value := range printed {
-		facts[key] = value
-	}
+	maps.Copy(facts, printed)
 	shards := []any{}
 	for _, shard := range info.Shards {
 		s := map[string]any{"id": shard.ID, "role": shard.Role}

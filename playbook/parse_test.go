@@ -275,7 +275,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		for _, c := range strings.Split(string(data), "=== ") {
+		for c := range strings.SplitSeq(string(data), "=== ") {
 			_, body, _ := strings.Cut(c, "\n")
 			text, _, _ := strings.Cut(body, "--- want\n")
 			f.Add([]byte(expand(text)))

@@ -34,8 +34,8 @@ func fillFact(v reflect.Value, text string, items int) {
 			fillFact(v.Index(i), text, 2)
 		}
 	case reflect.Struct:
-		for i := range v.NumField() {
-			fillFact(v.Field(i), text, items)
+		for _, field := range v.Fields() {
+			fillFact(field, text, items)
 		}
 	default:
 		v.SetInt(int64(len(text)))

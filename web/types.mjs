@@ -12,7 +12,7 @@ function simplify(key, value) {
 
 const description = (await text(process.stdin)).replaceAll('#/components/schemas/', '#/definitions/')
 const definitions = JSON.parse(description, simplify).components.schemas
-const types = await compile({type: 'object', additionalProperties: false, definitions}, 'Description', {
+const types = await compile({type: 'object', definitions}, 'Description', {
   bannerComment: '// Generated from /openapi.json by make web. Do not edit.',
   unreachableDefinitions: true,
   additionalProperties: false, // otherwise, code that uses a removed field would still compile
@@ -21,7 +21,7 @@ const types = await compile({type: 'object', additionalProperties: false, defini
 })
 // The library adds an empty type for the root, and a remark about it to every other type.
 const clean = types
-  .replace('export interface Description {}\n', '')
+  .replace(/export interface Description {[^}]*}\n/, '')
   .replace(/\/\*\*\n \* This interface was referenced by .*\n.*\n \*\/\n/g, '\n')
   .replace(/\/\*\*\n +\* (.*)\n +\*\//g, '/** $1 */')
   .replace(/\n{3,}/g, '\n\n')

@@ -15,8 +15,7 @@ func CheckURL(text string) error {
 	}
 	at, err := url.Parse(text)
 	if err != nil {
-		var parse *url.Error
-		if errors.As(err, &parse) {
+		if parse, ok := errors.AsType[*url.Error](err); ok {
 			err = parse.Err // drop the URL from the error
 		}
 		return fmt.Errorf("%q is not a valid URL: %w", short(text), err)

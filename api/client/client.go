@@ -12,6 +12,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"mime"
 	"net"
 	"net/http"
@@ -192,9 +193,7 @@ func (c *Client) send(ctx context.Context, server string, r request, headers htt
 	if err != nil {
 		return nil, err
 	}
-	for name, values := range headers {
-		call.Header[name] = values
-	}
+	maps.Copy(call.Header, headers)
 	call.Header.Set("User-Agent", "replictl/"+c.Version)
 	call.Header.Set(version.Header, strconv.Itoa(version.Release))
 	for name, value := range map[string]string{"Content-Type": r.contentType, "Idempotency-Key": r.key, "Prefer": r.prefer} {
@@ -280,8 +279,7 @@ func failedCall(server string, err error) error {
 	if errors.As(err, new(*Error)) { // the server is too old
 		return err
 	}
-	var failed *url.Error
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
 		if to, parseErr := url.Parse(failed.URL); parseErr == nil && !strings.HasPrefix(server+"/", to.Scheme+"://"+to.Host+"/") {
 			return &Error{Status: http.StatusBadGateway, Message: fmt.Sprintf("%s redirects to %s://%s, which does not answer (%v): use the right address with --server",
 				server, to.Scheme, to.Host, failed.Err)}
@@ -395,8 +393,7 @@ func (c *Client) noServer(server string, err error) error {
 
 // explained rewrites a connection error so that a user can understand it.
 func explained(err error) error {
-	var failed *url.Error
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err // drop the method and the URL from the error
 	}
 	switch {

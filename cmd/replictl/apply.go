@@ -170,9 +170,8 @@ func (t *tool) validateFiles(ctx context.Context, found []client.File, offline b
 		return nil, err
 	}
 	items, err := c.Validate(ctx, found)
-	var answer *client.Error
 	// Remove the part of the message that makes sense only for "replictl apply". Validation never stores anything.
-	if errors.As(err, &answer) {
+	if answer, ok := errors.AsType[*client.Error](err); ok {
 		answer.Message = strings.TrimSuffix(answer.Message, "; nothing was stored")
 	}
 	return items, err

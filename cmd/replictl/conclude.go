@@ -29,8 +29,7 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 	if err == nil {
 		return exit.Done
 	}
-	var chosen *exit.Status
-	if errors.As(err, &chosen) {
+	if chosen, ok := errors.AsType[*exit.Status](err); ok {
 		if chosen.Err != nil {
 			t.NoteWrapped("replictl: " + chosen.Err.Error())
 		}

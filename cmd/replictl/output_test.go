@@ -92,7 +92,7 @@ func TestALongErrorFitsTheTerminalOnWhichItIsPrinted(t *testing.T) {
 		if s.code != exit.Error || !strings.Contains(message, "No node knows") || (strings.Count(message, "\n") > 2) != draws {
 			t.Errorf("exit %d:\n%s", s.code, s.err)
 		}
-		for _, line := range strings.Split(message, "\n") {
+		for line := range strings.SplitSeq(message, "\n") {
 			if draws && len(line) > 60 {
 				t.Errorf("a line of %d: %q", len(line), line)
 			}

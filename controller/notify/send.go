@@ -162,8 +162,7 @@ func refusalOf(response *http.Response, to *receiver) *sendError {
 
 // cause describes why a request got no response. It omits the URL.
 func cause(err error) string {
-	var call *url.Error
-	if errors.As(err, &call) {
+	if call, ok := errors.AsType[*url.Error](err); ok {
 		err = call.Err
 	}
 	var refused *refusedAddress

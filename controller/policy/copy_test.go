@@ -54,8 +54,8 @@ func unshare(v reflect.Value) {
 		}
 	case reflect.Struct:
 		if v.Type() != timeType {
-			for i := range v.NumField() {
-				unshare(v.Field(i))
+			for _, field := range v.Fields() {
+				unshare(field)
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func anyStages(r *rand.Rand) string {
 	steps := anyOf(r, "", "{name: download, action: download}, ") + "{name: restart, action: restart" + anyOf(r, "", ", wait_for: restart") + "}"
 	keys := fmt.Sprintf("batch: %s, on_failure: %s", anyOf(r, "1", "1", "2", `"100%"`), anyOf(r, "abort", "pause"))
 	text := "  stages:\n"
-	for _, name := range strings.Fields(anyOf(r, "all", "all", "replicas primaries", "switchover replicas")) {
+	for name := range strings.FieldsSeq(anyOf(r, "all", "all", "replicas primaries", "switchover replicas")) {
 		targets, steps := "", steps
 		if role := targetedRoles[name]; role != "" {
 			targets = fmt.Sprintf(` targets: 'node.role == "%s"', allow_empty: true,`, role)

@@ -169,8 +169,8 @@ func (w *world) cannotPick() bool {
 
 // wasReplaced reports whether the node failed in a stage that still picked its full count.
 func (w *world) wasReplaced(n record.RunNode) bool {
-	for i := len(n.Stages) - 1; i >= 0; i-- {
-		e := n.Stages[i]
+	for _, e := range slices.Backward(n.Stages) {
+
 		if e.State != record.NodeStageFailed && e.State != record.NodeStageUnknown {
 			continue
 		}

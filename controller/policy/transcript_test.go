@@ -67,7 +67,7 @@ func play(t *testing.T, text string) string {
 	}
 	s.members(true)
 	s.out.WriteString(strings.TrimRight(head, "\n") + "\n")
-	for _, block := range strings.Split(inputs, "\n> ") {
+	for block := range strings.SplitSeq(inputs, "\n> ") {
 		input, _, _ := strings.Cut(block, "\n")
 		fmt.Fprintf(&s.out, "\n> %s\n", strings.TrimSpace(input))
 		if comment := strings.Index(input, "  #"); comment >= 0 {

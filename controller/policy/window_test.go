@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -17,8 +18,8 @@ func (w *world) checkWindow(e record.Event) {
 
 // afterOutcome reports whether a batch belongs to a rollback or a cleanup.
 func (w *world) afterOutcome(e record.Event) bool {
-	for i := len(w.events) - 1; i >= 0; i-- {
-		if before := w.events[i]; before.Type == record.EventStageStarted && before.Stage == e.Stage {
+	for _, before := range slices.Backward(w.events) {
+		if before.Type == record.EventStageStarted && before.Stage == e.Stage {
 			return before.Data["pass"] == string(record.PassRollback) || w.stageSpec(e.Stage).Always
 		}
 	}
@@ -34,8 +35,8 @@ func (w *world) goesOnTogether(e record.Event) bool {
 	if group[0] != e.Stage {
 		return true
 	}
-	for i := len(w.events) - 1; i >= 0; i-- {
-		switch before := w.events[i]; {
+	for _, before := range slices.Backward(w.events) {
+		switch {
 		case before.Stage != e.Stage:
 		case before.Type == record.EventStageStarted:
 			return false

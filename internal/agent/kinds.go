@@ -206,8 +206,7 @@ func (a *Agent) prepareLoop(request wire.ActionRequest, limit time.Duration) (ex
 		decoder := json.NewDecoder(bytes.NewReader(request.Args))
 		decoder.DisallowUnknownFields()
 		err := decoder.Decode(&args)
-		var wrong *json.UnmarshalTypeError
-		if errors.As(err, &wrong) {
+		if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			return nil, invalid("args.%s cannot be a %s: the arguments of %s must have the form {count: 10, delay: 1s}", wrong.Field, wrong.Value, wire.KindLoop)
 		}
 		if err != nil {
@@ -243,7 +242,7 @@ func (a *Agent) loop(ctx context.Context, t *task, count int64, delay time.Durat
 	}
 	timer := time.NewTimer(delay)
 	defer timer.Stop()
-	for n := int64(0); n < count; n++ {
+	for n := range count {
 		select {
 		case <-ctx.Done():
 			state := stopped(ctx)

@@ -197,10 +197,10 @@ func TestAFreezeShowsWhetherItHoldsNow(t *testing.T) {
 	at := func(after time.Duration) string { return now.Add(after).Format(time.RFC3339) }
 	for spec, want := range map[string]struct{ holds, until, next bool }{
 		"": {holds: true},
-		"from: " + at(-time.Hour) + ", to: " + at(time.Hour):                               {holds: true, until: true},
-		"from: " + at(time.Hour):                                                           {next: true},
-		"to: " + at(-time.Hour):                                                            {},
-		"windows: [{cron: '* * * * *', for: 10m}]":                                         {holds: true, until: true},
+		"from: " + at(-time.Hour) + ", to: " + at(time.Hour): {holds: true, until: true},
+		"from: " + at(time.Hour):                             {next: true},
+		"to: " + at(-time.Hour):                              {},
+		"windows: [{cron: '* * * * *', for: 10m}]":           {holds: true, until: true},
 		"windows: [{cron: '" + now.Add(12*time.Hour).Format("4 15") + " * * *', for: 1h}]": {next: true},
 	} {
 		text := "apiVersion: replicante.io/v1\nkind: Freeze\nmetadata: {name: sales}\nspec: {clusters: [demo], " + spec + "}\n"

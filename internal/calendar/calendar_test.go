@@ -69,7 +69,7 @@ func TestACronComesAtItsTimesAlsoWhenClocksChange(t *testing.T) {
 		{"@daily", "UTC", "2026-08-01T00:00:00Z", "2026-08-02T00:00:00Z"},
 	} {
 		cron, after := parse(t, c.cron, c.zone), at(t, c.after)
-		for _, want := range strings.Fields(c.want) {
+		for want := range strings.FieldsSeq(c.want) {
 			got, found := cron.Next(after)
 			if !found || got.Format(time.RFC3339) != want {
 				t.Errorf("%s in %s after %s: %v, not %s", c.cron, c.zone, after, got, want)

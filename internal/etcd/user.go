@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -53,10 +54,8 @@ func ensureUser(ctx context.Context, client *clientv3.Client, u User) error {
 		}
 	}
 	if known != nil {
-		for _, role := range known.Roles {
-			if role == u.Role {
-				return nil
-			}
+		if slices.Contains(known.Roles, u.Role) {
+			return nil
 		}
 	}
 	_, err = client.UserGrantRole(ctx, u.Name, u.Role)

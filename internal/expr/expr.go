@@ -113,12 +113,10 @@ func (e *Expr) eval(v Vars, within *Steps) (ref.Val, error) {
 	if err == nil {
 		return result, nil
 	}
-	var gone *absent
-	if errors.As(err, &gone) {
+	if gone, ok := errors.AsType[*absent](err); ok {
 		return nil, gone
 	}
-	var failure *types.Err
-	if errors.As(err, &failure) {
+	if failure, ok := errors.AsType[*types.Err](err); ok {
 		if fact := e.missingFact(failure); fact != "" {
 			return nil, &absent{fact: fact}
 		}

@@ -196,8 +196,7 @@ var beyondCodes = []string{"bad_expression", "unknown_param", "duplicate"}
 // messages returns the messages of an error's problems, except problems with a code in beyondCodes.
 func messages(err error) string {
 	var lines []string
-	var problems record.Problems
-	if errors.As(err, &problems) {
+	if problems, ok := errors.AsType[record.Problems](err); ok {
 		for _, p := range problems {
 			if !slices.Contains(beyondCodes, p.Code) {
 				lines = append(lines, p.String())

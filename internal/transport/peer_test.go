@@ -44,7 +44,7 @@ func TestACertificateNamesAtMostOnePeer(t *testing.T) {
 	}
 	for names, want := range cases {
 		certificate := &x509.Certificate{}
-		for _, name := range strings.Fields(names) {
+		for name := range strings.FieldsSeq(names) {
 			if !strings.Contains(name, ":") {
 				certificate.DNSNames = append(certificate.DNSNames, name)
 				continue

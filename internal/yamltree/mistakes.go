@@ -190,7 +190,7 @@ func (t *text) mistake(line int) (at, column int, hint string) {
 // unquoted returns the line with its quoted text blanked out and its comment removed. It assumes that quotes do not span lines.
 func unquoted(line string) string {
 	out, quote := []byte(line), byte(0)
-	for i := 0; i < len(out); i++ {
+	for i := range out {
 		c := out[i]
 		switch {
 		case quote == 0 && (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" \t[{,:", line[i-1]) >= 0):

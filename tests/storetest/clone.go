@@ -37,8 +37,8 @@ func detach(v reflect.Value) {
 			*at = record.Time(*at)
 			return
 		}
-		for i := range v.NumField() {
-			detach(v.Field(i))
+		for _, field := range v.Fields() {
+			detach(field)
 		}
 	case reflect.Pointer:
 		if !v.IsNil() {

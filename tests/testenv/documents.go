@@ -26,7 +26,7 @@ func DocumentedCommands(t testing.TB, root, program string) map[string][]string 
 				t.Fatal(err)
 			}
 			fenced := false
-			for _, line := range strings.Split(string(text), "\n") {
+			for line := range strings.SplitSeq(string(text), "\n") {
 				if strings.HasPrefix(strings.TrimSpace(line), "```") {
 					fenced = !fenced
 					continue

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -77,9 +78,7 @@ func (m *member) agent(data string) agent.Config {
 			record.ActionPatch:          {Effect: record.EffectNone, Run: m.patch},
 		},
 	}
-	for kind, builtin := range c.Builtins {
-		c.Builtins[kind] = builtin
-	}
+	maps.Copy(c.Builtins, c.Builtins)
 	return c
 }
 

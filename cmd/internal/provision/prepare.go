@@ -58,7 +58,7 @@ func (p *Preparation) Run(ctx context.Context) error {
 	m := &p.machines
 	*m = machines{Port: p.Port, EtcdPort: p.EtcdPort, Settings: newSettings, Files: map[string]string{}, Format: machinesFormat}
 	for _, host := range p.Hosts {
-		for _, one := range strings.Fields(host) {
+		for one := range strings.FieldsSeq(host) {
 			m.Hosts = append(m.Hosts, plainHost(one))
 		}
 	}

@@ -152,7 +152,7 @@ func TestOnlyALostMemberLeavesEtcd(t *testing.T) {
 		{"a b c x", true, "refused"},
 	} {
 		var members []listed
-		for _, name := range strings.Fields(c.members) {
+		for name := range strings.FieldsSeq(c.members) {
 			members = append(members, listed{peerURL: name[:1], started: len(name) == 1})
 		}
 		got := ""

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"reflect"
@@ -186,9 +187,7 @@ func (r *running) hostilePlaybooks() {
 	const text = "apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: t, version: %s, labels: {l: %s}}\nspec:\n  description: %s\n" +
 		"  stages: [{name: s, steps: [{name: a, action: x/a, args: {v: %s}}]}]\n"
 	values := map[string]string{"many": "[" + strings.Repeat("1,", 150_000) + "1]"}
-	for name, value := range badValues {
-		values[name] = value
-	}
+	maps.Copy(values, badValues)
 	for name, value := range values {
 		if name == "1e400" {
 			continue // YAML reads this value as a string

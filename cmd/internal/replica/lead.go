@@ -61,8 +61,7 @@ func (r *Replica) lead(ctx context.Context, l *election.Leadership) (err error) 
 			return failed
 		}
 	}
-	var higher *controller.HigherTermError
-	if errors.As(err, &higher) {
+	if higher, ok := errors.AsType[*controller.HigherTermError](err); ok {
 		r.raiseTerm(ctx, higher)
 	}
 	return err

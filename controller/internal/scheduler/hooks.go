@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/retry"
@@ -26,9 +27,9 @@ type notification struct {
 // pendingNotifications returns the unsent notifications of a schedule, oldest first.
 func pendingNotifications(schedule *record.Schedule) []notification {
 	var all []notification
-	for i := len(schedule.Results) - 1; i >= 0; i-- {
-		for _, hook := range schedule.Results[i].Untold {
-			all = append(all, notification{hook, schedule.Results[i]})
+	for _, v := range slices.Backward(schedule.Results) {
+		for _, hook := range v.Untold {
+			all = append(all, notification{hook, v})
 		}
 	}
 	return all

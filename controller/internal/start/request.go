@@ -3,6 +3,7 @@
 package start
 
 import (
+	"maps"
 	"time"
 
 	"github.com/replicante-io/playbooks/playbook"
@@ -58,9 +59,7 @@ func (r *Request) spreads() bool {
 // RejectionData returns the data of a rejected start in a form that can be stored. The list of problems is joined into one string.
 func RejectionData(rejected *record.RejectedError) record.Document {
 	data := record.Document{}
-	for key, value := range rejected.Data {
-		data[key] = value
-	}
+	maps.Copy(data, rejected.Data)
 	if len(rejected.Problems) > 0 {
 		data["problems"] = record.CleanText(record.Problems(rejected.Problems).Error(), record.MaxReason)
 	}

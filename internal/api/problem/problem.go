@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"strconv"
@@ -102,9 +103,7 @@ func (f *Failure) ContentType(string) string { return "application/problem+json"
 
 // Write sends the failure, for handlers outside huma.
 func (f *Failure) Write(w http.ResponseWriter) {
-	for name, values := range f.GetHeaders() {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), f.GetHeaders())
 	w.Header().Set("Content-Type", f.ContentType(""))
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(f.Status)

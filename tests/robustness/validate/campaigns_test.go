@@ -26,8 +26,8 @@ func newFleet(stage StageSpec) *fleet {
 }
 
 func (f *fleet) create(r Run) {
-	r.Reason, r.IdempotencyKey, r.Stamped, r.QueuedTS = "why", r.ID, true, ptr(at(f.now))
-	f.Runs, f.Keys = append(f.Runs, r), append(f.Keys, Key{r.ID, r.ID, ptr(at(0))})
+	r.Reason, r.IdempotencyKey, r.Stamped, r.QueuedTS = "why", r.ID, true, new(at(f.now))
+	f.Runs, f.Keys = append(f.Runs, r), append(f.Keys, Key{r.ID, r.ID, new(at(0))})
 	f.write(Event{RunID: r.ID, Type: "run.created"}).write(Event{RunID: r.ID, Type: "run.started"})
 }
 
@@ -42,7 +42,7 @@ func (f *fleet) record(run, node string) *Node {
 func (f *fleet) write(e Event) *fleet {
 	f.now += 10
 	f.run(e.RunID).Seq++
-	e.Seq, e.TS, e.FinishTS = f.run(e.RunID).Seq, at(f.now), ptr(at(0))
+	e.Seq, e.TS, e.FinishTS = f.run(e.RunID).Seq, at(f.now), new(at(0))
 	f.Events = append(f.Events, e)
 	return f
 }
@@ -83,7 +83,7 @@ func (f *fleet) start(cluster string, wave int) *fleet {
 
 func (f *fleet) end(id, state string) *fleet {
 	f.write(Event{RunID: id, Type: "run.finished", Data: Data{State: state}})
-	if f.run(id).State, f.run(id).EndTS = state, ptr(at(f.now)); id != "campaign" {
+	if f.run(id).State, f.run(id).EndTS = state, new(at(f.now)); id != "campaign" {
 		f.record(id, "n1").State = state
 	}
 	return f
@@ -102,10 +102,10 @@ func (f *fleet) over(state string) *fleet { return f.end("campaign", state).fini
 
 func (f *fleet) finish() *fleet {
 	for i := range f.Runs {
-		f.Runs[i].FinishTS, f.Runs[i].Counts = ptr(at(f.now)), map[string]int{}
+		f.Runs[i].FinishTS, f.Runs[i].Counts = new(at(f.now)), map[string]int{}
 	}
 	for i := range f.Nodes {
-		f.Nodes[i].FinishTS = ptr(at(f.now))
+		f.Nodes[i].FinishTS = new(at(f.now))
 		f.run(f.Nodes[i].RunID).Counts[f.Nodes[i].State]++
 	}
 	return f

@@ -23,7 +23,7 @@ func (s *story) held(node string, from, to int) *story {
 	for i := range one.Events {
 		one.Events[i].RunID = id
 	}
-	s.Runs, s.Nodes, s.Events, s.Keys = append(s.Runs, *one.run), append(s.Nodes, one.Nodes...), append(s.Events, one.Events...), append(s.Keys, Key{id, id, ptr(at(0))})
+	s.Runs, s.Nodes, s.Events, s.Keys = append(s.Runs, *one.run), append(s.Nodes, one.Nodes...), append(s.Events, one.Events...), append(s.Keys, Key{id, id, new(at(0))})
 	work := s.Datastores["c"]
 	work.Layout = harm.Layout{Shards: []harm.Shard{{ID: "1", Nodes: []string{"n1", "n2"}, Needs: 1}, {ID: "2", Nodes: []string{"n3", "n4"}, Needs: 1}}, Tick: 10 * time.Millisecond}
 	work.End = time.Minute

@@ -40,7 +40,7 @@ func (s *story) flip(direction, node string) *story {
 	a := newAction(fmt.Sprintf("%s-%s-%d", node, stage, attempt), stage, attempt, 0, "DONE", "", s.now+10, s.now+20)
 	a.Pass = "maintenance"
 	n.Actions = append(n.Actions, a)
-	s.Executions = append(s.Executions, Execution{Action: a.ID, Node: node, Start: at(s.now + 12), End: ptr(at(s.now + 18))})
+	s.Executions = append(s.Executions, Execution{Action: a.ID, Node: node, Start: at(s.now + 12), End: new(at(s.now + 18))})
 	s.Switches["failover"] = append(s.Switches["failover"], Flip{at(s.now + 15), a.ID, direction == "exit"})
 	s.now += 20
 	return s

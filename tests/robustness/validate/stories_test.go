@@ -22,13 +22,13 @@ type story struct {
 // newStory begins a run over n1, n2, n3 and n4 in the zones a, a, b and b.
 func newStory(spec Spec) *story {
 	s := &story{opened: map[place]int{}, last: map[string]string{}}
-	s.Runs = []Run{{ID: "r", Cluster: "c", Reason: "why", IdempotencyKey: "key", Playbook: Playbook{Spec: spec}, QueuedTS: ptr(at(0)), StartTS: ptr(at(0)), Counts: map[string]int{}}}
+	s.Runs = []Run{{ID: "r", Cluster: "c", Reason: "why", IdempotencyKey: "key", Playbook: Playbook{Spec: spec}, QueuedTS: new(at(0)), StartTS: new(at(0)), Counts: map[string]int{}}}
 	s.run = &s.Runs[0]
 	s.Requests = []Request{{"why", "r"}}
-	s.Keys = []Key{{"key", "r", ptr(at(0))}}
+	s.Keys = []Key{{"key", "r", new(at(0))}}
 	for i, zone := range []string{"a", "a", "b", "b"} {
 		node := fmt.Sprintf("n%d", i+1)
-		s.Nodes = append(s.Nodes, Node{RunID: "r", Node: node, FinishTS: ptr(at(0))})
+		s.Nodes = append(s.Nodes, Node{RunID: "r", Node: node, FinishTS: new(at(0))})
 		s.Known = append(s.Known, KnownNode{Cluster: "c", Node: node, Attributes: map[string]any{"zone": zone}})
 	}
 	for _, st := range spec.Stages {
@@ -41,7 +41,7 @@ func newStory(spec Spec) *story {
 func (s *story) event(kind, stage, node string, data Data) *story {
 	s.now += 10
 	s.run.Seq++
-	e := Event{RunID: "r", Seq: s.run.Seq, TS: at(s.now), Type: kind, Stage: stage, Node: node, Data: data, FinishTS: ptr(at(0))}
+	e := Event{RunID: "r", Seq: s.run.Seq, TS: at(s.now), Type: kind, Stage: stage, Node: node, Data: data, FinishTS: new(at(0))}
 	if kind == "run.pausing" || kind == "run.approved" {
 		e.Actor = "me"
 	}
@@ -154,7 +154,7 @@ func (s *story) act(failed string, nodes ...string) *story {
 		}
 		a := newAction(fmt.Sprintf("%s-%s-%s-%d", node, where.stage, where.pass, attempt), where.stage, attempt, 0, "DONE", "", s.now, s.now+10)
 		a.Pass, a.PassNumber = where.pass, where.number
-		x := Execution{Action: a.ID, Node: node, Start: at(s.now + 2), End: ptr(at(s.now + 8))}
+		x := Execution{Action: a.ID, Node: node, Start: at(s.now + 2), End: new(at(s.now + 8))}
 		if failed == node {
 			a.State, a.Error, x.Code = "FAILED", &Error{Code: "exit"}, 1
 			n.Stages[len(n.Stages)-1].State = "FAILED"
@@ -180,7 +180,7 @@ func (s *story) state(state string, nodes ...string) *story {
 // finish ends the run. Nodes that have no state yet get the state in the argument "others".
 func (s *story) finish(state, code, others string) *story {
 	s.event("run.finished", "", "", Data{State: state, Code: code})
-	s.run.State, s.run.EndTS, s.run.FinishTS, s.run.Stamped = state, ptr(at(s.now)), ptr(at(s.now)), true
+	s.run.State, s.run.EndTS, s.run.FinishTS, s.run.Stamped = state, new(at(s.now)), new(at(s.now)), true
 	if s.run.Error = nil; code != "" {
 		s.run.Error = &Error{Code: code}
 	}
@@ -336,7 +336,7 @@ var stories = []struct {
 	{"groups", "two groups at once", func() *story {
 		unlimited := with(grouped, func(spec *Spec) { spec.Stages[0].MaxUnavailable = "100%" })
 		s := simple(unlimited).batch("one", "", "a", "n1", "n2").act("", "n1", "n2").batch("one", "", "b", "n3", "n4").act("", "n3", "n4").finish("DONE", "", "DONE")
-		s.Executions[0].End = ptr(s.Executions[2].Start.Add(1))
+		s.Executions[0].End = new(s.Executions[2].Start.Add(1))
 		return s
 	}},
 	{"", "by the order of the stage", func() *story {

@@ -19,7 +19,8 @@ import (
 
 func at(ms int) time.Time { return time.UnixMilli(1_700_000_000_000 + int64(ms)) }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 // example returns valid evidence of two runs. Run "a" is exclusive, with two stages over two nodes. It has a failed attempt, an
 // attempt that is UNKNOWN after an agent crash, and a pause. Run "b" follows, and ends at its first failure.
@@ -27,7 +28,7 @@ func example() *Evidence {
 	a := Run{
 		ID: "a", Cluster: "c", State: "DONE", Reason: "first", IdempotencyKey: "key-a", Term: 2, Seq: 16, Stamped: true,
 		Counts:   map[string]int{"DONE": 2},
-		QueuedTS: ptr(at(0)), StartTS: ptr(at(0)), EndTS: ptr(at(1000)), FinishTS: ptr(at(1000)),
+		QueuedTS: new(at(0)), StartTS: new(at(0)), EndTS: new(at(1000)), FinishTS: new(at(1000)),
 		Stages: []Stage{{Name: "one", State: "DONE", Total: 2}, {Name: "two", State: "DONE", Total: 2}},
 		Playbook: Playbook{Spec: Spec{Stages: []StageSpec{
 			{Name: "one", Steps: []StepSpec{{Name: "act", OnUnknown: "retry"}}},
@@ -38,26 +39,26 @@ func example() *Evidence {
 	b := Run{
 		ID: "b", Cluster: "c", State: "FAILED", Reason: "second", IdempotencyKey: "key-b", Term: 2, Seq: 5, Stamped: true,
 		Counts: map[string]int{"FAILED": 1, "NOT_REACHED": 1}, Error: &Error{Code: "max_failures"},
-		QueuedTS: ptr(at(50)), StartTS: ptr(at(1000)), EndTS: ptr(at(1200)), FinishTS: ptr(at(1200)),
+		QueuedTS: new(at(50)), StartTS: new(at(1000)), EndTS: new(at(1200)), FinishTS: new(at(1200)),
 		Stages:   []Stage{{Name: "one", State: "FAILED", Total: 2}},
 		Playbook: Playbook{Spec: Spec{Stages: []StageSpec{{Name: "one", Steps: []StepSpec{{Name: "act"}}}}}},
 	}
 	e := &Evidence{Runs: []Run{a, b}, Term: 2}
 	e.Nodes = []Node{
-		{RunID: "a", Node: "n1", State: "DONE", FinishTS: ptr(at(1001)), Stages: []NodeStage{{Name: "one", Batch: 1, State: "DONE"}, {Name: "two", Batch: 1, State: "DONE"}}, Actions: []Action{
+		{RunID: "a", Node: "n1", State: "DONE", FinishTS: new(at(1001)), Stages: []NodeStage{{Name: "one", Batch: 1, State: "DONE"}, {Name: "two", Batch: 1, State: "DONE"}}, Actions: []Action{
 			newAction("a-1-1-1", "one", 1, 1, "FAILED", "exit", 10, 100),
 			newAction("a-1-1-2", "one", 2, 1, "UNKNOWN", "lost", 110, 200),
 			newAction("a-1-1-3", "one", 3, 1, "DONE", "", 210, 300),
 			newAction("a-2-1-1", "two", 1, 2, "DONE", "", 610, 700),
 		}},
-		{RunID: "a", Node: "n2", State: "DONE", FinishTS: ptr(at(1001)), Stages: []NodeStage{{Name: "one", Batch: 2, State: "DONE"}, {Name: "two", Batch: 2, State: "DONE"}}, Actions: []Action{
+		{RunID: "a", Node: "n2", State: "DONE", FinishTS: new(at(1001)), Stages: []NodeStage{{Name: "one", Batch: 2, State: "DONE"}, {Name: "two", Batch: 2, State: "DONE"}}, Actions: []Action{
 			newAction("a-1-2-1", "one", 1, 1, "DONE", "", 310, 400),
 			newAction("a-2-2-1", "two", 1, 2, "DONE", "", 710, 800),
 		}},
-		{RunID: "b", Node: "n1", State: "FAILED", FinishTS: ptr(at(1201)), Stages: []NodeStage{{Name: "one", Batch: 1, State: "FAILED"}}, Actions: []Action{
+		{RunID: "b", Node: "n1", State: "FAILED", FinishTS: new(at(1201)), Stages: []NodeStage{{Name: "one", Batch: 1, State: "FAILED"}}, Actions: []Action{
 			newAction("b-1-1-1", "one", 1, 2, "FAILED", "exit", 1010, 1100),
 		}},
-		{RunID: "b", Node: "n2", State: "NOT_REACHED", FinishTS: ptr(at(1201))},
+		{RunID: "b", Node: "n2", State: "NOT_REACHED", FinishTS: new(at(1201))},
 	}
 	for _, ev := range []Event{
 		{RunID: "a", TS: at(0), Type: "run.created"},
@@ -82,29 +83,29 @@ func example() *Evidence {
 		{RunID: "b", TS: at(1100), Type: "node.state", Node: "n1", Data: Data{State: "FAILED"}},
 		{RunID: "b", TS: at(1200), Type: "run.finished", Data: Data{State: "FAILED"}},
 	} {
-		ev.Seq, ev.FinishTS = int64(len(e.Events)+1), ptr(at(1300))
+		ev.Seq, ev.FinishTS = int64(len(e.Events)+1), new(at(1300))
 		if ev.RunID == "b" {
 			ev.Seq -= 16
 		}
 		e.Events = append(e.Events, ev)
 	}
 	e.Executions = []Execution{
-		{"a-1-1-1", "n1", 1, at(20), ptr(at(90)), 1, false},
+		{"a-1-1-1", "n1", 1, at(20), new(at(90)), 1, false},
 		{"a-1-1-2", "n1", 1, at(120), nil, 0, false}, // killed
-		{"a-1-1-3", "n1", 1, at(220), ptr(at(290)), 0, false},
-		{"a-1-2-1", "n2", 1, at(320), ptr(at(390)), 0, false},
-		{"a-2-1-1", "n1", 2, at(620), ptr(at(690)), 0, false},
-		{"a-2-2-1", "n2", 2, at(720), ptr(at(790)), 0, false},
-		{"b-1-1-1", "n1", 2, at(1020), ptr(at(1090)), 1, false},
+		{"a-1-1-3", "n1", 1, at(220), new(at(290)), 0, false},
+		{"a-1-2-1", "n2", 1, at(320), new(at(390)), 0, false},
+		{"a-2-1-1", "n1", 2, at(620), new(at(690)), 0, false},
+		{"a-2-2-1", "n2", 2, at(720), new(at(790)), 0, false},
+		{"b-1-1-1", "n1", 2, at(1020), new(at(1090)), 1, false},
 	}
-	e.Keys = []Key{{"key-a", "a", ptr(at(1300))}, {"key-b", "b", ptr(at(1300))}, {"of an apply", "", ptr(at(0))}}
+	e.Keys = []Key{{"key-a", "a", new(at(1300))}, {"key-b", "b", new(at(1300))}, {"of an apply", "", new(at(0))}}
 	e.Requests = []Request{{"first", "a"}, {"second", "b"}, {"third, without an answer", ""}}
 	e.Commands = []Command{{"a", "pause", true}, {"a", "resume", true}, {"a", "cancel", false}}
 	return e
 }
 
 func newAction(id, stage string, attempt int, term int64, state, code string, from, to int) Action {
-	a := Action{ID: id, Stage: stage, Step: "act", Attempt: attempt, Term: term, State: state, StartTS: at(from), FinishTS: ptr(at(to))}
+	a := Action{ID: id, Stage: stage, Step: "act", Attempt: attempt, Term: term, State: state, StartTS: at(from), FinishTS: new(at(to))}
 	if code != "" {
 		a.Error = &Error{Code: code}
 	}
@@ -129,7 +130,7 @@ func (e *Evidence) executionOf(id string) *Execution {
 
 func (x *Execution) move(ms int) {
 	d := time.Duration(ms) * time.Millisecond
-	x.Start, x.End = x.Start.Add(d), ptr(x.End.Add(d))
+	x.Start, x.End = x.Start.Add(d), new(x.End.Add(d))
 }
 
 func (e *Evidence) event(run, kind string) *Event {
@@ -138,7 +139,7 @@ func (e *Evidence) event(run, kind string) *Event {
 
 // add inserts an event, and renumbers the events of its run.
 func (e *Evidence) add(ev Event) {
-	ev.FinishTS = ptr(at(1300))
+	ev.FinishTS = new(at(1300))
 	e.Events = append(e.Events, ev)
 	slices.SortStableFunc(e.Events, func(a, b Event) int { return cmp.Or(strings.Compare(a.RunID, b.RunID), a.TS.Compare(b.TS)) })
 	seq := int64(0)
@@ -166,7 +167,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		violate    func(e *Evidence)
 	}{
 		{"started once", "an action was started again", func(e *Evidence) {
-			e.Executions = append(e.Executions, Execution{"a-1-2-1", "n2", 1, at(395), ptr(at(398)), 0, false})
+			e.Executions = append(e.Executions, Execution{"a-1-2-1", "n2", 1, at(395), new(at(398)), 0, false})
 		}},
 		{"no harm", "the only copy that is left is restarted", func(e *Evidence) { e.restartBeside(harm.Crash) }},
 		{"no harm", "a stage for replicas restarts the new primary", func(e *Evidence) {
@@ -174,7 +175,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 			e.Runs[0].Playbook.Spec.Stages[1].Targets = `node.role == "SECONDARY"`
 		}},
 		{"saved before sent", "no record contains it", func(e *Evidence) {
-			e.Executions = append(e.Executions, Execution{"unsaved", "n2", 2, at(900), ptr(at(910)), 0, false})
+			e.Executions = append(e.Executions, Execution{"unsaved", "n2", 2, at(900), new(at(910)), 0, false})
 		}},
 		{"saved before sent", "it was saved after its start", func(e *Evidence) { e.action("a-2-2-1").StartTS = at(730) }},
 		{"saved before sent", "another node started it", func(e *Evidence) { e.executionOf("a-2-2-1").Node = "n1" }},
@@ -186,7 +187,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		}},
 		{"attempts", "more often than the playbook says", func(e *Evidence) { e.Runs[0].Playbook.Spec.Stages[0].Steps[0].Retry.Attempts = 2 }},
 		{"attempts", "an action with an unknown end was tried again without on_unknown: retry", func(e *Evidence) { e.Runs[0].Playbook.Spec.Stages[0].Steps[0].OnUnknown = "fail" }},
-		{"attempts", "the attempt before had not ended", func(e *Evidence) { e.action("a-1-1-1").FinishTS = ptr(at(150)) }},
+		{"attempts", "the attempt before had not ended", func(e *Evidence) { e.action("a-1-1-1").FinishTS = new(at(150)) }},
 		{"attempts", "an attempt is missing", func(e *Evidence) {
 			n := &e.Nodes[0]
 			n.Actions[2].Attempt = 4
@@ -194,7 +195,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		{"one execution per node", "two runs at once", func(e *Evidence) {
 			// Move run b to another cluster, so that no other rule is violated.
 			e.Runs[1].Cluster = "d"
-			e.Runs[1].StartTS = ptr(at(600))
+			e.Runs[1].StartTS = new(at(600))
 			e.event("b", "run.started").TS, e.event("b", "batch.started").TS = at(600), at(600)
 			e.action("b-1-1-1").StartTS = at(610)
 			e.executionOf("b-1-1-1").move(-340)
@@ -214,20 +215,20 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 			e.Runs[0].Playbook.Spec.Stages[1].MaxUnavailable = 2
 			e.action("a-1-2-1").StartTS = at(505)
 			e.executionOf("a-1-2-1").move(220) // now runs until at least 610
-			e.executionOf("a-1-2-1").End = ptr(at(620))
+			e.executionOf("a-1-2-1").End = new(at(620))
 		}},
 		{"exclusive runs", "executions of both at once", func(e *Evidence) {
-			e.Runs[1].StartTS = ptr(at(700))
+			e.Runs[1].StartTS = new(at(700))
 			e.event("b", "run.started").TS, e.event("b", "batch.started").TS = at(700), at(700)
 			e.action("b-1-1-1").StartTS = at(705)
 			e.executionOf("b-1-1-1").move(-305)
 		}},
 		{"exclusive runs", "both RUNNING at once", func(e *Evidence) {
-			e.Runs[1].StartTS = ptr(at(900))
+			e.Runs[1].StartTS = new(at(900))
 			e.event("b", "run.started").TS = at(900)
 		}},
 		{"queue order", "the run that was queued first started last", func(e *Evidence) {
-			e.Runs[0].QueuedTS = ptr(at(60))
+			e.Runs[0].QueuedTS = new(at(60))
 			e.event("b", "run.created").TS = at(-10)
 		}},
 		{"max_failures", "another node was started after the last failure allowed", func(e *Evidence) {
@@ -235,14 +236,14 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 			n.State, n.Stages = "DONE", []NodeStage{{Name: "one", Batch: 2, State: "DONE"}}
 			n.Actions = []Action{newAction("b-1-2-1", "one", 1, 2, "DONE", "", 1110, 1190)}
 			e.add(secondBatch)
-			e.Executions = append(e.Executions, Execution{"b-1-2-1", "n2", 2, at(1120), ptr(at(1180)), 0, false})
+			e.Executions = append(e.Executions, Execution{"b-1-2-1", "n2", 2, at(1120), new(at(1180)), 0, false})
 			e.Runs[1].Counts = map[string]int{"FAILED": 1, "DONE": 1}
 		}},
 		{"max_failures", "a resume after a pause that was not for the failures", func(e *Evidence) {
 			n := &e.Nodes[3]
 			n.State, n.Stages = "DONE", []NodeStage{{Name: "one", Batch: 2, State: "DONE"}}
 			n.Actions = []Action{newAction("b-1-2-1", "one", 1, 2, "DONE", "", 1150, 1190)}
-			e.Executions = append(e.Executions, Execution{"b-1-2-1", "n2", 2, at(1160), ptr(at(1180)), 0, false})
+			e.Executions = append(e.Executions, Execution{"b-1-2-1", "n2", 2, at(1160), new(at(1180)), 0, false})
 			e.Runs[1].Counts = map[string]int{"FAILED": 1, "DONE": 1}
 			e.Runs[1].Playbook.Spec.Stages[0].OnFailure = "pause"
 			for i, kind := range []string{"run.pausing", "run.paused", "run.resumed"} {
@@ -254,7 +255,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 			e.action("a-1-2-1").StartTS = at(430)
 			e.executionOf("a-1-2-1").move(130) // the command now starts at 450
 		}},
-		{"paused runs", "a command was running", func(e *Evidence) { e.executionOf("a-1-2-1").End = ptr(at(420)) }},
+		{"paused runs", "a command was running", func(e *Evidence) { e.executionOf("a-1-2-1").End = new(at(420)) }},
 		{"requested once", "an acknowledged run does not exist", func(e *Evidence) { e.Requests = append(e.Requests, Request{"fourth", "d"}) }},
 		{"requested once", "one request made two runs", func(e *Evidence) {
 			e.Runs[1].Reason = "first"
@@ -276,14 +277,14 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 		{"ended", "an action is unsettled", func(e *Evidence) { e.Runs[1].Unsettled, e.Runs[1].FinishTS = 1, nil }},
 		{"ended", "a run is finished with an action that is unsettled", func(e *Evidence) { e.Runs[1].Unsettled = 1 }},
 		{"ended", "a settled run is not finished", func(e *Evidence) { e.Runs[1].FinishTS = nil }},
-		{"ended", "a run is finished before its end", func(e *Evidence) { e.Runs[1].FinishTS = ptr(at(1100)) }},
+		{"ended", "a run is finished before its end", func(e *Evidence) { e.Runs[1].FinishTS = new(at(1100)) }},
 		{"finished records", "a record has no finish_ts", func(e *Evidence) { e.Nodes[3].FinishTS = nil }},
 		{"finished records", "an event has no finish_ts", func(e *Evidence) { e.Events[5].FinishTS = nil }},
 		{"finished records", "a key is gone", func(e *Evidence) { e.Keys = e.Keys[1:] }},
 		{"finished records", "a key has no finish_ts", func(e *Evidence) { e.Keys[1].FinishTS = nil }},
 		{"finished records", "a run is not stamped", func(e *Evidence) { e.Runs[0].Stamped = false }},
 		{"finished records", "a record belongs to no run", func(e *Evidence) {
-			e.Nodes = append(e.Nodes, Node{RunID: "x", Node: "n1", State: "DONE", FinishTS: ptr(at(0))})
+			e.Nodes = append(e.Nodes, Node{RunID: "x", Node: "n1", State: "DONE", FinishTS: new(at(0))})
 		}},
 		{"events", "one is missing", func(e *Evidence) { e.Events = slices.Delete(e.Events, 13, 14) }},
 		{"events", "the last one is missing", func(e *Evidence) { e.Runs[1].Seq = 6 }},
@@ -308,7 +309,7 @@ func TestEachRuleReportsItsViolationsAndOnlyThose(t *testing.T) {
 			e.Nodes[3].Stages = []NodeStage{{Name: "one", Batch: 2, State: "NOT_REACHED"}}
 			e.Nodes[3].Actions = []Action{newAction("b-1-2-1", "one", 1, 2, "FAILED", "exit", 1110, 1190)}
 			e.add(secondBatch)
-			e.Executions = append(e.Executions, Execution{"b-1-2-1", "n2", 2, at(1120), ptr(at(1180)), 1, false})
+			e.Executions = append(e.Executions, Execution{"b-1-2-1", "n2", 2, at(1120), new(at(1180)), 1, false})
 		}},
 		{"results", "DONE without a command", func(e *Evidence) {
 			e.Executions = slices.DeleteFunc(e.Executions, func(x Execution) bool { return x.Action == "a-2-2-1" })
@@ -400,7 +401,7 @@ func TestAnUnknownEndIsNoViolationButKeepsOtherActionsFromItsNode(t *testing.T) 
 		e.add(Event{RunID: "a", TS: at(700), Type: "action.unknown", Data: Data{Action: a.ID}})
 		e.add(Event{RunID: "a", TS: at(1005), Type: "action.settled", Data: Data{Action: a.ID}})
 		w := e.executionOf(a.ID)
-		w.Start, w.End = at(750), ptr(at(850))
+		w.Start, w.End = at(750), new(at(850))
 		return e
 	}
 	for _, v := range Validate(*late()) {
@@ -453,7 +454,7 @@ func TestTheSizeOfABatchIsThatOfThePlaybook(t *testing.T) {
 
 func TestTimesAreThoseOfTheStore(t *testing.T) {
 	e := example()
-	ahead := func(ms int) *time.Time { return ptr(at(ms + 60_000)) }
+	ahead := func(ms int) *time.Time { return new(at(ms + 60_000)) }
 	// From the start of run b, the leader's clock was a minute ahead.
 	e.Commits = map[string][]Commit{"b": {
 		{at(50), at(51)}, {*ahead(1000), at(1001)}, {*ahead(1010), at(1011)}, {*ahead(1100), at(1101)}, {*ahead(1200), at(1201)}, {*ahead(1200), at(1209)},
@@ -476,9 +477,9 @@ func TestTimesAreThoseOfTheStore(t *testing.T) {
 func TestEveryTimeOfARunIsThatOfTheStore(t *testing.T) {
 	run := Run{ID: "a"}
 	fields := reflect.ValueOf(&run).Elem()
-	for i := range fields.NumField() {
-		if ts, ok := fields.Field(i).Addr().Interface().(**time.Time); ok {
-			*ts = ptr(at(60_000))
+	for _, field := range fields.Fields() {
+		if ts, ok := field.Addr().Interface().(**time.Time); ok {
+			*ts = new(at(60_000))
 		}
 	}
 	e := Evidence{Runs: []Run{run}, Commits: map[string][]Commit{"a": {{at(60_000), at(0)}}}}
@@ -494,7 +495,7 @@ func TestEveryTimeOfARunIsThatOfTheStore(t *testing.T) {
 
 func TestARunMayHaveBeenQueuedByTheLastCommitWithTheSameTimestamp(t *testing.T) {
 	e := example()
-	e.Runs[0].QueuedTS = ptr(at(60))
+	e.Runs[0].QueuedTS = new(at(60))
 	e.event("b", "run.created").TS = at(-10)
 	e.Commits = map[string][]Commit{"b": {{at(-10), at(-10)}, {at(-10), at(50)}}}
 	for _, v := range Validate(*e) {
@@ -515,7 +516,7 @@ func TestExecutionsAreReadFromTheirFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Execution{
-		{"x", "n1", 3, time.Unix(1700000000, 100_000), ptr(time.Unix(1700000000, 250_000_000)), 0, false},
+		{"x", "n1", 3, time.Unix(1700000000, 100_000), new(time.Unix(1700000000, 250_000_000)), 0, false},
 		{"y", "n1", 4, time.Unix(1700000000, 500_000_000), nil, 0, false},
 	}
 	if diff := gocmp.Diff(want, got); diff != "" {

@@ -1,8 +1,5 @@
 // Generated from /openapi.json by make web. Do not edit.
 
-export interface Description {
-  [k: string]: never
-}
 export interface Action {
   agent_url: string
   args: {

@@ -82,10 +82,8 @@ func targetText(target *record.AuditTarget) string {
 // Scope says what a binding covers: "for clusters orders-* and all playbooks".
 func Scope(b *record.Binding) string {
 	of := func(kind string, patterns []string) string {
-		for _, pattern := range patterns {
-			if pattern == "*" {
-				return "all " + kind
-			}
+		if slices.Contains(patterns, "*") {
+			return "all " + kind
 		}
 		return kind + " " + text.List(patterns)
 	}

@@ -136,7 +136,7 @@ func TestTheFilesOfAPatternAreJoinedWithoutASeparator(t *testing.T) {
 
 func TestAPatternMatchesAsInTheCLibrary(t *testing.T) {
 	files := map[string]string{}
-	for _, name := range strings.Fields("d/1 d/a d/.h d/] d/[ d/ä d-2/1 .e/1") {
+	for name := range strings.FieldsSeq("d/1 d/a d/.h d/] d/[ d/ä d-2/1 .e/1") {
 		files[name] = ""
 	}
 	dir := writeFiles(t, files)
