@@ -73,6 +73,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 	}
 	cmd.AddCommand(inspectCommand(), joinCommand(), checkCommand(), holdCommand(), releaseCommand(), enrollCommand())
 	flags.AcceptSpaces(cmd)
+	flags.ShortHelp(cmd)
 	return cmd
 }
 

@@ -41,6 +41,7 @@ Exit: 0 done, 1 error.`,
 	root.PersistentFlags().StringVar(&log.Format, "log-format", "text", "text or json")
 	root.AddCommand(runCommand(&log), failoverCommand(), idleCommand(&log), badDayCommand(&log), fleetCommand(&log), partCommand(&log))
 	flags.AcceptDays(root)
+	flags.ShortHelp(root)
 	flags.AcceptSpaces(root)
 	return root
 }

@@ -67,6 +67,7 @@ Exit: 0 done, 1 error, 2 usage.`,
 		return err
 	})
 	flags.AcceptDays(root)
+	flags.ShortHelp(root)
 	flags.AcceptSpaces(root)
 	return root, entered
 }

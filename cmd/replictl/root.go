@@ -122,6 +122,7 @@ Exit codes:
 	commandsFirst(root)
 	addExamples(root)
 	flags.AcceptDays(root)
+	flags.ShortHelp(root)
 	flags.AcceptSpaces(root)
 	t.complete.Flags(root)
 	return root

@@ -59,6 +59,7 @@ func (p *pipes) end() {
 		_ = conn.Close()
 	}
 	p.work.Wait()
+	time.Sleep(time.Second) // net/http lingers on a connection with an unread body
 }
 
 // serve runs test against a server in a synctest bubble, and stops the server afterwards.

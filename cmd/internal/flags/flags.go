@@ -24,6 +24,21 @@ func AcceptDays(cmd *cobra.Command) {
 	})
 }
 
+// ShortHelp makes the help of a command and its subcommands show a boolean flag as "--yes". pflag would show "--yes[=true|false]".
+func ShortHelp(root *cobra.Command) {
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		for _, set := range []*pflag.FlagSet{cmd.LocalFlags(), cmd.InheritedFlags()} {
+			set.VisitAll(func(flag *pflag.Flag) {
+				if flag.Value.Type() == "bool" {
+					flag.Value = struct{ pflag.Value }{flag.Value} // hides the method IsBoolFlag
+				}
+			})
+		}
+		return usage(cmd)
+	})
+}
+
 func visit(cmd *cobra.Command, do func(*pflag.Flag)) {
 	cmd.Flags().VisitAll(do)
 	cmd.PersistentFlags().VisitAll(do)

@@ -32,3 +32,17 @@ func TestListsMayHaveSpacesAroundTheirItems(t *testing.T) {
 		}
 	}
 }
+
+func TestHelpShowsABooleanFlagByItsNameAlone(t *testing.T) {
+	root, sub := &cobra.Command{Use: "root"}, &cobra.Command{Use: "sub"}
+	root.PersistentFlags().Bool("quiet", false, "")
+	yes := sub.Flags().Bool("yes", false, "")
+	root.AddCommand(sub)
+	flags.ShortHelp(root)
+	if usage := sub.UsageString(); !strings.Contains(usage, "--quiet") || !strings.Contains(usage, "--yes") || strings.Contains(usage, "false") {
+		t.Errorf("want both flags without values; got\n%s", usage)
+	}
+	if err := sub.ParseFlags([]string{"--yes"}); err != nil || !*yes {
+		t.Errorf("want the flag to work as before; got %t, %v", *yes, err)
+	}
+}

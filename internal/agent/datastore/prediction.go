@@ -149,7 +149,7 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 			Advice: "Hand the role over first, with the action " + record.ActionHandOver + "."})
 	}
 	a.covered = predicted.Covered
-	keepsRunning := (a.args.Switchover || a.call.KeepsRunning()) && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
+	keepsRunning := (a.args.Switchover || a.kind == record.ActionHandOver && a.call.KeepsRunning()) && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
 	harms := slices.DeleteFunc(predicted.HandingOverTo(a.args.To).HarmsOf(a.kind), func(h record.Harm) bool {
 		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow && h.Kind != record.HarmDropsDuty
 	})

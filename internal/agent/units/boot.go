@@ -45,8 +45,8 @@ func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, e
 
 // BootEnd returns when the boot had finished, on the monotonic clock. It returns 0 while the machine is booting.
 func (m *Manager) BootEnd(ctx context.Context) (end time.Duration, err error) {
-	err = m.call(ctx, func(_ context.Context, conn *dbus.Conn) error {
-		text, err := conn.GetManagerProperty("FinishTimestampMonotonic")
+	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		text, err := conn.GetManagerPropertyContext(ctx, "FinishTimestampMonotonic")
 		micros, _ := strconv.ParseInt(strings.TrimPrefix(text, "@t "), 10, 64)
 		end = time.Duration(micros) * time.Microsecond
 		return err

@@ -19,9 +19,6 @@ import (
 
 func at(ms int) time.Time { return time.UnixMilli(1_700_000_000_000 + int64(ms)) }
 
-//go:fix inline
-func ptr[T any](v T) *T { return new(v) }
-
 // example returns valid evidence of two runs. Run "a" is exclusive, with two stages over two nodes. It has a failed attempt, an
 // attempt that is UNKNOWN after an agent crash, and a pause. Run "b" follows, and ends at its first failure.
 func example() *Evidence {

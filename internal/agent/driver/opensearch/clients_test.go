@@ -30,7 +30,7 @@ func (l *lab) Clients() []drivertest.Client {
 			return err
 		}
 		request.Header.Set("Content-Type", "application/json")
-		answer, err := client.Perform(request)
+		answer, err := client.Stream(request)
 		if err != nil {
 			return err
 		}
