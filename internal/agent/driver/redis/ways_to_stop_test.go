@@ -26,12 +26,15 @@ type stopLab struct {
 }
 
 const (
-	builtinStep = "{name: restart, action: agent.replicante.io/restart}"
-	ownStep     = "{name: restart, action: restart}"
-	idleStep    = "{name: idle, action: agent.replicante.io/test.success}"
-	failingStep = "{name: fail, action: agent.replicante.io/test.fail}"
-	quickHealth = "health: {settle: 0s, interval: 100ms}"
+	builtinRestart = "agent.replicante.io/restart"
+	ownRestart     = "restart"
 )
+
+// restartWith returns a playbook whose only step is an action.
+func restartWith(action string) string {
+	return fmt.Sprintf(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, health: {settle: 0s, interval: 100ms}, steps: [{name: restart, action: %s}]}]}}`, action)
+}
 
 func newStopLab(t *testing.T, settings string) *stopLab {
 	t.Parallel()
@@ -49,8 +52,8 @@ func (s *stopLab) replictl(command string) (printed string, exit int) {
 }
 
 // run applies a playbook and runs it. It cancels a run that waits for a person.
-func (s *stopLab) run(spec string) (printed string, exit int) {
-	s.f.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {" + spec + "}}")
+func (s *stopLab) run(playbook string) (printed string, exit int) {
+	s.f.Apply(playbook)
 	if printed, exit = s.replictl("run start own --yes"); exit != 0 {
 		return printed, exit
 	}
@@ -93,8 +96,6 @@ func (s *stopLab) restartUnderHold(flags ...string) (printed string, exit int) {
 	return s.ownHold(slices.Concat(flags, []string{"--"}, s.f.RestartCommand(s.servers[0]))...)
 }
 
-func stage(keys, steps string) string { return "{name: s, " + keys + ", steps: [" + steps + "]}" }
-
 // wayToStop restarts the server. A lenient way may be a cure, so that only a loss of data refuses it.
 type wayToStop struct {
 	name    string
@@ -102,31 +103,40 @@ type wayToStop struct {
 	stop    func(*stopLab) (printed string, exit int)
 }
 
-func byPlaybook(name string, lenient bool, spec string) wayToStop {
-	return wayToStop{name, lenient, func(s *stopLab) (string, int) { return s.run(spec) }}
+func byPlaybook(name string, lenient bool, playbook string) wayToStop {
+	return wayToStop{name, lenient, func(s *stopLab) (string, int) { return s.run(playbook) }}
 }
 
 var waysToStop = []wayToStop{
 	{"builtin.restart", false, func(s *stopLab) (string, int) {
 		return s.replictl("run start builtin.restart -p first_settle=0s --yes --wait")
 	}},
-	byPlaybook("a user's playbook", false, "stages: ["+stage(quickHealth, builtinStep)+"]"),
-	byPlaybook("after another step", false, "stages: ["+stage(quickHealth, idleStep+", "+builtinStep)+"]"),
-	byPlaybook("a user's command", false, "stages: ["+stage(quickHealth, ownStep)+"]"),
-	byPlaybook("a user's command after another step", false, "stages: ["+stage("health: none", idleStep+", "+ownStep)+"]"),
-	byPlaybook("start_check: false", true, "start_check: false, stages: ["+stage(quickHealth, idleStep+", "+ownStep)+"]"),
-	byPlaybook("a cleanup", true, "stages: [{name: work, health: none, steps: ["+idleStep+"]}, "+stage("always: true, "+quickHealth, builtinStep)+"]"),
+	byPlaybook("a user's playbook", false, restartWith(builtinRestart)),
+	byPlaybook("after another step", false, `{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, health: {settle: 0s, interval: 100ms}, steps: [{name: idle, action: agent.replicante.io/test.success}, {name: restart, action: agent.replicante.io/restart}]}]}}`),
+	byPlaybook("a user's command", false, restartWith(ownRestart)),
+	byPlaybook("a user's command after another step", false, `{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, health: none, steps: [{name: idle, action: agent.replicante.io/test.success}, {name: restart, action: restart}]}]}}`),
+	byPlaybook("start_check: false", true, `{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {start_check: false, stages: [
+  {name: s, health: {settle: 0s, interval: 100ms}, steps: [{name: idle, action: agent.replicante.io/test.success}, {name: restart, action: restart}]}]}}`),
+	byPlaybook("a cleanup", true, `{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: work, health: none, steps: [{name: idle, action: agent.replicante.io/test.success}]},
+  {name: s, always: true, health: {settle: 0s, interval: 100ms}, steps: [{name: restart, action: agent.replicante.io/restart}]}]}}`),
 	{"a rollback", true, func(s *stopLab) (string, int) {
 		before := s.runID(0)
-		printed, _ := s.run("stages: [" + stage("on_failure: rollback, rollback: ["+ownStep+"], "+quickHealth, failingStep) + "]")
+		printed, _ := s.run(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, on_failure: rollback, rollback: [{name: restart, action: restart}], health: {settle: 0s, interval: 100ms},
+   steps: [{name: fail, action: agent.replicante.io/test.fail}]}]}}`)
 		if s.runID(0) == before {
 			return printed, 1
 		}
 		return printed, 0
 	}},
 	{"a campaign", false, func(s *stopLab) (string, int) {
-		s.f.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [" + stage(quickHealth, ownStep) + "]}}")
-		s.f.Apply("{apiVersion: replicante.io/v1, kind: Campaign, metadata: {name: all}, spec: {stages: [{name: s, run: {playbook: own}}]}}")
+		s.f.Apply(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, health: {settle: 0s, interval: 100ms}, steps: [{name: restart, action: restart}]}]}}
+---
+{apiVersion: replicante.io/v1, kind: Campaign, metadata: {name: all}, spec: {stages: [{name: s, run: {playbook: own}}]}}`)
 		return s.replictl("run start all --yes --wait")
 	}},
 	{"a person's hold", false, func(s *stopLab) (printed string, exit int) {
@@ -142,7 +152,10 @@ var waysToStop = []wayToStop{
 	}},
 	{"a schedule", false, func(s *stopLab) (printed string, exit int) {
 		before := s.runID(0)
-		s.f.Apply("{apiVersion: replicante.io/v1, kind: Schedule, metadata: {name: each}, spec: {playbook: own, cluster: test, cron: '* * * * *'}}")
+		s.f.Apply(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, health: {settle: 0s, interval: 100ms}, steps: [{name: restart, action: restart}]}]}}
+---
+{apiVersion: replicante.io/v1, kind: Schedule, metadata: {name: each}, spec: {playbook: own, cluster: test, cron: '* * * * *'}}`)
 		wait.Until(s, "the schedule is refused, or restarts the server", func() bool {
 			if printed, _ = s.replictl("schedule get each -o json"); strings.Contains(printed, "bad_start") || strings.Contains(printed, "data_loss") {
 				exit = 1
@@ -210,7 +223,8 @@ func TestTheCureOfAServerThatWouldNotStartStaysPossible(t *testing.T) {
 		}
 	}
 	typo()
-	wantDone(s.run("stages: [" + stage(quickHealth, "{name: repair, action: repair}, "+ownStep) + "]"))
+	wantDone(s.run(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, health: {settle: 0s, interval: 100ms}, steps: [{name: repair, action: repair}, {name: restart, action: restart}]}]}}`))
 
 	typo()
 	if printed, exit := s.restartUnderHold("--holder", "nightly"); exit != 125 {
@@ -241,15 +255,17 @@ func TestNoWayStartsACrashedPrimaryThatLacksItsReplicasWrites(t *testing.T) {
 	wait.Until(l, "the replica has the key", func() bool { return l.clients[1].Exists(l.Context(), "unsaved").Val() == 1 })
 	l.servers[0].Kill()
 	s.f.AwaitNode(l.servers[0], "is down", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
-	for _, step := range []string{builtinStep, ownStep} {
-		s.f.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [" + stage(quickHealth, step) + "]}}")
+	for _, action := range []string{builtinRestart, ownRestart} {
+		s.f.Apply(restartWith(action))
 		var run record.Run
 		s.f.Read(&run, "run", "start", "own", "--yes")
 		s.f.AwaitRun(run.ID, "waits for a failover", func(r record.Run) bool { return r.Waiting.Cause() == record.CauseFailover })
 		says(s.f, 0, "run cancel "+run.ID)
 		s.f.AwaitState(run.ID, record.RunCancelled)
-		cleanup := stage(`always: true, health: none, targets: 'node.id == "redis-1"'`, step)
-		if printed, exit := s.run("stages: [{name: work, health: none, steps: [" + idleStep + "]}, " + cleanup + "]"); exit == 0 || !strings.Contains(printed, "has not failed over") {
+		cleanup := fmt.Sprintf(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: work, health: none, steps: [{name: idle, action: agent.replicante.io/test.success}]},
+  {name: s, always: true, health: none, targets: 'node.id == "redis-1"', steps: [{name: restart, action: %s}]}]}}`, action)
+		if printed, exit := s.run(cleanup); exit == 0 || !strings.Contains(printed, "has not failed over") {
 			t.Fatalf("want the cleanup refused; got:\n%s", printed)
 		}
 	}
@@ -265,13 +281,17 @@ func TestAUsersCommandDoesNotRestartAPrimaryThatNeedsItsHandOver(t *testing.T) {
 	s := &stopLab{l, l.attach()}
 	defer s.f.ShowIfFailed()
 	l.Must(l.clients[0].Set(l.Context(), "unsaved", "x", 0).Err())
-	const primary = `targets: 'node.id == "redis-1"', `
 	before := l.runID(0)
-	printed, exit := s.run("stages: [{name: work, health: none, steps: [" + idleStep + "]}, " + stage(primary+"always: true, health: none", ownStep) + "]")
+	printed, exit := s.run(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: work, health: none, steps: [{name: idle, action: agent.replicante.io/test.success}]},
+  {name: s, targets: 'node.id == "redis-1"', always: true, health: none, steps: [{name: restart, action: restart}]}]}}`)
 	if exit == 0 || l.runID(0) != before || !strings.Contains(printed, "would lose data") {
 		t.Fatalf("want the cleanup refused; got:\n%s", printed)
 	}
-	if printed, exit = s.run("stages: [" + stage(primary+quickHealth, "{name: hand, action: agent.replicante.io/hand_over}, "+ownStep) + "]"); exit != 0 {
+	printed, exit = s.run(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
+  {name: s, targets: 'node.id == "redis-1"', health: {settle: 0s, interval: 100ms},
+   steps: [{name: hand, action: agent.replicante.io/hand_over}, {name: restart, action: restart}]}]}}`)
+	if exit != 0 {
 		t.Fatalf("want the restart after a hand-over; got:\n%s", printed)
 	}
 }
