@@ -69,7 +69,7 @@ func TestAnUpgradeIsRefusedUnlessAllNodesCanGetOneSafeVersion(t *testing.T) {
 		next, original := s.publishRedis(t, "true"), run(t, s.core, redisVersion)
 		s.publish(t, "odd", fmt.Sprintf("redis_again %[1]s 7.2.10 && redis_again %[1]s 7.0.90", original))
 		s.addSource(t, s.nodes[0], "http://10.77.0.1/odd", true)
-		s.failsUntouched(t, upgrade+" -p version=7.2.10", "changes the release series")
+		wantTexts(t, oneLine(run(t, s.core, "! replictl "+upgrade+" -p version=7.2.10")), "is of another release series", "Nothing was started")
 		s.failsUntouched(t, upgrade, "has no version 5:7.0.90") // the first node has chosen the newest version of its series
 		s.failsUntouched(t, upgrade+" -p version=7.0.90", "has no version 5:7.0.90", "Check its sources")
 		s.failsUntouched(t, upgrade+" -p version=7.0.89", s.installer()+" has no version 7.0.89")
