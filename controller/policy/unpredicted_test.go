@@ -154,3 +154,17 @@ func TestAHoldIsJudgedWithAChangeButDoesNotPause(t *testing.T) {
 	w.load(false)
 	w.wantTold("node-1", 1)
 }
+
+func TestAStageThatOnlyStartsServersIsNotPaused(t *testing.T) {
+	w := comparingStarts(t, "restart")
+	known := w.known
+	w.world = newWorld(t, 3, "  stages: [{name: start, health: none, steps: [{name: check, action: "+record.ActionPreparePatch+"}]}]") // like a start, it stops nothing
+	w.known = known
+	w.load(false)
+	w.admit()
+	id := w.orders["node-1"].Action.ID
+	delete(w.orders, "node-1")
+	w.apply(policy.Ended{Node: "node-1", ActionID: id, State: record.ActionDone, StartReport: &record.StartReport{Unpredicted: w.change("hz", "20")}})
+	w.moveUntil(func() bool { return w.run.State.Final() })
+	w.wantDone("node-2/check node-3/check")
+}

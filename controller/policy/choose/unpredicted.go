@@ -51,13 +51,14 @@ func Unaccepted(v *View, next *ledger.Node) *record.Error {
 	return record.UnpredictedError(changes)
 }
 
-// UnacceptedAfter returns why the run has to pause now that a node has started, or nil. There is no pause after the last node.
+// UnacceptedAfter returns why the run has to pause now that a node has started, or nil. There is no pause after the last node, nor
+// in a stage that only starts servers, which would leave the others down.
 func UnacceptedAfter(v *View, started *ledger.Node) *record.Error {
 	if len(shownInRun(started)) == 0 {
 		return nil
 	}
 	at := slices.IndexFunc(v.Nodes, func(n *ledger.Node) bool {
-		return v.PendingIn(n) != nil && n.Fact.ChecksStarts()
+		return v.PendingIn(n) != nil && n.Fact.ChecksStarts() && stopsNode(v.StageSpec().Steps, &n.Fact)
 	})
 	if at < 0 {
 		return nil
