@@ -2,6 +2,7 @@ package datastore
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -23,9 +24,8 @@ func (d *Datastore) AwaitServer(ctx context.Context, began time.Time) error {
 			return nil
 		}
 		o, proof := watch.judge(ctx, &status)
-		lasts := machine.AnyStartedBetween(began, time.Now().Add(-time.Second), d.kind.Programs...) // unlike the processes of a crash loop
 		switch {
-		case (o.unitRuns() || lasts) && watch.evidence.exits < maxExits:
+		case (o.unitRuns() || d.processStarts(began)) && watch.evidence.exits < maxExits:
 			active = time.Now()
 		case proof != nil && o.unit.Active != "inactive": // a command may run the server outside its unit
 			return proof
@@ -36,4 +36,12 @@ func (d *Datastore) AwaitServer(ctx context.Context, began time.Time) error {
 			return reason.Then("it has not started in time", status.WhyStatus())
 		}
 	}
+}
+
+// processStarts reports whether a process that has started since the given time may become the server. The processes of a crash loop
+// do not last a second, and one that listens at another address is another server of this machine.
+func (d *Datastore) processStarts(since time.Time) bool {
+	return slices.ContainsFunc(machine.StartedBetween(since, time.Now().Add(-time.Second), d.kind.Programs...), func(pid int) bool {
+		return d.kind.OtherPortsFirst || !machine.Listens(pid)
+	})
 }

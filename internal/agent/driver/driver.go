@@ -255,6 +255,8 @@ type Kind struct {
 	LocalLogin bool
 	// Programs are the process, script or class names by which repliagent join finds the server.
 	Programs []string
+	// OtherPortsFirst is true if a starting server may listen on other ports long before its address, as Galera does for a state transfer.
+	OtherPortsFirst bool
 	// ReleaseIn returns the release of a program, given the texts with a version that are compiled into it. The result has no version if
 	// the texts do not tell. It may be nil.
 	ReleaseIn func(texts []string) release.Release

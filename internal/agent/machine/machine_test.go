@@ -98,3 +98,22 @@ func TestTheProcessThatListensAtAnAddressIsFound(t *testing.T) {
 		}
 	}
 }
+
+func TestAStartingServerIsToldFromWorkersAndListeners(t *testing.T) {
+	began := time.Now().Add(-time.Minute)
+	child := exec.Command("sleep", "60")
+	must(t, child.Start())
+	defer child.Wait()
+	defer child.Process.Kill()
+	pid, own := child.Process.Pid, os.Getpid()
+	wait.Until(t, "the child runs sleep", func() bool { return slices.Contains(StartedBetween(began, time.Now().Add(time.Minute), "sleep"), pid) })
+	if slices.Contains(StartedBetween(began, time.Now().Add(time.Minute), "sleep", Name(own)), pid) {
+		t.Error("want a worker skipped")
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer listener.Close()
+	if Listens(pid) || !Listens(own) {
+		t.Errorf("want only the test to listen; got %t for its child, and %t", Listens(pid), Listens(own))
+	}
+}

@@ -264,16 +264,30 @@ func AnyRuns(names ...string) bool {
 	})
 }
 
-// AnyStartedBetween reports whether a process with one of the names has started between two times, and still runs.
-func AnyStartedBetween(from, to time.Time, names ...string) bool {
+// StartedBetween returns the running processes with one of the names that have started between two times. It skips workers, whose
+// parent has such a name too.
+func StartedBetween(from, to time.Time, names ...string) (pids []int) {
 	all, _ := procfs.AllProcs()
-	return slices.ContainsFunc(all, func(p procfs.Proc) bool {
-		if name, _ := p.Comm(); !slices.Contains(names, name) {
-			return false
+	for _, p := range all {
+		stat, err := p.Stat()
+		if err != nil || !slices.Contains(names, stat.Comm) || slices.Contains(names, Name(stat.PPID)) {
+			continue
 		}
-		started := StartedExactly(p.PID)
-		return started != nil && started.After(from) && started.Before(to)
-	})
+		if started := StartedExactly(p.PID); started != nil && started.After(from) && started.Before(to) {
+			pids = append(pids, p.PID)
+		}
+	}
+	return pids
+}
+
+// Listens reports whether a process listens on a TCP port.
+func Listens(pid int) bool {
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return false
+	}
+	all, _ := tcpListeners(fs)
+	return slices.ContainsFunc(openFiles(pid), func(target string) bool { return all[target].IsValid() })
 }
 
 // Instances returns the other processes that run the same program as pid. It skips workers, whose parent runs that program too.

@@ -24,7 +24,8 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketName, AdmitsSystemUsers: true, Programs: []string{"mysqld", "mariadbd"},
-	Options: []string{"shard", "size"}, Rights: rights, IsFull: isFull, Open: open, ReleaseIn: releaseIn,
+	OtherPortsFirst: true,
+	Options:         []string{"shard", "size"}, Rights: rights, IsFull: isFull, Open: open, ReleaseIn: releaseIn,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
 		"admin_port", "extra_port", "mysqlx_port", "report_port"}}
