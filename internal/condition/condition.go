@@ -213,7 +213,7 @@ func lastReport(f *record.ClusterFinding, n *record.Node) *problem {
 	if p.data == nil {
 		return p
 	}
-	for _, mark := range []string{wasPrimary, roleUnknown, seenByMembers} {
+	for _, mark := range []string{wasPrimary, roleUnknown, unsaved, seenByMembers} {
 		if isMarked(f, mark, n.NodeID) {
 			p.marks = append(p.marks, mark)
 		}

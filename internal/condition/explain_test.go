@@ -292,3 +292,19 @@ func TestAnOutageSaysThatItsReporterHasFallenSilent(t *testing.T) {
 		t.Errorf("want the outage as a last report; got %+v", got)
 	}
 }
+
+func TestADeadPrimaryIsMarkedWhileItsStartCouldLoseWrites(t *testing.T) {
+	for _, c := range []struct{ safe, replaced, want bool }{{want: true}, {safe: true}, {replaced: true}} {
+		f := sound(3)
+		dies(0)(f)
+		f.Nodes[0].Upkeep = &record.Upkeep{CrashSafe: &c.safe}
+		if c.replaced {
+			f.Nodes[1].Role = record.RolePrimary
+		}
+		found := after(f, record.ConditionRecord{}, time.Hour).Findings
+		at := slices.IndexFunc(found, func(f record.ClusterFinding) bool { return f.Code == record.FindingServerDown })
+		if at < 0 || isMarked(&found[at], unsaved, "n0") != c.want {
+			t.Errorf("%+v: got %+v", c, found)
+		}
+	}
+}

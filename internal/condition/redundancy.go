@@ -39,6 +39,7 @@ func (j *judge) survey() {
 // The marks of a server that is down.
 const (
 	wasPrimary, roleUnknown = "primaries", "unknown_roles" // it could return as a second primary
+	unsaved                 = "unsaved"                    // its replicas could lose writes if it started before a failover
 	seenByMembers           = "seen_by_members"            // its own agent has not said that it is down
 )
 
@@ -53,6 +54,8 @@ func (j *judge) judgeServerDown(n *record.Node) bool {
 		p.data["key"], p.data["cause_id"], p.marks = string(why.Key), why.CauseID(), roleMarks(n)
 		if run := j.leftBy(n); run != "" {
 			p.data["run"] = run
+		} else if safe, known := n.CrashSafe(); known && !safe && j.peers.primaries[n.WriteShard()] == "" {
+			p.marks = append(p.marks, unsaved)
 		}
 		j.add(p)
 	case !n.AgentSilent():

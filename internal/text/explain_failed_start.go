@@ -11,7 +11,7 @@ func explainPrimaryReplaced(v values) draft {
 	return v.headline("the former primary {node} must not start, because {primary} has been promoted").
 		cause("Node {node} would start as a second primary, and the two would not receive each other's writes.").
 		advice("Make {node} a replica of {primary} before you start it. That discards the writes that only {node} has, so first copy its data files.",
-			"{repair}", "Check that the other replicas follow {primary} too. Then retry the run.")
+			"{repair}", "Check that the other replicas follow {primary} too. Then start {node} yourself, and retry the run.")
 }
 
 // explainStuckNodes adds the way on to the explanation of a wait that only a person can end.

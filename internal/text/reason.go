@@ -64,7 +64,10 @@ func findingAdvice(code record.FindingCode, v values) string {
 
 func serverDownAdvice(v values) string {
 	v = v.with("Primaries", List(v.strings("primaries"))).with("Roleless", List(v.strings("unknown_roles")))
-	steps := v.sentences("Make sure that the former primary {Primaries} does not return as a second one.",
+	v = v.with("Unsaved", List(v.strings("unsaved")))
+	steps := v.sentences("Do not start {Unsaved} yet: its disk may lack writes, and its replicas would then lose them too. "+
+		"First wait for the failover, or promote the replica with the most writes.",
+		"Make sure that the former primary {Primaries} does not return as a second one.",
 		"If {Roleless} was the primary, make sure that it does not return as a second one.",
 		"Check that {Unseen} can be reached, and that both the server and repliagent run there.")
 	switch {

@@ -30,7 +30,7 @@ func planStageLines(plan *record.Plan, st *record.PlanStage, width int, wide boo
 	case len(st.Batches) > 0:
 		lines = nil
 	}
-	return append(lines, planBatchLines(st, width)...)
+	return append(lines, planBatchLines(plan, st, width)...)
 }
 
 // stageOutline names the steps of a stage, and says what the table of batches cannot show.
@@ -136,7 +136,7 @@ func pickLine(st *record.PlanStage) string {
 }
 
 // planBatchLines returns a table of the batches of a stage.
-func planBatchLines(st *record.PlanStage, width int) []string {
+func planBatchLines(plan *record.Plan, st *record.PlanStage, width int) []string {
 	if len(st.Batches) == 0 {
 		return nil
 	}
@@ -152,7 +152,7 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 			row = append(row, b.Group)
 		}
 		table = append(table, append(row, fmt.Sprint(len(b.Nodes)), rolesOf(b), ""))
-		nodes = append(nodes, batchNames(st, b))
+		nodes = append(nodes, batchNames(plan, st, b))
 	}
 	left := width - runewidth.StringWidth(strings.Split(layout.Rows(table), "\n")[0]) + len("NODES")
 	for i, names := range nodes {
@@ -170,7 +170,7 @@ func planBatchLines(st *record.PlanStage, width int) []string {
 }
 
 // batchNames names the nodes of a batch, and says what happens to a primary's role.
-func batchNames(st *record.PlanStage, b *record.PlanBatch) []string {
+func batchNames(plan *record.Plan, st *record.PlanStage, b *record.PlanBatch) []string {
 	stops := slices.ContainsFunc(st.Steps, func(step record.PlanStep) bool { return step.Effect.TakesOut() })
 	names := make([]string, len(b.Nodes))
 	for i := range b.Nodes {
@@ -181,6 +181,8 @@ func batchNames(st *record.PlanStage, b *record.PlanBatch) []string {
 			names[i] += " (hands over first)"
 		case st.HandsOver(n):
 			names[i] += " (hands over)"
+		case st.Revives(n) && plan.WouldWait.Cause() == record.CauseFailover:
+			names[i] += " (is down)"
 		case st.Revives(n):
 			names[i] += " (is down; the run starts it)"
 		case st.StopsPrimary(n):
