@@ -287,7 +287,9 @@ func (s *PlanStage) Revives(n *PlanNode) bool {
 
 // HandsOver reports whether the stage would move the primary's role away from one of its nodes.
 func (s *PlanStage) HandsOver(n *PlanNode) bool {
-	return n.Role == RolePrimary && !n.InPlace && s.runs(n, func(step PlanStep) bool { return step.Action == ActionHandOver })
+	isHandOver := func(step PlanStep) bool { return step.Action == ActionHandOver }
+	included := s.StopsServer(n) && !slices.ContainsFunc(s.Steps, isHandOver) // a built-in stop includes a hand-over
+	return n.Role == RolePrimary && !n.InPlace && (included || s.runs(n, isHandOver))
 }
 
 // StopsServer reports whether the stage would stop a node's server with a built-in action.

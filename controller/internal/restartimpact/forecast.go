@@ -107,6 +107,15 @@ type Stop struct {
 	Action    string
 	Check     record.StartCheck // which harms refuse it
 	MayRepair bool              // true if a harm refuses only this step, and not the run, because an earlier step may repair it
+	InPlace   bool              // true if a primary gets no hand-over
+}
+
+// harms returns the harms of the stop in a node's prediction.
+func (s Stop) harms(report record.StartReport) []record.Harm {
+	if s.InPlace && report.HarmsInPlace != nil {
+		report.Harms = report.HarmsInPlace
+	}
+	return report.HarmsOf(s.Action)
 }
 
 // finding is a harm on one node.
@@ -135,7 +144,7 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	unknown := slices.ContainsFunc(targets, func(n record.Node) bool { return len(reports[n.NodeID].Limits) == 0 })
 	for _, n := range targets {
 		result.Announced[n.NodeID] = result.Forecast.Rows(reports[n.NodeID])
-		for _, harm := range reports[n.NodeID].HarmsOf(stops[n.NodeID].Action) {
+		for _, harm := range stops[n.NodeID].harms(*reports[n.NodeID]) {
 			if harm.Kind == record.HarmDropsDuty && mayTakeUp(harm, &n, targets, reports) {
 				continue
 			}

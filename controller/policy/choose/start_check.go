@@ -100,18 +100,21 @@ type FirstStop struct {
 	Check  record.StartCheck // which harms refuse it
 	// MayRepair is true if an earlier step of a user's playbook may repair a harm. That harm then refuses only the stop, and not the run.
 	MayRepair bool
+	// InPlace is true for a user's command that no other work precedes, so that a primary still has its role.
+	InPlace bool
 }
 
 // FirstStopOf returns the first stop of a node according to the given facts, if the run has one.
 func FirstStopOf(v *View, n *ledger.Node, seen *Facts) (_ FirstStop, found bool) {
-	mayRepair := v.Spec.Maintenance != nil
+	mayRepair, handedOver := v.Spec.Maintenance != nil, false
 	for _, stage := range inOrder(v.Spec) {
 		for i := range stage.Steps {
 			step := &stage.Steps[i]
 			if !StopsServer(step, &n.Fact) {
-				mayRepair = mayRepair || !step.HandsOver() && !step.IsFollowUp()
+				mayRepair, handedOver = mayRepair || !step.HandsOver() && !step.IsFollowUp(), handedOver || step.HandsOver()
 			} else if matches, err := v.Matches(stage.Targets, n, seen); (matches || err != nil) && !n.DoneWith(stage.Name) {
-				return FirstStop{step.Action, startCheck(v.Records, step, &n.Fact, stage.Always), mayRepair && !record.IsBuiltin(v.Run.Playbook.Name)}, true
+				return FirstStop{Action: step.Action, Check: startCheck(v.Records, step, &n.Fact, stage.Always),
+					MayRepair: mayRepair && !record.IsBuiltin(v.Run.Playbook.Name), InPlace: stopsByCommand(step, &n.Fact) && !mayRepair && !handedOver}, true
 			}
 		}
 	}

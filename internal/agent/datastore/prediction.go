@@ -28,7 +28,25 @@ func (d *Datastore) PredictAfter(ctx context.Context, shown []record.Unpredicted
 	if ordinary && ctx.Err() == nil && d.idleSince(actions) {
 		d.predictions.keepPrediction(began, &status, predicted)
 	}
-	return &predicted.StartReport
+	report := predicted.StartReport
+	if d.handsOver(&status) && status.answers() && time.Since(began) < quickPrediction {
+		if inPlace := d.predictWithCertificates(ctx, &status, false, shown); !inPlace.timedOut {
+			report.HarmsInPlace = append(append([]record.Harm{}, inPlace.Harms...), d.lossWithoutHandOver(&status)...)
+		}
+	}
+	return &report
+}
+
+// quickPrediction is how long a prediction may take for a second one to fit into the time that a plan waits.
+const quickPrediction = time.Second
+
+// lossWithoutHandOver returns the harm of stopping a primary whose facts assume a hand-over.
+func (d *Datastore) lossWithoutHandOver(status *serverStatus) []record.Harm {
+	if !d.handsOver(status) || !status.Has(driver.Loss) {
+		return nil
+	}
+	return []record.Harm{{Kind: record.HarmLosesData, Cause: record.AsSentence(status.Why(driver.Loss).Value().Cause),
+		Advice: "Hand the role over first, with the action " + record.ActionHandOver + "."}}
 }
 
 // prediction is a driver's prediction, together with what the agent adds.
@@ -144,9 +162,8 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 	if len(a.args.Unpredicted) == 0 && !a.inPlace && ctx.Err() == nil && status.answers() && !a.inTransition(status) {
 		a.predictions.keepPrediction(began, status, predicted)
 	}
-	if a.inPlace && a.Datastore.handsOver(status) && status.Has(driver.Loss) { // the node's facts have assumed a hand-over
-		predicted.Harms = append(predicted.Harms, record.Harm{Kind: record.HarmLosesData, Cause: record.AsSentence(status.Why(driver.Loss).Value().Cause),
-			Advice: "Hand the role over first, with the action " + record.ActionHandOver + "."})
+	if a.inPlace {
+		predicted.Harms = append(predicted.Harms, a.lossWithoutHandOver(status)...)
 	}
 	a.covered = predicted.Covered
 	keepsRunning := (a.args.Switchover || a.kind == record.ActionHandOver && a.call.KeepsRunning()) && !a.Datastore.kind.Manager // a manager restarts the primary to demote it

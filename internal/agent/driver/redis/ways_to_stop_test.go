@@ -255,6 +255,10 @@ func TestNoWayStartsACrashedPrimaryThatLacksItsReplicasWrites(t *testing.T) {
 	wait.Until(l, "the replica has the key", func() bool { return l.clients[1].Exists(l.Context(), "unsaved").Val() == 1 })
 	l.servers[0].Kill()
 	s.f.AwaitNode(l.servers[0], "is down", func(n record.Node) bool { return n.Status == record.StatusUnavailable })
+	wait.ForText(s, "Do not start redis-1 yet", func() string {
+		printed, _ := s.replictl("doctor -c test")
+		return printed
+	})
 	for _, action := range []string{builtinRestart, ownRestart} {
 		s.f.Apply(restartWith(action))
 		var run record.Run
@@ -282,6 +286,10 @@ func TestAUsersCommandDoesNotRestartAPrimaryThatNeedsItsHandOver(t *testing.T) {
 	defer s.f.ShowIfFailed()
 	l.Must(l.clients[0].Set(l.Context(), "unsaved", "x", 0).Err())
 	before := l.runID(0)
+	s.f.Apply(restartWith(ownRestart))
+	if printed, exit := s.replictl("plan own"); exit != 1 || !strings.Contains(printed, "Hand the role over first") {
+		t.Fatalf("want the run refused before it restarts a replica; got exit code %d:\n%s", exit, printed)
+	}
 	printed, exit := s.run(`{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: own}, spec: {stages: [
   {name: work, health: none, steps: [{name: idle, action: agent.replicante.io/test.success}]},
   {name: s, targets: 'node.id == "redis-1"', always: true, health: none, steps: [{name: restart, action: restart}]}]}}`)
