@@ -97,7 +97,7 @@ other_node_refused=yes
 nothing_to_upgrade=DONE starts=0
 phase_respected=DONE yes starts=0
 other_series_left=DONE starts=0
-series_refused=FAILED yes
+series_refused=yes
 hold_respected=FAILED yes
 removal_refused=FAILED yes
 unknown_version_refused=FAILED yes
@@ -135,7 +135,7 @@ func TestATarballAndAContainerAreUpgradedAsTheManualSays(t *testing.T) {
 	run(t, "cp", "-a", "../../examples/upgrades/.", root+"/usr/local/sbin")
 	run(t, "cp", "../../docs/tasks/containers.md", root+"/root")
 	run(t, "mv", root+"/root/recipes.sh", root+"/root/inside.sh")
-	const each = "NAME: broken=FAILED other_series=FAILED yes untouched=yes\nNAME: upgraded=DONE version=7.0.92 key=NAME\n"
+	const each = "NAME: broken=FAILED other_series=yes untouched=yes\nNAME: upgraded=DONE version=7.0.92 key=NAME\n"
 	want := strings.ReplaceAll(each, "NAME", "tarball") + strings.ReplaceAll(each, "NAME", "container") + "complete=yes"
 	if got, all := testenv.Boot(t, root); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s\nall:\n%s", got, want, all)

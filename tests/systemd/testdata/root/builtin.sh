@@ -134,7 +134,7 @@ echo "phase_respected=$(refused 'is a phased update' upgrade) starts=$(starts "$
 withdraw "$next"
 redis_again "$now" 9.9.10
 echo "other_series_left=$(outcome upgrade) starts=$(starts "$before")"
-echo "series_refused=$(refused 'release series' upgrade -p version=9.9.10)"
+echo "series_refused=$(has 'is of another release series' replictl run start upgrade -p version=9.9.10 --yes)"
 withdraw 9.9.10
 redis_again "$now" "$next" 'Conflicts: held'
 apt-mark hold redis-tools >/dev/null

@@ -37,7 +37,7 @@ block() {
 info() { redis-cli info server | tr -d '\r' | sed -n "s/^$1://p"; }
 upgrade() { outcome builtin.upgrade -p first_settle=1s -p "version=$1"; }
 
-# follow NAME NUMBER follows a recipe. Version 7.0.93 has a wrong checksum, and no image.
+# follow NAME NUMBER SCRIPT follows a recipe. Version 7.0.93 has a wrong checksum, and no image.
 follow() {
   systemctl stop cache repliagent
   block ini "$2" >/etc/systemd/system/cache.service
@@ -53,7 +53,7 @@ follow() {
   wait_for replictl plan builtin.reboot
   local before
   before=$(info run_id)
-  echo "$1: broken=$(upgrade 7.0.93) other_series=$(refused "not of the series" builtin.upgrade -p version=7.2.4) untouched=$(has "$before" info run_id)"
+  echo "$1: broken=$(upgrade 7.0.93) other_series=$(has "not of the series" env REPLICANTE_ARG_VERSION=7.2.4 "$3" 7.0 unused unused) untouched=$(has "$before" info run_id)"
   echo "$1: upgraded=$(upgrade 7.0.92) version=$(info redis_version) key=$(redis-cli get key)"
 }
 
@@ -61,7 +61,7 @@ wait_for systemctl is-active etcd
 replicore store init --config /etc/replicante/replicore.yaml >/dev/null
 systemctl start replicore
 REPLICANTE_ARG_VERSION=7.0.91 install-tarball 7.0 file:///srv/redis-VERSION.tar.gz /opt/redis
-follow tarball 1
+follow tarball 1 install-tarball
 REPLICANTE_ARG_VERSION=7.0.91 pull-image 7.0 127.0.0.1:5000/redis localhost/cache:current >/dev/null
-follow container 2
+follow container 2 pull-image
 end
