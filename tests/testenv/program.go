@@ -52,6 +52,12 @@ func Program(t testing.TB, server, program string) string {
 	return path
 }
 
+// OldJava returns the path of a Java that still has the security manager, for a server that needs it.
+func OldJava(t testing.TB, server string) string {
+	t.Helper()
+	return Program(t, server, "/usr/local/lib/datastores/openjdk-17/lib/jvm/bin/java")
+}
+
 // Redis returns the path of redis-server.
 func Redis(t testing.TB) string {
 	t.Helper()

@@ -73,7 +73,7 @@ func TestCassandraIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
 		}
 	}
 	options = "@" + l.WriteFile("options", options)
-	daemon := drivertest.JVM{Java: testenv.Program(t, "cassandra", "java"), ClassPath: libs + "*"}
+	daemon := drivertest.JVM{Java: testenv.OldJava(t, "cassandra"), ClassPath: libs + "*"}
 	tool := drivertest.JVM{Java: daemon.Java, ClassPath: daemon.ClassPath, Purpose: "nodetool"}
 	nodetool := func(jmx string) []string {
 		// A waiting run repeats the readings at once. Without a pause, six of these JVMs would leave a starting server no processor time.

@@ -51,8 +51,8 @@ func (l *lab) installation(version string) (home string, jvm drivertest.JVM) {
 	if _, err := os.Stat(home + "/plugins"); err != nil {
 		testenv.Absent(l, "opensearch", "OpenSearch "+version+" is not installed")
 	}
-	if version == two { // it needs the security manager, which Java 24 has removed
-		return home, drivertest.JVM{Java: testenv.Program(l, "opensearch", "java"), ClassPath: home + "/lib/*"}
+	if version == two {
+		return home, drivertest.JVM{Java: testenv.OldJava(l, "opensearch"), ClassPath: home + "/lib/*"}
 	}
 	bootstrap, _ := filepath.Glob(home + "/agent/*bootstrap*.jar")
 	return home, drivertest.JVM{Java: prefix + "/lib/jvm/bin/java", ClassPath: home + "/lib/*:" + strings.Join(bootstrap, ":")}
