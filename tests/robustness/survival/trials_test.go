@@ -124,7 +124,7 @@ var trials = []struct {
 		{name: "init_file", setUp: "add /srv/init.sql 'do 1;'; cnf init_file=/srv/init.sql", twin: "add /srv/init.sql 'do 2;'", fault: "rm /srv/init.sql", names: "init_file", certain: true},
 		{name: "a port that is taken", twin: "occupy 3310", fault: "cnf port=3310", names: "port 3310", certain: true},
 		{name: "a command after the start", twin: "dropin mariadb ExecStartPost=-/srv/none", fault: "rm /etc/mysql/debian-start", names: "ExecStartPost", certain: true},
-		{name: "a volume from mount", twin: "mkdir /srv/a /srv/b; mount --bind /srv/a /srv/b", fault: "systemctl stop mariadb; disk /var/lib/mysql; systemctl start mariadb", names: "mounted by hand", reboots: true},
+		{name: "a volume from mount", twin: "mkdir /srv/a /srv/b; mount --bind /srv/a /srv/b", fault: "systemctl stop mariadb; disk /var/lib/mysql; systemctl start mariadb", names: "mounted by hand", reboots: true, refusesReboot: true},
 	}},
 	{"etcd", etcd, []trial{
 		{name: "another data directory", twin: "add $EF ETCD_DATA_DIR=/var/lib/etcd/default/ ETCD_INITIAL_CLUSTER_STATE=existing ETCD_HEARTBEAT_INTERVAL=100",
