@@ -102,6 +102,7 @@ func New(c Config) (*Datastore, error) {
 	if d.server, err = newServer(c, kind, d.systemd, d.pending); err != nil {
 		return nil, fmt.Errorf("datastore: driver %s: %w", kind.Name, err)
 	}
+	d.predictions.edits.keep(d.pending.peek().History.Edits.restored())
 	return d, nil
 }
 

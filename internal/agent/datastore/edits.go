@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -35,6 +36,38 @@ type edits struct {
 	uncompared      *string                       // driver.Prediction.Uncompared for the loaded files; nil if it is unknown
 	isEdit          map[record.SettingChange]bool // has each change, without its place
 	unknown         string
+}
+
+// savedEdits is what the next agent needs of edits. Without it, a file that has changed since the server's start, as by a failover, would
+// make each later command look like an edit.
+type savedEdits struct {
+	StartID    string                 `json:"start_id"`
+	PID        int                    `json:"pid"`
+	Content    string                 `json:"content,omitempty"`
+	Loaded     string                 `json:"loaded,omitempty"`
+	Uncompared *string                `json:"uncompared,omitempty"`
+	Pending    []record.SettingChange `json:"pending,omitempty"`
+}
+
+func (e edits) saved() savedEdits {
+	s := savedEdits{StartID: e.process.startID, PID: e.process.pid, Content: e.content, Loaded: e.loaded, Uncompared: e.uncompared}
+	for c, isEdit := range e.isEdit {
+		if isEdit {
+			s.Pending = append(s.Pending, c)
+		}
+	}
+	slices.SortFunc(s.Pending, func(a, b record.SettingChange) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.After, b.After))
+	})
+	return s
+}
+
+func (s savedEdits) restored() edits {
+	e := edits{process: start{s.StartID, s.PID}, content: s.Content, loaded: s.Loaded, uncompared: s.Uncompared, isEdit: map[record.SettingChange]bool{}}
+	for _, c := range s.Pending {
+		e.isEdit[c] = true
+	}
+	return e
 }
 
 // editInputs change when a status check has to look for edits.

@@ -18,11 +18,15 @@ import (
 func TestOnlyAnEditThatIsNotInEffectNeedsARestart(t *testing.T) {
 	n := &idleNode{t: t, dir: t.TempDir()}
 	n.facts.Status, n.facts.StartID, n.facts.PID = wire.StatusHealthy, "first", os.Getpid()
-	var err error
-	n.store, err = New(Config{DataDir: t.TempDir(), Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),
-		File: config.Datastore{Driver: "service", Unit: "db", Timeout: wait.Timeout}})
-	n.must(err)
-	n.store.UseDriver(n)
+	dataDir := t.TempDir()
+	startAgent := func() {
+		var err error
+		n.store, err = New(Config{DataDir: dataDir, Secret: func(*config.Secret) func() (string, error) { return nil }, Log: hclog.NewNullLogger(),
+			File: config.Datastore{Driver: "service", Unit: "db", Timeout: wait.Timeout}})
+		n.must(err)
+		n.store.UseDriver(n)
+	}
+	startAgent()
 	write := func(text string) { n.must(os.WriteFile(n.dir+"/my.conf", []byte(text), 0o600)) }
 	want := func(when, need string, unknown bool) {
 		t.Helper()
@@ -53,6 +57,10 @@ func TestOnlyAnEditThatIsNotInEffectNeedsARestart(t *testing.T) {
 	n.answer.Changes = []record.SettingChange{atRunTime, edit}
 	write("size 22")
 	want("right after an edit", "size", false)
+	plan()
+	want("once it is saved", "size", false)
+	startAgent()
+	want("under a new agent", "size", false)
 
 	n.answer.Changes = []record.SettingChange{atRunTime}
 	plan()

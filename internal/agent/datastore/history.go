@@ -26,6 +26,7 @@ type history struct {
 	TookWrites  bool                `json:"took_writes,omitempty"`  // see writesMemory
 	Durable     bool                `json:"durable,omitempty"`      // see driver.Facts
 	Membership  membership          `json:"membership,omitzero"`
+	Edits       savedEdits          `json:"edits,omitzero"`
 	// Logs and SentinelLogs let the next agent read the logs of a process that is down.
 	Logs         logPlaces `json:"logs,omitzero"`
 	SentinelLogs logPlaces `json:"sentinel_logs,omitzero"`
@@ -125,7 +126,9 @@ func (s *server) applyHistory(status *serverStatus, lagUnknown bool, now time.Ti
 // saveHistory saves the history, the driver's memory and the state of the watched files. After an error, the next status check tries again.
 func (d *Datastore) saveHistory() {
 	latest := d.server.latest.Load()
-	if err := errors.Join(d.server.files.Save(), d.pending.remember(latest.Memory, latest.history)); err != nil {
+	learned := latest.history
+	learned.Edits = d.predictions.edits.latest().saved()
+	if err := errors.Join(d.server.files.Save(), d.pending.remember(latest.Memory, learned)); err != nil {
 		d.log.Warn("the agent cannot save what it has learned, and will forget that when it restarts", "error", err)
 	}
 }

@@ -94,7 +94,7 @@ func (d *Datastore) nextRelease(ctx context.Context, now release.Release, p *pre
 	process := lists[at].Process
 	file := process.NextExecutable()
 	if file.Path != "" && p.err == nil { // after an error, the earlier list of files stays
-		p.Files = append(p.Files, file.Path)
+		p.programs = append(p.programs, file.Path)
 	}
 	if !file.Changed {
 		return next, false

@@ -56,6 +56,7 @@ type prediction struct {
 	timedOut bool  // true if the driver has run out of time
 	err      error // why the driver has not predicted; NotChecked or a harm says the same
 	machine  machineAnswer
+	programs []string // the files of the server's program; unlike Files, they hold no settings
 }
 
 // noteUnread reports each certificate that could not be read as not checked.

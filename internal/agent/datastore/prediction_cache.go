@@ -85,8 +85,8 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 		o.next = record.NextStart{Harms: harms, Changes: len(p.Changes) + p.MoreChanges, NotChecked: p.NotChecked != "" || !p.byDriver}
 		o.predicted, o.process = o.predicted || len(p.Undecided) == 0, status.last
 	}
-	if len(p.Files) > 0 {
-		o.files = p.Files
+	if files := slices.Concat(p.Files, p.programs); len(files) > 0 {
+		o.files = files
 	}
 	interval := usualInterval
 	if len(o.next.Harms)+len(o.machine.harms)+len(o.machine.caveats) > 0 || waits {
