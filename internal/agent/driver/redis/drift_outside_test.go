@@ -212,13 +212,14 @@ func TestAServerThatHasStartedBadlyEndsTheRun(t *testing.T) {
 	}
 }
 
-func TestANodesOwnHoldIsRefusedOnlyForALossOfData(t *testing.T) {
+func TestANodesOwnOverrideLiftsNoLossOfData(t *testing.T) {
 	t.Parallel()
 	l := replicated(drivertest.NewLab(t), testenv.Redis(t), ", primary: in_place", "", "")
 	f := l.attach()
 	f.Apply("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}")
 	hold := func(node string) (string, error) {
-		command := exec.CommandContext(t.Context(), filepath.Join(f.Programs, "repliagent"), "hold", "--config", filepath.Join(f.Dir, f.Agents[node].Name+".yaml"), "--", "true")
+		command := exec.CommandContext(t.Context(), filepath.Join(f.Programs, "repliagent"), "hold", "--config", filepath.Join(f.Dir, f.Agents[node].Name+".yaml"),
+			"--override", "bad_start", "--reason", "test", "--", "true")
 		command.Env = append(os.Environ(), "REPLIAGENT_REPLICAS="+f.Servers()[0])
 		printed, err := command.CombinedOutput()
 		return string(printed), err
