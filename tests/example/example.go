@@ -213,16 +213,18 @@ func (x *Example) Ended(state record.RunState, term int64) record.Run {
 	return run
 }
 
-// checkHistories checks that the command of each action started exactly once, according to the nodes' history files.
+// checkHistories checks that the command of each action started exactly once, if it has one, according to the nodes' history files.
 func (x *Example) checkHistories() {
 	x.T.Helper()
 	for _, n := range x.Nodes() {
 		begun := x.History(n.Node)
 		for _, a := range n.Actions {
-			if a.Kind == record.ActionHandOver {
-				continue // the driver performs this action without running a command
+			want := 1
+			// The driver performs some actions without a command, and a refused stop runs none.
+			if a.Kind == record.ActionHandOver || a.Kind == record.ActionCheckStart || a.Error != nil && a.Error.Code == record.CodeBadStart {
+				want = 0
 			}
-			if got := begun[a.ID]; got != 1 {
+			if got := begun[a.ID]; got != want {
 				x.T.Errorf("the command of step %s of %s, action %s, began %d times", a.Step, n.Node, a.ID, got)
 			}
 		}
