@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -78,7 +77,6 @@ func (m *member) agent(data string) agent.Config {
 			record.ActionPatch:          {Effect: record.EffectNone, Run: m.patch},
 		},
 	}
-	maps.Copy(c.Builtins, c.Builtins)
 	return c
 }
 
