@@ -59,12 +59,19 @@ func (n *Node) ReturnsAsPrimary() bool { return n.Upkeep != nil && n.Upkeep.Retu
 // CrashSafe reports whether the node's server is down or hangs, and no other copy can lose writes when it starts again. The second result
 // is false if its agent cannot tell.
 func (n *Node) CrashSafe() (safe, known bool) {
-	switch u := n.Upkeep; {
-	case u == nil || n.Status != StatusUnavailable && !n.Hangs:
+	if n.Status != StatusUnavailable && !n.Hangs {
+		return false, false
+	}
+	return n.Upkeep.SurvivesCrash()
+}
+
+// SurvivesCrash returns CrashSafe, and whether the agent has reported it. The receiver may be nil.
+func (u *Upkeep) SurvivesCrash() (safe, known bool) {
+	switch {
+	case u == nil:
 		return false, false
 	case u.CrashSafe != nil:
 		return *u.CrashSafe, true
-	default:
-		return u.Elects, u.Elects
 	}
+	return u.Elects, u.Elects
 }

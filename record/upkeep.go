@@ -103,10 +103,10 @@ type Upkeep struct {
 	StopsInPlace bool `json:"stops_in_place,omitempty" urgent:"no"`
 	// ReturnsAsPrimary is true while a primary that cannot hand its role over does not answer. Nothing would make it a replica at its start.
 	ReturnsAsPrimary bool `json:"returns_as_primary,omitempty" urgent:"set"`
-	// CrashSafe is set while the server does not answer. It is true if no other copy can lose writes when the server starts again, because
-	// the members elect the newest copy, or because its disk has every acknowledged write. It is false for any other primary that had
-	// replicas, whether or not they have agents.
-	CrashSafe *bool `json:"crash_safe,omitempty" urgent:"set"`
+	// CrashSafe is true if no other copy can lose writes when the server starts after a crash, because the members elect the newest copy,
+	// or because its disk has every acknowledged write. It is false for any other primary that has replicas, whether or not they have
+	// agents. A running server reports it too, because its agent may die with it.
+	CrashSafe *bool `json:"crash_safe,omitempty" urgent:"value"`
 	// FailedStart is set while the agent has proof that the server is down after a restart by a built-in action.
 	FailedStart *FailedStart `json:"failed_start,omitempty" urgent:"set"`
 	// LeftBehind says what the agent has changed for a stop, and will undo once the server is back. It changes only texts.

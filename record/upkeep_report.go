@@ -39,7 +39,7 @@ func (u *Upkeep) Urgency() string {
 	return urgency.String()
 }
 
-// urgentPart returns the part of a value whose change is urgent. The value is a text, has the method urgency, or is a list of such values.
+// urgentPart returns the part of a value whose change is urgent. The value is a text or a flag, has the method urgency, or is a list of such values.
 func urgentPart(value reflect.Value) (part string) {
 	switch value.Kind() {
 	case reflect.String:
@@ -49,6 +49,9 @@ func urgentPart(value reflect.Value) (part string) {
 			part += urgentPart(value.Index(i).Addr()) + ","
 		}
 		return part
+	}
+	if flag, ok := value.Interface().(*bool); ok {
+		return strconv.FormatBool(*flag)
 	}
 	return value.Interface().(interface{ urgency() string }).urgency()
 }

@@ -294,17 +294,31 @@ func TestAnOutageSaysThatItsReporterHasFallenSilent(t *testing.T) {
 }
 
 func TestADeadPrimaryIsMarkedWhileItsStartCouldLoseWrites(t *testing.T) {
-	for _, c := range []struct{ safe, replaced, want bool }{{want: true}, {safe: true}, {replaced: true}} {
-		f := sound(3)
-		dies(0)(f)
-		f.Nodes[0].Upkeep = &record.Upkeep{CrashSafe: &c.safe}
-		if c.replaced {
-			f.Nodes[1].Role = record.RolePrimary
-		}
-		found := after(f, record.ConditionRecord{}, time.Hour).Findings
-		at := slices.IndexFunc(found, func(f record.ClusterFinding) bool { return f.Code == record.FindingServerDown })
-		if at < 0 || isMarked(&found[at], unsaved, "n0") != c.want {
-			t.Errorf("%+v: got %+v", c, found)
+	withItsMachine := func(f *Facts) {
+		vanishes(0)(f)
+		says(1, record.StatusUnhealthy, record.NodeReason{Key: record.ReasonNotReplicating, Members: members(record.MemberDown, "n0")})(f)
+	}
+	for death, die := range map[string]func(*Facts){"alone": dies(0), "with its machine": withItsMachine} {
+		for name, c := range map[string]struct {
+			safe           *bool
+			replaced, want bool
+		}{
+			"its disk may lack writes": {safe: new(false), want: true},
+			"its agent cannot tell":    {want: true},
+			"its disk has all writes":  {safe: new(true)},
+			"it has a successor":       {safe: new(false), replaced: true},
+		} {
+			f := sound(3)
+			die(f)
+			f.Nodes[0].Upkeep = &record.Upkeep{CrashSafe: c.safe}
+			if c.replaced {
+				f.Nodes[2].Role = record.RolePrimary
+			}
+			found := after(f, record.ConditionRecord{}, time.Hour).Findings
+			at := slices.IndexFunc(found, func(f record.ClusterFinding) bool { return f.Code == record.FindingServerDown })
+			if at < 0 || isMarked(&found[at], unsaved, "n0") != c.want {
+				t.Errorf("it dies %s, and %s: want the mark %t; got %+v", death, name, c.want, found)
+			}
 		}
 	}
 }

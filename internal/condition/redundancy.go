@@ -54,8 +54,8 @@ func (j *judge) judgeServerDown(n *record.Node) bool {
 		p.data["key"], p.data["cause_id"], p.marks = string(why.Key), why.CauseID(), roleMarks(n)
 		if run := j.leftBy(n); run != "" {
 			p.data["run"] = run
-		} else if safe, known := n.CrashSafe(); known && !safe && j.peers.primaries[n.WriteShard()] == "" {
-			p.marks = append(p.marks, unsaved)
+		} else {
+			j.markUnsaved(p)
 		}
 		j.add(p)
 	case !n.AgentSilent():
@@ -66,9 +66,21 @@ func (j *judge) judgeServerDown(n *record.Node) bool {
 	case j.peers.seenDown[n.NodeID] && n.Status == record.StatusUnreachable && (j.wasFound(about) || j.At.Sub(j.TakenOver) >= record.ReconnectTime):
 		p := because(about.code, n, record.NodeReason{Key: record.ReasonServerDown})
 		p.marks = append(roleMarks(n), seenByMembers)
+		j.markUnsaved(p)
 		j.add(p)
 	}
 	return len(j.found) > count
+}
+
+// markUnsaved marks a dead primary without a successor, unless its start is known to be safe for the other copies. A run follows the
+// same rule.
+func (j *judge) markUnsaved(p *problem) {
+	n, shard := p.node, p.node.WriteShard()
+	safe, known := n.Upkeep.SurvivesCrash()
+	isCopy := func(other *record.Node) bool { return other != n && other.InWriteShard() && other.WriteShard() == shard }
+	if !safe && j.peers.primaries[shard] == "" && (known || slices.Contains(p.marks, wasPrimary) && slices.ContainsFunc(j.Nodes, isCopy)) {
+		p.marks = append(p.marks, unsaved)
+	}
 }
 
 // servesAgain reports whether a primary whose agent is silent must be back, because its shard takes writes and has no other primary.

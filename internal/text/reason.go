@@ -1,6 +1,7 @@
 package text
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/record"
@@ -64,9 +65,12 @@ func findingAdvice(code record.FindingCode, v values) string {
 
 func serverDownAdvice(v values) string {
 	v = v.with("Primaries", List(v.strings("primaries"))).with("Roleless", List(v.strings("unknown_roles")))
-	v = v.with("Unsaved", List(v.strings("unsaved")))
+	unsaved := v.strings("unsaved")
+	unseen := slices.DeleteFunc(slices.Clone(v.strings("seen_by_members")), func(node string) bool { return slices.Contains(unsaved, node) })
+	v = v.with("Unsaved", List(unsaved)).with("Unseen", List(unseen))
+	v = v.with("Boot", when(len(unseen) < len(v.strings("seen_by_members")), "A boot of its machine may start the server too."))
 	steps := v.sentences("Do not start {Unsaved} yet: its disk may lack writes, and its replicas would then lose them too. "+
-		"First wait for the failover, or promote the replica with the most writes.",
+		"First wait for the failover, or promote the replica with the most writes.", "{Boot}",
 		"Make sure that the former primary {Primaries} does not return as a second one.",
 		"If {Roleless} was the primary, make sure that it does not return as a second one.",
 		"Check that {Unseen} can be reached, and that both the server and repliagent run there.")

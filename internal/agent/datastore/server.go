@@ -227,7 +227,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 		s.checkJoining(ctx, &status)
 	}
 	s.writes.complete(&status, &s.kind)
-	status.CrashSafe = s.crashSafe(&status)
+	status.CrashSafe = s.crashSafe()
 	s.history.PrimaryMode, s.history.TookWrites, s.history.Membership = s.primaryMode, s.writes.tookWrites, s.membership
 	observeLogs(ctx, &status)
 	status.history = s.history
@@ -236,10 +236,8 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 }
 
 // crashSafe returns record.Upkeep.CrashSafe.
-func (s *server) crashSafe(status *serverStatus) *bool {
+func (s *server) crashSafe() *bool {
 	switch {
-	case status.answers():
-		return nil
 	case s.kind.Elects || s.elected || s.history.Durable:
 		return new(true)
 	case s.primaryMode != driver.NoHandOverNeeded:
