@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	goredis "github.com/redis/go-redis/v9"
+
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -239,9 +241,16 @@ func TestTheCureOfAServerThatWouldNotStartStaysPossible(t *testing.T) {
 	s.f.AwaitNode(s.servers[0], "reports no refused hold", func(n record.Node) bool { return n.Upkeep.RefusedHold == nil })
 
 	info := parseFields(s.clients[0].Info(s.Context()).Val(), "\n", ":")
-	if printed, exit := s.ownHold("--", "sh", "-c", "kill "+info["process_id"]+"; while [ -e /proc/"+info["process_id"]+"/cwd ]; do sleep 0.1; done"); exit != 70 {
-		t.Fatalf("want the exit code of a server that is left down; got %d:\n%s", exit, printed)
+	stops := fmt.Sprintf("kill %[1]s; while [ -e /proc/%[1]s/cwd ]; do sleep 0.1; done", info["process_id"])
+	otherPort := s.Port()
+	other := goredis.NewClient(&goredis.Options{Addr: fmt.Sprint("127.0.0.1:", otherPort)})
+	defer other.Close()
+	defer other.ShutdownNoSave(s.Context())
+	startsOther := fmt.Sprintf("%s --bind 127.0.0.1 --port %d --dir %s --daemonize yes --pidfile other.pid", testenv.Redis(t), otherPort, t.TempDir())
+	if printed, exit := s.ownHold("--", "sh", "-c", stops+"; "+startsOther); exit != 70 || !strings.Contains(printed, "nothing is starting it") {
+		t.Fatalf("want the exit code of a server that is left down, although another one has started; got %d:\n%s", exit, printed)
 	}
+	s.Must(other.Ping(s.Context()).Err())
 	s.Must(s.servers[0].Stop())
 	wantDone(s.restartUnderHold())
 }
@@ -276,6 +285,19 @@ func TestNoWayStartsACrashedPrimaryThatLacksItsReplicasWrites(t *testing.T) {
 	if l.servers[0].Running() || l.clients[1].Exists(l.Context(), "unsaved").Val() != 1 {
 		t.Error("want the primary down, and the key on the replica")
 	}
+}
+
+func TestDoctorWarnsOfTheStartOfAPrimaryThatHasDiedWithItsAgent(t *testing.T) {
+	t.Parallel()
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), ", primary: in_place", "save 3600 1", "save 3600 1")
+	s := &stopLab{l, l.attach()}
+	defer s.f.ShowIfFailed()
+	s.f.Agents["redis-1"].Kill()
+	l.servers[0].Kill()
+	wait.ForText(s, "Do not start redis-1 yet", func() string {
+		printed, _ := s.replictl("doctor -c test")
+		return printed
+	})
 }
 
 func TestAUsersCommandDoesNotRestartAPrimaryThatNeedsItsHandOver(t *testing.T) {
