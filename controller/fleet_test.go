@@ -260,6 +260,10 @@ func (f *fleet) RestartInfoAfter(context.Context, wire.Agent, []record.Unpredict
 	return record.StartReport{}, nil
 }
 
+func (f *fleet) RestartInfoInPlace(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
+	return record.StartReport{}, nil
+}
+
 func (f *fleet) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
 	return wire.DigestsInfo{}, errors.New("status 404")
 }

@@ -23,9 +23,6 @@ type StartReport struct {
 	NextVersion string `json:"next_version,omitempty"`
 	// Successors is set only in the prediction of a primary that hands over. See HandingOverTo.
 	Successors []SuccessorHarm `json:"successors,omitempty"`
-	// HarmsInPlace is set only in the prediction of a primary that hands over. Unless it is nil, it replaces Harms for a stop without that
-	// hand-over, such as by a user's command.
-	HarmsInPlace []Harm `json:"harms_in_place,omitzero"`
 	// Limits is set only in a prediction. It includes the limits that do not change.
 	Limits []ReplicaLimit `json:"limits,omitempty"`
 	// Unpredicted is set only after a restart. It lists the settings that have other values than the agent had predicted.
@@ -169,9 +166,6 @@ func (r *StartReport) Storable() *StartReport {
 		stored.Unchanged = append(stored.Unchanged, short(name))
 	}
 	stored.Harms, stored.Caveats = storableList(r.Harms, maxItems, storableHarm), storableList(r.Caveats, maxCaveats, storableCaveat)
-	if r.HarmsInPlace != nil {
-		stored.HarmsInPlace = append([]Harm{}, storableList(r.HarmsInPlace, maxItems, storableHarm)...)
-	}
 	stored.Successors = storableList(r.Successors, MaxMembers, func(h SuccessorHarm) SuccessorHarm {
 		return SuccessorHarm{CleanText(h.Member, maxID), storableHarm(h.Harm)}
 	})

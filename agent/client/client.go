@@ -183,7 +183,15 @@ func (c *Client) DigestsInfo(ctx context.Context, agent wire.Agent, kinds []stri
 // RestartInfoAfter asks what a restart would do to the node's datastore. The argument shown, which may be nil, has the unpredicted changes
 // that other nodes had after their restarts. Agents without record.FeatureStartCheck respond with 404.
 func (c *Client) RestartInfoAfter(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error) {
-	query := url.Values{}
+	return c.restartInfo(ctx, agent, shown, url.Values{})
+}
+
+// RestartInfoInPlace is RestartInfoAfter for a stop that no hand-over precedes, such as by a user's command.
+func (c *Client) RestartInfoInPlace(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error) {
+	return c.restartInfo(ctx, agent, shown, url.Values{"in_place": {"true"}})
+}
+
+func (c *Client) restartInfo(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange, query url.Values) (record.StartReport, error) {
 	if len(shown) > 0 {
 		list, _ := json.Marshal(shown) // these field types always encode
 		query.Set("unpredicted", string(list))

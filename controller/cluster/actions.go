@@ -43,8 +43,8 @@ func (v *Inventory) AskDigests(ctx context.Context, nodes []record.Node, kinds [
 }
 
 // AskRestarts asks agents what a restart would do to their servers, given the unpredicted changes that were observed on other nodes. All
-// nodes must belong to one cluster. The result omits nodes that do not respond.
-func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport {
+// nodes must belong to one cluster. The nodes in inPlace, which may be nil, get no hand-over. The result omits nodes that do not respond.
+func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node, inPlace map[string]bool) map[string]*record.StartReport {
 	repeatable := map[string][]record.UnpredictedChange{}
 	if len(nodes) > 0 {
 		shown := record.UnpredictedIn(v.Known(nodes[0].ClusterID))
@@ -53,7 +53,11 @@ func (v *Inventory) AskRestarts(ctx context.Context, nodes []record.Node) map[st
 		}
 	}
 	return askEach(ctx, v, nodes, func(agent wire.Agent) (*record.StartReport, bool) {
-		report, err := v.Agents.RestartInfoAfter(ctx, agent, repeatable[agent.Node])
+		ask := v.Agents.RestartInfoAfter
+		if inPlace[agent.Node] {
+			ask = v.Agents.RestartInfoInPlace
+		}
+		report, err := ask(ctx, agent, repeatable[agent.Node])
 		return report.Storable(), err == nil
 	})
 }

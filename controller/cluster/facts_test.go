@@ -65,6 +65,10 @@ func (a *answers) RestartInfoAfter(context.Context, wire.Agent, []record.Unpredi
 	return record.StartReport{}, nil
 }
 
+func (a *answers) RestartInfoInPlace(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
+	return record.StartReport{}, nil
+}
+
 func (a *answers) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
 	return wire.DigestsInfo{}, nil
 }

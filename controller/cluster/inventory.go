@@ -30,6 +30,7 @@ type agents interface {
 	ShardsInfo(ctx context.Context, agent wire.Agent) (wire.ShardsInfo, error)
 	ActionsInfo(ctx context.Context, agent wire.Agent) (wire.ActionsInfo, error)
 	RestartInfoAfter(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error)
+	RestartInfoInPlace(ctx context.Context, agent wire.Agent, shown []record.UnpredictedChange) (record.StartReport, error)
 	SeriesInfo(ctx context.Context, agent wire.Agent, from, to string) (record.SeriesCheck, error)
 	SettingsInfo(ctx context.Context, agent wire.Agent) (record.Settings, error)
 	AcceptMissedWrites(ctx context.Context, agent wire.Agent) (bool, error)

@@ -42,6 +42,10 @@ func (answersOf) RestartInfoAfter(context.Context, wire.Agent, []record.Unpredic
 	return record.StartReport{}, nil
 }
 
+func (answersOf) RestartInfoInPlace(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
+	return record.StartReport{}, nil
+}
+
 func (answersOf) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
 	return wire.DigestsInfo{}, nil
 }

@@ -45,6 +45,10 @@ func (slowAgents) RestartInfoAfter(context.Context, wire.Agent, []record.Unpredi
 	return record.StartReport{}, nil
 }
 
+func (slowAgents) RestartInfoInPlace(context.Context, wire.Agent, []record.UnpredictedChange) (record.StartReport, error) {
+	return record.StartReport{}, nil
+}
+
 func (slowAgents) DigestsInfo(context.Context, wire.Agent, []string) (wire.DigestsInfo, error) {
 	return wire.DigestsInfo{}, nil
 }

@@ -49,9 +49,9 @@ type Config struct {
 	Builtins map[string]Builtin
 	// Predict reports what a restart would do to the datastore. It may be nil. See record.FeatureStartCheck.
 	Predict func(context.Context) *record.StartReport
-	// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts. It may be
-	// nil. See record.FeatureUnpredicted.
-	PredictAfter func(context.Context, []record.UnpredictedChange) *record.StartReport
+	// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts, or that
+	// stops without a hand-over. It may be nil. See record.FeatureUnpredicted.
+	PredictAfter func(ctx context.Context, shown []record.UnpredictedChange, inPlace bool) *record.StartReport
 	// CheckStop is called just before a command that its run knows to stop the server. If it returns an error, the command does not
 	// start. It may be nil. See wire.MetaStartCheck.
 	CheckStop func(context.Context, *Call, record.StartCheck) error

@@ -223,15 +223,14 @@ func (a *Agent) getRestart(w http.ResponseWriter, r *http.Request) error {
 	if a.cfg.Predict == nil {
 		return wire.ErrNotFound
 	}
-	list := r.URL.Query().Get("unpredicted")
-	if list == "" || a.cfg.PredictAfter == nil {
+	if a.cfg.PredictAfter == nil {
 		return answer(w, http.StatusOK, a.cfg.Predict(r.Context()))
 	}
 	var shown []record.UnpredictedChange
-	if json.Unmarshal([]byte(list), &shown) != nil {
+	if list := r.URL.Query().Get("unpredicted"); list != "" && json.Unmarshal([]byte(list), &shown) != nil {
 		return invalid("unpredicted must be a JSON list of changes")
 	}
-	return answer(w, http.StatusOK, a.cfg.PredictAfter(r.Context(), shown))
+	return answer(w, http.StatusOK, a.cfg.PredictAfter(r.Context(), shown, r.URL.Query().Get("in_place") == "true"))
 }
 
 func (a *Agent) getSeries(w http.ResponseWriter, r *http.Request) error {

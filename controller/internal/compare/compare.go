@@ -28,7 +28,7 @@ const (
 // agents asks the agents of nodes. The results omit the nodes whose agents do not respond.
 type agents interface {
 	AskSettings(ctx context.Context, nodes []record.Node) map[string]record.Settings
-	AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport
+	AskRestarts(ctx context.Context, nodes []record.Node, inPlace map[string]bool) map[string]*record.StartReport
 }
 
 // Facts compares the versions and attributes of nodes. It sorts the nodes, and asks no agent.

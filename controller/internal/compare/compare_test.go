@@ -13,7 +13,7 @@ type answers map[string]record.Settings
 
 func (a answers) AskSettings(context.Context, []record.Node) map[string]record.Settings { return a }
 
-func (answers) AskRestarts(context.Context, []record.Node) map[string]*record.StartReport {
+func (answers) AskRestarts(context.Context, []record.Node, map[string]bool) map[string]*record.StartReport {
 	return map[string]*record.StartReport{}
 }
 

@@ -23,14 +23,18 @@ const maxOthers = 50
 
 // agents asks the agents of nodes for their predictions. The result omits the nodes whose agents do not respond.
 type agents interface {
-	AskRestarts(ctx context.Context, nodes []record.Node) map[string]*record.StartReport
+	AskRestarts(ctx context.Context, nodes []record.Node, inPlace map[string]bool) map[string]*record.StartReport
 }
 
 // Ask returns a prediction for each node. If an agent gives none, the report says why.
 func Ask(ctx context.Context, a agents, nodes []record.Node) map[string]*record.StartReport {
+	return ask(ctx, a, nodes, nil)
+}
+
+func ask(ctx context.Context, a agents, nodes []record.Node, inPlace map[string]bool) map[string]*record.StartReport {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	reports := a.AskRestarts(ctx, slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return !CanAsk(&n, record.FeatureStartCheck) }))
+	reports := a.AskRestarts(ctx, slices.DeleteFunc(slices.Clone(nodes), func(n record.Node) bool { return !CanAsk(&n, record.FeatureStartCheck) }), inPlace)
 	for i := range nodes {
 		if n := &nodes[i]; reports[n.NodeID] == nil {
 			reports[n.NodeID] = Unanswered(n, record.FeatureStartCheck, timeout)
@@ -110,14 +114,6 @@ type Stop struct {
 	InPlace   bool              // true if a primary gets no hand-over
 }
 
-// harms returns the harms of the stop in a node's prediction.
-func (s Stop) harms(report record.StartReport) []record.Harm {
-	if s.InPlace && report.HarmsInPlace != nil {
-		report.Harms = report.HarmsInPlace
-	}
-	return report.HarmsOf(s.Action)
-}
-
 // finding is a harm on one node.
 type finding struct {
 	node string
@@ -127,10 +123,10 @@ type finding struct {
 // ForRun asks the agents what the run's restarts would do. The argument stops has the known nodes that the run may stop.
 func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node, stops map[string]Stop) Result {
 	var targets, others []record.Node
-	restarted := map[string]bool{}
+	restarted, inPlace := map[string]bool{}, map[string]bool{}
 	for _, n := range known {
-		if _, stopped := stops[n.NodeID]; stopped {
-			restarted[n.NodeID] = true
+		if stop, stopped := stops[n.NodeID]; stopped {
+			restarted[n.NodeID], inPlace[n.NodeID] = true, stop.InPlace
 			targets = append(targets, n)
 		} else if run.Hold == nil { // a hold stops one node, whose driver can judge the limits by itself
 			others = append(others, n)
@@ -138,13 +134,13 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 	}
 	// The other nodes show whether the run leaves a change unapplied, and they must match a new limit too.
 	others = others[:min(len(others), maxOthers)]
-	reports := Ask(ctx, a, slices.Concat(targets, others))
+	reports := ask(ctx, a, slices.Concat(targets, others), inPlace)
 	result := Result{Forecast: combine(reports, others), Announced: map[string][]int{}, reports: reports}
 	found, judged := judgeLimits(known, reports, restarted, run.Params[record.ParamPrimaryFirst] == true)
 	unknown := slices.ContainsFunc(targets, func(n record.Node) bool { return len(reports[n.NodeID].Limits) == 0 })
 	for _, n := range targets {
 		result.Announced[n.NodeID] = result.Forecast.Rows(reports[n.NodeID])
-		for _, harm := range stops[n.NodeID].harms(*reports[n.NodeID]) {
+		for _, harm := range reports[n.NodeID].HarmsOf(stops[n.NodeID].Action) {
 			if harm.Kind == record.HarmDropsDuty && mayTakeUp(harm, &n, targets, reports) {
 				continue
 			}

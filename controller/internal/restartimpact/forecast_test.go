@@ -13,7 +13,7 @@ import (
 
 type answers map[string]*record.StartReport
 
-func (a answers) AskRestarts(_ context.Context, nodes []record.Node) map[string]*record.StartReport {
+func (a answers) AskRestarts(_ context.Context, nodes []record.Node, _ map[string]bool) map[string]*record.StartReport {
 	reports := answers{}
 	for _, n := range nodes {
 		reports[n.NodeID] = a[n.NodeID]

@@ -17,28 +17,26 @@ import (
 // says which harms refuse a stop.
 
 // Predict reports what a restart would do to the server now.
-func (d *Datastore) Predict(ctx context.Context) *record.StartReport { return d.PredictAfter(ctx, nil) }
+func (d *Datastore) Predict(ctx context.Context) *record.StartReport {
+	return d.PredictAfter(ctx, nil, false)
+}
 
-// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts.
-func (d *Datastore) PredictAfter(ctx context.Context, shown []record.UnpredictedChange) *record.StartReport {
+// PredictAfter is Predict for a server that may get the same unpredicted changes as other nodes had after their restarts. If inPlace is
+// true, a primary stops without a hand-over, as it does by a user's command.
+func (d *Datastore) PredictAfter(ctx context.Context, shown []record.UnpredictedChange, inPlace bool) *record.StartReport {
 	actions := d.actions.Load()
 	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
-	began, ordinary := time.Now(), len(shown) == 0 && status.answers() && !d.inTransition(&status)
-	predicted := d.predictWithCertificates(ctx, &status, d.handsOver(&status), shown)
+	inPlace = inPlace && d.handsOver(&status)
+	began, ordinary := time.Now(), len(shown) == 0 && !inPlace && status.answers() && !d.inTransition(&status)
+	predicted := d.predictWithCertificates(ctx, &status, d.handsOver(&status) && !inPlace, shown)
 	if ordinary && ctx.Err() == nil && d.idleSince(actions) {
 		d.predictions.keepPrediction(began, &status, predicted)
 	}
-	report := predicted.StartReport
-	if d.handsOver(&status) && status.answers() && time.Since(began) < quickPrediction {
-		if inPlace := d.predictWithCertificates(ctx, &status, false, shown); !inPlace.timedOut {
-			report.HarmsInPlace = append(append([]record.Harm{}, inPlace.Harms...), d.lossWithoutHandOver(&status)...)
-		}
+	if inPlace {
+		predicted.Harms = append(predicted.Harms, d.lossWithoutHandOver(&status)...)
 	}
-	return &report
+	return &predicted.StartReport
 }
-
-// quickPrediction is how long a prediction may take for a second one to fit into the time that a plan waits.
-const quickPrediction = time.Second
 
 // lossWithoutHandOver returns the harm of stopping a primary whose facts assume a hand-over.
 func (d *Datastore) lossWithoutHandOver(status *serverStatus) []record.Harm {

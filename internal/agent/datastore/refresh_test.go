@@ -144,7 +144,7 @@ func TestTheseEventsRenewThePrediction(t *testing.T) {
 			withIdleNode(t, func(n *idleNode) {
 				n.wantHarms(settled, 0)
 				n.answer.Harms = broken
-				n.store.PredictAfter(n.t.Context(), []record.UnpredictedChange{{Name: "size", Seen: "1"}})
+				n.store.PredictAfter(n.t.Context(), []record.UnpredictedChange{{Name: "size", Seen: "1"}}, false)
 				n.wantHarms(settled, 0)
 				event(n)
 				n.wantHarms(10*time.Second, 1)

@@ -87,7 +87,6 @@ export interface StartReport {
   caveats?: Caveat[]
   changes?: SettingChange[]
   harms?: Harm[]
-  harms_in_place?: Harm[]
   limits?: ReplicaLimit[]
   more_changes?: number
   next_product?: string
