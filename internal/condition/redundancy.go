@@ -77,7 +77,9 @@ func (j *judge) judgeServerDown(n *record.Node) bool {
 func (j *judge) markUnsaved(p *problem) {
 	n, shard := p.node, p.node.WriteShard()
 	safe, known := n.Upkeep.SurvivesCrash()
-	isCopy := func(other *record.Node) bool { return other != n && other.InWriteShard() && other.WriteShard() == shard }
+	isCopy := func(other *record.Node) bool {
+		return other != n && other.InWriteShard() && other.WriteShard() == shard
+	}
 	if !safe && j.peers.primaries[shard] == "" && (known || slices.Contains(p.marks, wasPrimary) && slices.ContainsFunc(j.Nodes, isCopy)) {
 		p.marks = append(p.marks, unsaved)
 	}
