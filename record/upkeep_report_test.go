@@ -24,7 +24,7 @@ func fillFact(v reflect.Value, text string, items int) {
 	case reflect.String:
 		v.SetString(text)
 	case reflect.Bool:
-		v.SetBool(true)
+		v.SetBool(len(text)%2 == 1)
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		fillFact(v.Elem(), text, items)

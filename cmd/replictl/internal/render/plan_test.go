@@ -23,7 +23,7 @@ func TestOnlyAWidePlanShowsWhatIsFolded(t *testing.T) {
 }
 
 func TestAPlanSaysWhatHappensToAPrimary(t *testing.T) {
-	failover := &record.Wait{Data: record.Document{"cause": string(record.CauseFailover)}}
+	failover := &record.Wait{Data: record.Document{"code": string(record.CauseFailover)}}
 	for want, c := range map[string]struct {
 		node record.PlanNode
 		wait *record.Wait
