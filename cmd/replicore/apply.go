@@ -22,6 +22,9 @@ the store to MongoDB.
 The command checks the machine, MongoDB and the other machines before it writes. Repeating it is safe. It keeps your changes
 to replicore.yaml, and keeps each file that it replaces as NAME.old-N.
 
+On an empty machine, the members vote only after both other machines have said that they are new too. To join a control plane
+that has run, give --replace.
+
 If an earlier file had a wrong list of hosts, and this machine's etcd has never had a majority, the command starts etcd anew.
 So does --rebuild, unless etcd has a majority. Both keep etcd's former data as member.old-N. A member of etcd that has lost its
 data starts again only with --replace or --rebuild, and a member of MongoDB only with --replace. The command deletes no data.`,
@@ -38,6 +41,7 @@ data starts again only with --replace or --rebuild, and a member of MongoDB only
 				return fmt.Errorf("%s\n  To run the programs yourself, give --dir", hint)
 			}
 			a.File, a.Out, a.LogIn = args[0], cmd.OutOrStdout(), login.save
+			a.AwaitInBackground = func() error { return awaitInBackground(a.Place) }
 			return a.Run(cmd.Context())
 		}}
 	cmd.Flags().StringVar(&a.Host, "host", "", "the `name` of this machine in the file (default: the one with an address of this machine)")

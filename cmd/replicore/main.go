@@ -58,7 +58,7 @@ Exit: 0 done, 1 error, 2 usage.`,
 		PersistentPreRun: func(*cobra.Command, []string) { *entered = true },
 	}
 	root.SetVersionTemplate("replicore {{.Version}}\n")
-	root.AddCommand(initCommand(), prepareCommand(), applyCommand(), serverCommand(hangups), devCommand(), storeCommand(), caCommand(), authCommand(), etcdCommand())
+	root.AddCommand(initCommand(), prepareCommand(), applyCommand(), awaitOthersCommand(), serverCommand(hangups), devCommand(), storeCommand(), caCommand(), authCommand(), etcdCommand())
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		var unknown *pflag.NotExistError
 		if server, _, _ := root.Find([]string{"server"}); cmd == root && errors.As(err, &unknown) && server.Flag(unknown.GetSpecifiedName()) != nil {

@@ -31,6 +31,7 @@ contents:
   - {src: usr/lib/systemd/system/replicore.service, dst: /usr/lib/systemd/system/replicore.service}
   - {src: usr/lib/systemd/system/replicore-etcd.service, dst: /usr/lib/systemd/system/replicore-etcd.service}
   - {src: usr/lib/systemd/system/replicore-mongodb.service, dst: /usr/lib/systemd/system/replicore-mongodb.service}
+  - {src: usr/lib/systemd/system/replicore-first-start.service, dst: /usr/lib/systemd/system/replicore-first-start.service}
   - {src: usr/lib/sysusers.d/replicore.conf, dst: /usr/lib/sysusers.d/replicore.conf}
   - {src: usr/lib/tmpfiles.d/replicore.conf, dst: /usr/lib/tmpfiles.d/replicore.conf}
   - {src: packages/needrestart/replicore.conf, dst: /etc/needrestart/conf.d/replicore.conf, type: config|noreplace, packager: deb}

@@ -46,6 +46,8 @@ type Subject struct {
 	Hosts []string
 	// Enrolled is when the machine enrolled as the node in Path. It is zero for a replica.
 	Enrolled time.Time
+	// ServerOnly makes a certificate that no server accepts from a client.
+	ServerOnly bool
 }
 
 // New makes a root and an issuing authority below it, valid from now.
@@ -114,6 +116,9 @@ func (a *Authority) Issue(request *x509.CertificateRequest, subject Subject, lif
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, BasicConstraintsValid: true,
 	}
 	template.Subject.CommonName = subject.Name
+	if subject.ServerOnly {
+		template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	}
 	if subject.Path != "" {
 		template.URIs = []*url.URL{{Scheme: scheme, Host: a.Installation(), Path: subject.Path}}
 	}

@@ -32,6 +32,8 @@ type Application struct {
 	Out     io.Writer
 	// LogIn gives replictl a login.
 	LogIn func(ctx context.Context, core *config.Core, s store.Store) error
+	// AwaitInBackground starts a process that calls AwaitOthers, on a machine without systemd.
+	AwaitInBackground func() error
 
 	effects
 	machines  *machines
@@ -57,7 +59,7 @@ func (a *Application) Run(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		a.read, a.checkExisting, a.checkConfiguration, a.checkPorts, a.checkControlPlane,
 		a.createUsers, a.setFormerSetAside, a.startMongoDB, a.checkAgainWithStore,
-		a.prepareStore, a.startEtcd, a.bindEtcd, a.moveStore, a.configure, a.startReplicore, a.finishMongoDB, a.advise,
+		a.prepareStore, a.startEtcd, a.bindEtcd, a.moveStore, a.configure, a.keepAsking, a.startReplicore, a.finishMongoDB, a.advise,
 	} {
 		if err := step(ctx); err != nil && ctx.Err() != nil {
 			return errors.New("the command was interrupted\n  Run it again")

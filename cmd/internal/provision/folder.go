@@ -13,15 +13,19 @@ import (
 	"github.com/replicante-io/playbooks/internal/ca"
 )
 
-// folder is the data of this machine's member of etcd or MongoDB.
+// folder is the data and the certificate of this machine's member of etcd or MongoDB.
 //
 // A member that starts empty under an identity that has run has forgotten its votes and writes. So its configuration counts as the record
 // that it has run, unless the data directory has a permit for the first start. Whatever takes that directory takes the permit too. The
 // units apply the same rule.
 type folder struct {
-	place  setup.Place
-	name   string // in the directory's name
-	record string // the member's configuration, relative to the directory of replicore.yaml
+	place     setup.Place
+	host      string
+	authority *ca.Authority // both programs use that of etcd
+	program   string        // for people
+	pair      string        // the file with its key and certificate, relative to the directory of replicore.yaml
+	name      string        // in the directory's name
+	record    string        // the member's configuration, relative to the directory of replicore.yaml
 	// sign is the pattern of a file that the program writes at its first start.
 	sign  string
 	stale bool // the data belongs to a mistaken list of hosts or to a former cluster, and has to be set aside
@@ -52,11 +56,16 @@ func (f *folder) hasData() bool {
 	})
 }
 
+// hasRun reports whether the member has the data of a start at which it could vote.
+func (f *folder) hasRun() bool { return f.hasData() && !f.waits() }
+
 // configured reports whether replicore apply has set up the member.
 func (f *folder) configured() bool { return !f.stale && setup.Exists(f.path(f.record)) }
 
 // lostData reports whether the member has run on this machine, and has no data.
-func (f *folder) lostData() bool { return f.configured() && !f.hasData() && !setup.Exists(f.permit()) }
+func (f *folder) lostData() bool {
+	return f.configured() && !f.hasData() && !f.waits() && !setup.Exists(f.permit())
+}
 
 // writeForFirstStart writes the member's files, with its configuration last, and lets it start without data.
 func (f *folder) writeForFirstStart(e effects, files []file) error {

@@ -35,7 +35,7 @@ func (a *Application) checkGrowing(ctx context.Context) error {
 		return fmt.Errorf("%s was prepared for another store than %s\n  Prepare it again", a.File, a.before.Store.File())
 	case !a.uncopied():
 		return fmt.Errorf("%s holds an earlier copy of this store\n  To grow again, prepare the file with an unused --store-database", a.storeName())
-	case !a.member.formed:
+	case !a.member.formed && a.storeAnswers():
 		return fmt.Errorf("etcd has no majority on the other machines\n  %s", first)
 	case !a.storeAnswers() && !a.mongod.othersWait():
 		return fmt.Errorf("MongoDB does not run on both other machines\n  %s\n  %s", a.mongod.others(), first)

@@ -35,11 +35,8 @@ const (
 // keeps nodes out without users, which could only be created once a majority runs. It also proves that an etcd that answers is ours.
 type member struct {
 	folder
-	machines  *machines
-	host      string
-	authority *ca.Authority
-	pair      file // a new key and certificate
-	tls       *tls.Config
+	machines *machines
+	tls      *tls.Config // has a new key and certificate
 
 	replace bool // the user allows the removal of a lost member
 	rebuild bool // the user asks for a new cluster, if etcd has no majority
@@ -53,30 +50,15 @@ type member struct {
 }
 
 func newMember(m *machines, host string, authority *ca.Authority, place setup.Place) (*member, error) {
-	pair, err := issueMember(authority, host, filepath.Join(place.Config, memberPair), "etcd")
+	f := folder{place: place, host: host, authority: authority, program: "etcd", pair: memberPair, name: "etcd", record: memberConfig, sign: "wal/*.wal"}
+	pair, err := f.issue(false)
 	if err != nil {
 		return nil, err
 	}
 	own, err := tls.X509KeyPair(pair.content, pair.content)
 	roots := x509.NewCertPool()
 	roots.AddCert(authority.Root())
-	return &member{folder: folder{place: place, name: "etcd", record: memberConfig, sign: "wal/*.wal"}, machines: m, host: host, authority: authority, pair: pair,
-		tls: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, RootCAs: roots}}, err
-}
-
-// issueMember returns a file with a new key and certificate for etcd or MongoDB. Their names differ, or MongoDB would warn
-// of each client that has its own.
-func issueMember(authority *ca.Authority, host, path, program string) (file, error) {
-	certificate, key, err := authority.IssuePair(ca.Subject{Name: program, Hosts: []string{host, "127.0.0.1"}}, memberLife, time.Now())
-	if err != nil {
-		return file{}, err
-	}
-	chain, err := ca.ParseCertificates(certificate)
-	if err != nil {
-		return file{}, err
-	}
-	return file{path, append(certificate, key...), 0o640,
-		"the key and certificate of " + program + "; run replicore etcd renew before " + chain[0].NotAfter.Format(time.DateOnly)}, nil
+	return &member{folder: f, machines: m, tls: &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, RootCAs: roots}}, err
 }
 
 // memberKeys are the keys of etcd.yaml that identify a member and its cluster.
@@ -153,19 +135,27 @@ func (m *member) checkMachine(ctx context.Context) error {
 }
 
 // writeFiles writes the files that the member lacks. A member with data keeps its etcd.yaml, because the data says who the others are.
-func (m *member) writeFiles(e effects) error {
+// Unless mayVote is true, a member that has not run waits.
+func (m *member) writeFiles(e effects, mayVote bool) error {
 	if m.hasData() {
-		return nil
+		return m.setWaiting(e, m.waits() && !mayVote)
 	}
 	configuration := file{m.path(memberConfig), m.configuration(), 0o640, "the configuration of etcd"}
 	if found, err := readMemberKeys(m.place); err == nil && found.pin() == m.keys().pin() {
+		if err := m.setWaiting(e, !mayVote); err != nil {
+			return err
+		}
 		return m.writeForFirstStart(e, []file{configuration})
 	}
 	files, err := issuingFiles(m.authority, m.path(etcdAuthorityDir), 0o600)
 	if err != nil {
 		return err
 	}
-	return m.writeForFirstStart(e, append(files, file{path: m.path(memberRoots), content: ca.EncodeCertificates(m.authority.Root()), mode: 0o644}, m.pair, configuration))
+	pair, err := m.issue(!mayVote)
+	if err != nil {
+		return err
+	}
+	return m.writeForFirstStart(e, append(files, file{path: m.path(memberRoots), content: ca.EncodeCertificates(m.authority.Root()), mode: 0o644}, pair, configuration))
 }
 
 func (m *member) configuration() []byte {

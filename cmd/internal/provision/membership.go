@@ -19,7 +19,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/internal/textfile"
-	"github.com/replicante-io/playbooks/internal/transport"
 )
 
 // answerTimeout bounds one call of etcd. A member that has never seen a majority accepts connections, but does not answer.
@@ -130,9 +129,10 @@ func (m *member) plan(ctx context.Context) error {
 	if !m.formed {
 		return m.checkWithoutMajority(err)
 	}
-	if m.change, err = m.changeFor(members); err != nil || m.hasData() {
+	if m.change, err = m.changeFor(members); err != nil || m.hasRun() {
 		return err
 	}
+	m.stale = m.stale || m.hasData() && (m.change.add || m.term > 0) // it has waited under an identity that may be outdated
 	if err := m.checkVersion(ctx); err != nil || m.change.remove == nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (m *member) checkWithoutMajority(why error) error {
 		return fmt.Errorf("this machine's member of etcd has run, but its data in %s is gone, and the other machines have no majority: %w"+ways, m.dataDir(), why)
 	case m.replace:
 		return fmt.Errorf("etcd has no majority on the other machines: %w"+ways, why)
-	case !m.hasData() && m.term > 0:
+	case !m.hasRun() && m.term > 0:
 		return fmt.Errorf("the store has had a leader, but etcd has no majority on the other machines: %w"+ways+
 			".\n  For a new control plane, prepare the file with an unused --store-database", why)
 	}
@@ -192,7 +192,7 @@ func (m *member) checkWithoutMajority(why error) error {
 }
 
 func (m *member) changeFor(members []listed) (change, error) {
-	return changeFor("etcd", members, urlsOf(m.machines.Hosts, m.machines.peerPort()), m.keys().PeerURL, m.hasData())
+	return changeFor("etcd", members, urlsOf(m.machines.Hosts, m.machines.peerPort()), m.keys().PeerURL, m.hasRun())
 }
 
 // judgeData decides about data from a first start with other hosts. If the member has never worked, those hosts were a mistake, and
@@ -240,12 +240,8 @@ func (m *member) remembered(ctx context.Context, host string) (members []listed)
 	if err != nil {
 		return nil
 	}
-	own, err := transport.NewCredentials(transport.TLSFiles{CertFile: m.path(memberPair), KeyFile: m.path(memberPair), CAFile: m.path(memberRoots)}, nil)
-	if err != nil {
-		return nil
-	}
-	config := transport.ClientConfig{DialTimeout: answerTimeout, Timeout: answerTimeout, NewConnections: true, TLS: own, ForPeople: true}
-	answer, err := transport.NewClient(config).Do(request)
+	client := http.Client{Timeout: answerTimeout, Transport: &http.Transport{TLSClientConfig: m.tls.Clone(), DisableKeepAlives: true}}
+	answer, err := client.Do(request)
 	if err != nil {
 		return nil
 	}

@@ -27,21 +27,20 @@ const (
 // mongod is this machine's member of the store's replica set.
 type mongod struct {
 	folder
-	machines  *machines
-	host      string
-	authority *ca.Authority // that of etcd
-	set       *replicaset.Set
-	replace   bool // the user allows the removal of a lost member
+	machines *machines
+	set      *replicaset.Set
+	replace  bool // the user allows the removal of a lost member
 
 	version   string             // of the installed program
 	members   replicaset.Members // as last asked
 	change    change
+	founds    bool // both other members have said that they have never belonged to a set
 	initiates bool // this apply initiates the set
 }
 
 func newMongod(m *machines, host string, authority *ca.Authority, client *tls.Config, place setup.Place) *mongod {
-	return &mongod{folder: folder{place: place, name: "mongodb", record: mongodConfig, sign: "WiredTiger"},
-		machines: m, host: host, authority: authority, set: m.replicaSet(client)}
+	return &mongod{folder: folder{place: place, host: host, authority: authority, program: "MongoDB", pair: mongodPair, name: "mongodb", record: mongodConfig, sign: "WiredTiger"},
+		machines: m, set: m.replicaSet(client)}
 }
 
 func (d *mongod) address() string { return address(d.host, d.machines.MongoDB.Port) }
@@ -69,15 +68,19 @@ func (d *mongod) checkMachine(ctx context.Context) (err error) {
 	return nil
 }
 
-// writeFiles writes the files of a member without data.
+// writeFiles writes the files of a member without data. The member waits, unless the set is new, or has a primary that gives it no vote yet.
 func (d *mongod) writeFiles(e effects) error {
 	if d.hasData() {
 		return nil
 	}
+	waiting := !d.founds && d.primary() == ""
 	if d.configured() { // they never change, and the user may have edited them
+		if err := d.setWaiting(e, waiting); err != nil {
+			return err
+		}
 		return d.writeForFirstStart(e, nil)
 	}
-	pair, err := issueMember(d.authority, d.host, d.path(mongodPair), "MongoDB")
+	pair, err := d.issue(waiting)
 	if err != nil {
 		return err
 	}

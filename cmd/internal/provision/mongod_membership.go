@@ -27,7 +27,8 @@ const (
 func (d *mongod) ask(ctx context.Context) {
 	for end := time.Now().Add(electionWait); ; {
 		d.members = d.set.AskAll(ctx)
-		answering := d.members.Where(func(m replicaset.Member) bool { return m.Err == nil })
+		d.founds = d.founds || d.othersWait()
+		answering := d.members.Where(replicaset.Member.TakesPart)
 		if d.primary() != "" || len(answering) < 2 || !answering.Initiated() || time.Now().After(end) || !retry.Sleep(ctx, 300*time.Millisecond) {
 			return
 		}
@@ -65,11 +66,12 @@ func (d *mongod) plan(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case d.primary() != "":
+		d.stale = d.stale || d.hasData() && d.waits()
 		return d.planChange(ctx)
-	case d.hasData():
+	case d.hasRun():
 		return nil
 	case d.members.Initiated() || d.machines.hasRun() || d.lostData() && len(d.others().Where(replicaset.Member.Empty)) == 0:
-		// The others would take an empty member for the one that they know, and it would vote. A member that still waits proves that the set has never run.
+		// The set has run, or may have. The member could only wait.
 		return fmt.Errorf("this machine has no data of MongoDB in %s, and the other machines have no primary\n  %s\n"+
 			"  If both other machines can come back, wait until they run, and repeat this command with --replace.\n  %s", d.dataDir(), d.others(), restoreAdvice)
 	}
@@ -112,7 +114,7 @@ func (d *mongod) planChange(ctx context.Context) error {
 	case !d.replace:
 		return fmt.Errorf("MongoDB already has three members, and this machine does not have the data of %s\n"+
 			"  If that machine or its data is lost for good, repeat this command with --replace", lost)
-	case d.set.Ask(ctx, lost).Err == nil:
+	case d.set.Ask(ctx, lost).TakesPart():
 		return fmt.Errorf("the member of MongoDB at %s still works\n  To replace that machine, first run there: systemctl disable --now replicore %s %s", lost, etcdUnit, mongodUnit)
 	case len(d.others().Where(replicaset.Member.Serves)) < 2:
 		return fmt.Errorf("MongoDB has to run on both other machines while you replace the third\n  %s", d.others())
@@ -144,15 +146,37 @@ func (d *mongod) join(ctx context.Context, e effects) error {
 	})
 }
 
+// loadCertificates makes the waiting members read their certificates again. It fails if one of them was still waiting.
+func (d *mongod) loadCertificates(ctx context.Context) error {
+	waiting := d.set.AskAll(ctx).Where(func(m replicaset.Member) bool { return m.Waiting })
+	if len(waiting) == 0 {
+		return nil
+	}
+	var failed error
+	for _, m := range waiting {
+		failed = cmp.Or(failed, d.set.ReloadCertificate(ctx, m.Address))
+	}
+	return fmt.Errorf("a machine has not heard from both others%s\n  %s\n  Check that it reaches them on port %d, and repeat this command there",
+		because(failed), waiting, d.machines.MongoDB.Port)
+}
+
 // form initiates the set if all three members are empty. Afterwards the set has a primary, unless it waits for a member.
-func (d *mongod) form(ctx context.Context, e effects) error {
+func (d *mongod) form(ctx context.Context, e effects, etcd *member) error {
 	d.ask(ctx)
+	if d.othersWait() {
+		if err := admit(e, etcd, d); err != nil {
+			return err
+		}
+	}
 	if !d.members.Initiated() && d.othersWait() && (e.dry && e.service || len(d.members.Where(replicaset.Member.Empty)) == 3) {
 		if err := d.checkOneSeries(d.members); err != nil {
 			return err
 		}
 		d.initiates = true
 		if err := e.do("initiate the replica set of MongoDB, and create the store", func() error {
+			if err := await(ctx, func() error { return d.loadCertificates(ctx) }); err != nil {
+				return err
+			}
 			if err := await(ctx, func() error { return d.set.Initiate(ctx) }); err != nil {
 				return fmt.Errorf("%w\n  Check that the machines reach each other on port %d, and repeat this command", err, d.machines.MongoDB.Port)
 			}
@@ -225,7 +249,7 @@ func (a *Application) startMongoDB(ctx context.Context) error {
 		func() error { return d.writeFiles(e) },
 		func() error { return d.start(ctx, e) },
 		func() error { return d.withdrawPermit(e) },
-		func() error { return d.form(ctx, e) },
+		func() error { return d.form(ctx, e, a.member) },
 	} {
 		if err := step(); err != nil {
 			return err

@@ -54,7 +54,8 @@ func (a *Application) startEtcd(ctx context.Context) error {
 	if err := m.join(ctx, e); err != nil {
 		return err
 	}
-	if err := m.writeFiles(e); err != nil {
+	// If the store answers, the plan has made sure that it has had no leader, or that etcd is rebuilt.
+	if err := m.writeFiles(e, m.formed || a.storeAnswers() || a.mongod.founds); err != nil {
 		return err
 	}
 	if err := e.start(ctx, etcdUnit, func() error { return a.runEtcd(ctx) }); err != nil {
@@ -68,7 +69,7 @@ func (a *Application) runEtcd(ctx context.Context) error {
 	if err := setup.Enable(ctx, etcdUnit, "start"); err != nil {
 		return err
 	}
-	m.formed = m.formed || m.othersRun(ctx)
+	m.formed = m.formed || !m.waits() && m.othersRun(ctx)
 	if m.formed {
 		fmt.Fprintln(a.Out, "waiting up to a minute for etcd to work with the other machines")
 	}
@@ -139,6 +140,9 @@ func (a *Application) advise(ctx context.Context) error {
 	}
 	if !a.service {
 		a.advisePrograms()
+	}
+	if a.mongod != nil && a.mongod.waits() {
+		fmt.Fprintln(a.Out, "This machine votes once both others have said that they are new too. If they are not, wait until both run, and repeat this command with --replace.")
 	}
 	const login = "To use replictl on this machine, run replicore init afterwards.\n"
 	switch {

@@ -60,7 +60,7 @@ func (a *Application) observeStore(ctx context.Context) (storeFacts, error) {
 			return storeFacts{}, err
 		}
 		if d.primary() == "" {
-			return storeFacts{initiated: d.members.Initiated(), keptData: d.hasData() && !a.member.lostData()}, nil
+			return storeFacts{initiated: d.members.Initiated(), keptData: d.hasRun() && !a.member.lostData()}, nil
 		}
 	}
 	if err := a.store.RequireServer(ctx); err != nil {
@@ -102,6 +102,12 @@ func (a *Application) checkControlPlane(ctx context.Context) error {
 func (a *Application) checkAgainWithStore(ctx context.Context) error {
 	if a.storeAnswers() || a.mongod.primary() == "" {
 		return nil
+	}
+	if a.grows() && a.mongod.initiates { // the other members of etcd have waited until now
+		_ = await(ctx, func() error { // checkGrowing reports a failure
+			_, err := a.member.list(ctx, a.machines.others(a.Host)...)
+			return err
+		})
 	}
 	a.member.stale = false // it was judged as if the store had never had a leader
 	return a.checkStoreAndEtcd(ctx)

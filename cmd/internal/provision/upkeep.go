@@ -57,25 +57,29 @@ func Renew(ctx context.Context, place setup.Place, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	e := effects{out: out}
-	if err := e.write(m.pair); err != nil {
+	if err := m.renew(out); err != nil {
 		return err
 	}
 	d, err := installedMongod(m)
 	if d == nil {
 		return err
 	}
-	pair, err := issueMember(d.authority, d.host, d.path(mongodPair), "MongoDB")
-	if err != nil {
-		return err
-	}
-	if err := e.write(pair); err != nil || !anyListens(ctx, []string{d.host}, d.machines.MongoDB.Port) {
+	if err := d.renew(out); err != nil || !anyListens(ctx, []string{d.host}, d.machines.MongoDB.Port) {
 		return err
 	}
 	if err := d.set.ReloadCertificate(ctx, d.address()); err != nil {
 		return fmt.Errorf("MongoDB has not loaded its new certificate: %w\n  Run: systemctl restart %s", err, mongodUnit)
 	}
 	return nil
+}
+
+// renew replaces the member's key and certificate. A member that waits keeps waiting.
+func (f *folder) renew(out io.Writer) error {
+	pair, err := f.issue(f.waits())
+	if err != nil {
+		return err
+	}
+	return effects{out: out}.write(pair)
 }
 
 // RaiseFCV raises the feature compatibility version of the store to the series that all three members run.

@@ -7,6 +7,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -24,6 +25,8 @@ const (
 	// Name is the name of the set.
 	Name = "replicore"
 	user = "replicante"
+	// WaitingName replaces the host in the certificate of a member that must not vote yet. The other members then do not talk to it.
+	WaitingName = "waiting.invalid"
 
 	// dialTimeout bounds the connection to a member, and callTimeout all that is asked of it then.
 	dialTimeout = 5 * time.Second
@@ -60,18 +63,39 @@ func (s *Set) password() string {
 	return fmt.Sprintf("%x", mac.Sum(nil)[:20])
 }
 
+// connect returns the TLS settings that a member's certificate satisfies. It also finds out why a member does not answer: the driver
+// would try again until its timeout, and then hide the cause in a long message.
+func (s *Set) connect(ctx context.Context, address string) (*tls.Config, error) {
+	config := s.TLS.Clone()
+	dial := func() error {
+		conn, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: config}).DialContext(ctx, "tcp", address)
+		if err == nil {
+			_ = conn.Close()
+		}
+		return err
+	}
+	err := dial()
+	if other, ok := errors.AsType[x509.HostnameError](err); ok && other.Certificate.VerifyHostname(WaitingName) == nil {
+		config.ServerName = WaitingName
+		err = dial()
+	}
+	return config, err
+}
+
 // with calls do() with a client of one member.
 func (s *Set) with(ctx context.Context, address string, do func(context.Context, *mongo.Client) error) error {
 	if address == "" {
 		return errors.New("MongoDB has no primary")
 	}
-	// The driver would try again until its timeout, and then hide the cause in a long message.
-	conn, err := (&tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: s.TLS}).DialContext(ctx, "tcp", address)
+	config, err := s.connect(ctx, address)
 	if err != nil {
 		return err
 	}
-	_ = conn.Close()
-	client, err := mongo.Connect(options.Client().SetHosts([]string{address}).SetDirect(true).SetTLSConfig(s.TLS).SetServerSelectionTimeout(dialTimeout).
+	return s.withTLS(ctx, address, config, do)
+}
+
+func (s *Set) withTLS(ctx context.Context, address string, config *tls.Config, do func(context.Context, *mongo.Client) error) error {
+	client, err := mongo.Connect(options.Client().SetHosts([]string{address}).SetDirect(true).SetTLSConfig(config).SetServerSelectionTimeout(dialTimeout).
 		SetHeartbeatInterval(time.Second).SetAuth(options.Credential{AuthMechanism: "SCRAM-SHA-256", AuthSource: "local", Username: "__system", Password: s.Key}))
 	if err != nil {
 		return err
@@ -98,6 +122,7 @@ type Member struct {
 
 	Version   string
 	Initiated bool // it has the configuration of a set
+	Waiting   bool // see WaitingName
 
 	Primary   bool   `bson:"isWritablePrimary"`
 	Secondary bool   `bson:"secondary"`
@@ -107,12 +132,19 @@ type Member struct {
 // Serves reports whether the member has all its data, and can take part in a majority.
 func (m Member) Serves() bool { return m.Primary || m.Secondary }
 
+// TakesPart reports whether the member answers, and talks to the other members.
+func (m Member) TakesPart() bool { return m.Err == nil && !m.Waiting }
+
 // Empty reports whether the member answers, and has never belonged to a set.
 func (m Member) Empty() bool { return m.Err == nil && !m.Initiated }
 
 // Ask asks one mongod.
 func (s *Set) Ask(ctx context.Context, address string) (m Member) {
-	err := s.with(ctx, address, func(ctx context.Context, client *mongo.Client) error {
+	config, err := s.connect(ctx, address)
+	if err != nil {
+		return Member{Address: address, Err: err}
+	}
+	err = s.withTLS(ctx, address, config, func(ctx context.Context, client *mongo.Client) error {
 		var build struct{ Version string }
 		if err := errors.Join(command(ctx, client, "hello", 1).Decode(&m), command(ctx, client, "buildInfo", 1).Decode(&build)); err != nil {
 			return err
@@ -128,7 +160,7 @@ func (s *Set) Ask(ctx context.Context, address string) (m Member) {
 	if err != nil {
 		return Member{Address: address, Err: err}
 	}
-	m.Address = address
+	m.Address, m.Waiting = address, config.ServerName == WaitingName
 	return m
 }
 
@@ -179,6 +211,8 @@ func (all Members) String() string {
 			state = "does not answer: " + m.Err.Error()
 		case m.Serves():
 			state = "runs"
+		case m.Waiting:
+			state = "is empty, and waits for the other machines"
 		case m.Empty():
 			state = "is empty"
 		}
