@@ -77,10 +77,7 @@ type Tx interface {
 }
 
 func list[T any](ctx context.Context, s Store, query Query) (found []T, err error) {
-	err = s.List(ctx, query, func(decode Decode) error {
-		found = append(found, *new(T))
-		return decode(&found[len(found)-1])
-	})
+	err = s.List(ctx, query, func(decode Decode) error { return appendDecoded(&found, decode) })
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", query.Table, err)
 	}

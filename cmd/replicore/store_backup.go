@@ -53,11 +53,15 @@ func storeRestoreCommand() *cobra.Command {
 		Long: `Replace all records of the store with those of a backup. Stop replicore on all control machines first. The next leader pauses
 the runs that were open at the time of the backup.
 
-The command checks the whole file before it changes anything. If it is interrupted, run it again. It keeps a former SQLite
-file as NAME.old-N. In MongoDB, the present records are gone, so back them up if you may need them.`,
+If the present store can be read, the command first keeps a copy of it: NAME.old-N beside a SQLite file, or FILE.replaced-N
+for MongoDB. The tokens, bindings and certificates that were revoked after the backup then stay revoked. Otherwise the command
+lists the logins that it makes valid.
+
+The command checks the whole file before it changes anything. If it is interrupted, run it again: it uses its first copy.`,
 		Example: "  replicore store restore /backup/replicante.backup"}
+	noCopy := cmd.Flags().Bool("no-copy", false, "keep no copy of the present store; what it has revoked still stays revoked")
 	return onFile(cmd, func(core *config.Core, path string) error {
-		if err := replica.Restore(cmd.Context(), core, path, cmd.OutOrStdout()); err != nil {
+		if err := replica.Restore(cmd.Context(), core, path, !*noCopy, cmd.OutOrStdout()); err != nil {
 			return err
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), "\nStart replicore where it is stopped. Open runs then pause: see \"After a restore\" in docs/operations/backup.md.")

@@ -3,11 +3,9 @@ package mongo
 import (
 	"compress/gzip"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
@@ -85,7 +83,7 @@ func writeBackup(ctx context.Context, db *mongo.Database, to io.Writer) error {
 	if header.Terms.Schema == unfinishedSchema {
 		return ErrUnfinishedCopy
 	}
-	header.Terms.Leaders = nil
+	header.Terms.Leaders, header.Terms.Former = nil, nil
 	if err := write(header); err != nil {
 		return err
 	}
@@ -114,79 +112,4 @@ func writeDocuments(ctx context.Context, collection *mongo.Collection, to io.Wri
 		}
 	}
 	return cursor.Err()
-}
-
-// Restore replaces the store with a backup, and returns when that was taken. No replicore process may lead meanwhile.
-//
-// It first reads the whole file, and checks the target. It then calls begin() with the backup's terms record, and says whether the target
-// works as a store. Only then does it change anything. After a failure, every version of replicore refuses the store until a repeat succeeds.
-func (s *database) Restore(ctx context.Context, file io.ReadSeeker, begin func(term record.Term, usable bool) error) (time.Time, error) {
-	backup, err := readBackup(file)
-	if err != nil {
-		return time.Time{}, err
-	}
-	if known := s.config.Schema(); backup.Terms.Schema > known {
-		return time.Time{}, store.NewerSchema(backup.Terms.Schema, known)
-	}
-	if _, err := backup.each(func(string, []bson.Raw) error { return ctx.Err() }); err != nil {
-		return time.Time{}, err
-	}
-	terms := backup.Terms
-	terms.CopyID = rand.Text()
-	if err := s.beginRestore(ctx, &terms, begin); err != nil {
-		return time.Time{}, err
-	}
-	if err := s.fill(ctx, file, terms); err != nil {
-		return time.Time{}, fmt.Errorf("%w\n  The store is incomplete, and replicore refuses it. Repeat this command", err)
-	}
-	return backup.TS, nil
-}
-
-// beginRestore marks the store as unfinished, and raises the term in terms so that it does not go back.
-func (s *database) beginRestore(ctx context.Context, terms *termDocument, begin func(record.Term, bool) error) error {
-	ctx, cancel := withTimeout(ctx)
-	defer cancel()
-	if err := s.RequireServer(ctx); err != nil {
-		return err
-	}
-	found, err := s.readTerms(ctx)
-	usable := err == nil
-	switch {
-	case found.Installation == terms.Installation && (usable || errors.Is(err, ErrUnfinishedCopy)):
-		terms.Term.Term = max(terms.Term.Term, found.Term.Term, found.TermAfterCopy)
-	default: // the store that was backed up may still exist elsewhere
-		if found, err = s.checkTarget(ctx, ""); err != nil {
-			return err
-		}
-		terms.Term.Term += store.RestoreJump
-	}
-	if err := begin(terms.Term, usable); err != nil {
-		return err
-	}
-	return s.markUnfinished(ctx, &found, terms.CopyID, terms.Term)
-}
-
-func (s *database) fill(ctx context.Context, file io.ReadSeeker, terms termDocument) error {
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return err
-	}
-	backup, err := readBackup(file)
-	if err != nil {
-		return err
-	}
-	if err := s.dropCollections(ctx); err != nil {
-		return err
-	}
-	if _, err := backup.each(func(collection string, batch []bson.Raw) error {
-		ctx, cancel := context.WithTimeout(ctx, defaultTimeout)
-		defer cancel()
-		_, err := s.db.Collection(collection).InsertMany(ctx, batch)
-		return translate(err)
-	}); err != nil {
-		return err
-	}
-	if err := s.IndexCopied(ctx, terms.Term); err != nil {
-		return err
-	}
-	return s.finishCopy(ctx, terms)
 }

@@ -7,7 +7,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -25,8 +28,12 @@ func backUp(t *testing.T, s *mongo.Store) []byte {
 	return file.Bytes()
 }
 
+func restoring(file io.ReadSeeker, copyTo string) mongo.Restore {
+	return mongo.Restore{Backup: file, CopyTo: copyTo, Check: func(record.Term, bool) error { return nil }, Begin: func(record.Term) error { return nil }}
+}
+
 func restore(ctx context.Context, s *mongo.Store, file []byte) error {
-	_, err := s.Restore(ctx, bytes.NewReader(file), func(record.Term, bool) error { return nil })
+	_, err := s.Restore(ctx, restoring(bytes.NewReader(file), ""))
 	return err
 }
 
@@ -84,8 +91,12 @@ func TestARefusedRestoreChangesNothing(t *testing.T) {
 			t.Fatalf("want a file refused that is cut or damaged at byte %d of %d", size, len(file))
 		}
 	}
-	_, err := s.Restore(t.Context(), bytes.NewReader(file), func(record.Term, bool) error { return errors.New("a process runs") })
+	refused := restoring(bytes.NewReader(file), "")
+	refused.Check = func(record.Term, bool) error { return errors.New("a process runs") }
+	_, err := s.Restore(t.Context(), refused)
 	wantError(t, err, "a process runs")
+	_, err = s.Restore(t.Context(), restoring(bytes.NewReader(file), filepath.Join(t.TempDir(), "missing", "copy")))
+	wantError(t, err, "no copy of the former store")
 	if termOf(t, s).Term != 1 || !reflect.DeepEqual(before, everything(t, db)) {
 		t.Error("want the store unchanged")
 	}
@@ -104,7 +115,7 @@ func TestAnInterruptedRestoreIsRefusedAndItsRepeatKeepsTheTerm(t *testing.T) {
 	later, err := s.BeginTerm(t.Context(), 40)
 	must(t, err, s.Create(t.Context(), later.Term, newRun(2)))
 
-	_, err = s.Restore(t.Context(), readOnce{bytes.NewReader(file)}, func(record.Term, bool) error { return nil })
+	_, err = s.Restore(t.Context(), restoring(readOnce{bytes.NewReader(file)}, ""))
 	wantError(t, err, "Repeat this command")
 	if _, err := s.BeginTerm(t.Context(), 0); !errors.Is(err, mongo.ErrUnfinishedCopy) || s.Backup(t.Context(), io.Discard) == nil {
 		t.Fatalf("want neither a leader nor a backup of an unfinished store; got %v", err)
@@ -112,6 +123,36 @@ func TestAnInterruptedRestoreIsRefusedAndItsRepeatKeepsTheTerm(t *testing.T) {
 	must(t, restore(t.Context(), s, file))
 	if term := termOf(t, s); term.Term != later.Term || !reflect.DeepEqual(before, everything(t, db)) {
 		t.Errorf("want the records of the backup, and term %d; got term %d", later.Term, term.Term)
+	}
+}
+
+func TestARepeatedRestoreUsesItsFirstCopyUntilTheStoreHasHadALeader(t *testing.T) {
+	t.Parallel()
+	s, _ := emptyTarget(t, longRetention)
+	populate(t, s)
+	ctx, dir := t.Context(), t.TempDir()
+	first, second := filepath.Join(dir, "first"), filepath.Join(dir, "second")
+	must(t, store.SaveBinding(ctx, s, 1, record.Binding{ID: "leaver"}, nil))
+	file := backUp(t, s)
+	must(t, store.DeleteBinding(ctx, s, 1, "leaver", nil))
+	_, err := s.Restore(ctx, restoring(readOnce{bytes.NewReader(file)}, first))
+	wantError(t, err, "Repeat this command")
+
+	must(t, os.Rename(first, second)) // as on another machine
+	_, err = s.Restore(ctx, restoring(bytes.NewReader(file), second))
+	wantError(t, err, "Repeat this command on that machine")
+	must(t, os.Rename(second, first))
+	for _, want := range []string{first, first, second} {
+		if want == second {
+			_, err := s.BeginTerm(ctx, 0)
+			must(t, err)
+		}
+		result, err := s.Restore(ctx, restoring(bytes.NewReader(file), second))
+		must(t, err)
+		bindings, err := store.Bindings(ctx, s)
+		if err != nil || result.Copy != want || slices.ContainsFunc(bindings, func(b record.Binding) bool { return b.ID == "leaver" }) {
+			t.Fatalf("want the binding removed, and the copy %s; got %+v, %+v, %v", want, result, bindings, err)
+		}
 	}
 }
 

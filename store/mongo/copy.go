@@ -43,7 +43,7 @@ func (s *database) ReserveCopy(ctx context.Context, installation string) (err er
 		} else if err != nil || found.Schema == unfinishedSchema {
 			break
 		}
-		if err = s.markUnfinished(ctx, &found, "reserved", record.Term{Installation: installation}); err == nil {
+		if err = s.markUnfinished(ctx, &found, termDocument{Term: record.Term{Installation: installation}, CopyID: "reserved"}); err == nil {
 			break
 		}
 	}
@@ -71,8 +71,11 @@ func (s *database) checkTarget(ctx context.Context, installation string) (termDo
 	return found, err
 }
 
-func (s *database) markUnfinished(ctx context.Context, found *termDocument, copyID string, term record.Term) error {
-	marked := termDocument{ID: termsID, Term: term, CopyID: copyID, TermAfterCopy: term.Term}
+// markUnfinished replaces the terms record that was found. The argument next is the record that will finish the copy.
+func (s *database) markUnfinished(ctx context.Context, found *termDocument, next termDocument) error {
+	ctx, cancel := withTimeout(ctx)
+	defer cancel()
+	marked := termDocument{ID: termsID, Term: next.Term, CopyID: next.CopyID, TermAfterCopy: next.Term.Term, Former: next.Former}
 	marked.Term.Term, marked.Schema = unfinishedTerm, unfinishedSchema
 	_, err := s.terms.ReplaceOne(ctx, unchangedTerms(found), marked, options.Replace().SetUpsert(true))
 	if mongo.IsDuplicateKeyError(err) {
@@ -95,7 +98,7 @@ func (s *database) BeginCopy(ctx context.Context, copyID string, term record.Ter
 	if err != nil {
 		return err
 	}
-	if err := s.markUnfinished(ctx, &found, copyID, term); err != nil {
+	if err := s.markUnfinished(ctx, &found, termDocument{Term: term, CopyID: copyID}); err != nil {
 		return err
 	}
 	return s.dropCollections(ctx)

@@ -84,6 +84,8 @@ type (
 		CopyID string `bson:"copy_id,omitempty"`
 		// TermAfterCopy is the term that an unfinished copy would have, so that a repeated restore does not lower it.
 		TermAfterCopy int64 `bson:"term_after_copy,omitempty"`
+		// Former is set if a restore has kept a copy of the store that it has replaced.
+		Former *formerCopy `bson:"former,omitempty"`
 	}
 	leaderSessions struct {
 		Term     int64         `bson:"term"`

@@ -8,9 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -74,63 +72,4 @@ func termOfFile(ctx context.Context, db *sql.DB) (term record.Term, err error) {
 		return term, store.NewerSchema(term.Schema, known)
 	}
 	return term, nil
-}
-
-// Restore replaces the store at path, which may be missing or damaged, with a backup. It refuses a store that is in use. It checks the
-// backup, and calls begin() with its terms record, before it changes anything. It returns the new name of the former file, or "".
-func Restore(ctx context.Context, path string, backup io.Reader, begin func(record.Term) error) (former string, err error) {
-	if resolved, err := filepath.EvalSymlinks(path); err == nil {
-		path = resolved
-	}
-	held, err := lock(path)
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
-	}
-	defer func() { _ = held.Close() }()
-	checked := path + ".restoring"
-	defer func() { _ = os.Remove(checked) }() // it is gone after a success
-	var term record.Term
-	if err := atomicfile.Copy(checked, backup, 0o600, giveToOwnerOfDirectory); err != nil {
-		return "", err
-	}
-	if err := withConnection(checked, func(db *sql.DB) (err error) {
-		if term, err = termOfFile(ctx, db); err != nil {
-			return err
-		}
-		var verdict string
-		if err := db.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&verdict); err != nil || verdict != "ok" {
-			return errors.Join(fmt.Errorf("the backup is damaged: %s", verdict), err)
-		}
-		_, err = db.ExecContext(ctx, "PRAGMA journal_mode = WAL") // a backup has lost that mode
-		return err
-	}); err != nil {
-		return "", err
-	}
-	if err := begin(term); err != nil {
-		return "", err
-	}
-	if former, err = setAside(path); err != nil {
-		return "", err
-	}
-	return former, errors.Join(os.Rename(checked, path), atomicfile.SyncDirectory(filepath.Dir(path)))
-}
-
-// setAside renames a database and its write-ahead log. The database goes first: replicore refuses a missing file, but would use one
-// that lacks its log.
-func setAside(path string) (former string, err error) {
-	for n := 1; former == ""; n++ {
-		name := fmt.Sprintf("%s.old-%d", path, n)
-		if _, err := os.Lstat(name); err != nil {
-			former = name
-		}
-	}
-	moved := ""
-	for _, suffix := range []string{"", "-wal", "-shm"} {
-		if err := os.Rename(path+suffix, former+suffix); err == nil && suffix == "" {
-			moved = former
-		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return "", err
-		}
-	}
-	return moved, atomicfile.SyncDirectory(filepath.Dir(path))
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
+	"github.com/replicante-io/playbooks/tests/stored"
 )
 
 func TestABackupOfAStoreInUseIsRestoredAndABadOneChangesNothing(t *testing.T) {
@@ -36,11 +37,11 @@ func TestABackupOfAStoreInUseIsRestoredAndABadOneChangesNothing(t *testing.T) {
 	}
 	restore := func(file []byte, want string) (former string) {
 		t.Helper()
-		former, err := Restore(ctx, path, bytes.NewReader(file), func(record.Term) error { return nil })
+		result, err := Restore(ctx, path, bytes.NewReader(file), true, func(record.Term) error { return nil })
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Fatalf("want the error %q; got %v", want, err)
 		}
-		return former
+		return result.Copy
 	}
 
 	s := lead(path, 1)
@@ -65,4 +66,25 @@ func TestABackupOfAStoreInUseIsRestoredAndABadOneChangesNothing(t *testing.T) {
 	check(os.Remove(path))
 	restore(file, "")
 	lead(path, 2)
+}
+
+func TestARestoreThatIsKilledBetweenItsRenamesStillFindsTheFormerStore(t *testing.T) {
+	ctx, dir := t.Context(), t.TempDir()
+	path, backup := filepath.Join(dir, "core.db"), filepath.Join(dir, "backup")
+	s, err := Open(ctx, Config{Config: store.Config{URL: "sqlite://" + path}})
+	stored.Must(t, err, s.Init(ctx))
+	term, err := s.BeginTerm(ctx, 0)
+	stored.Must(t, err, store.SaveBinding(ctx, s, term.Term, record.Binding{ID: "leaver"}, nil), Backup(ctx, path, backup),
+		store.DeleteBinding(ctx, s, term.Term, "leaver", nil), s.Close())
+	file, err := os.ReadFile(backup)
+	stored.Must(t, err)
+	for attempt := range 3 {
+		result, err := Restore(ctx, path, bytes.NewReader(file), true, func(record.Term) error { return nil })
+		if err != nil || result.Copy != path+".old-1" || len(result.Logins.Bindings) != 1 || result.Unread != nil || exists(path+".old-2") {
+			t.Fatalf("attempt %d: want the binding removed, by the first copy; got %+v, %v", attempt, result, err)
+		}
+		if attempt == 0 {
+			stored.Must(t, os.Rename(path, path+".restoring"))
+		}
+	}
 }

@@ -105,13 +105,17 @@ var indexes = []string{
 func definitions() []string {
 	var all []string
 	for _, table := range tables {
-		all = append(all, fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s_data (%s, doc TEXT NOT NULL, PRIMARY KEY (%s)) %s", table.name, table.keys, table.primary, table.options))
+		all = append(all, table.definition())
 	}
 	for _, index := range indexes {
 		all = append(all, "CREATE INDEX IF NOT EXISTS "+index)
 	}
 	// expired_runs lists each expired run until Maintain has deleted all its records.
 	return append(all, "CREATE TABLE IF NOT EXISTS expired_runs (run_id TEXT PRIMARY KEY)")
+}
+
+func (t *table) definition() string {
+	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s_data (%s, doc TEXT NOT NULL, PRIMARY KEY (%s)) %s", t.name, t.keys, t.primary, t.options)
 }
 
 // view returns the statement that creates the table's view. It uses json_extract rather than ->>, because some distributions still

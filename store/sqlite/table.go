@@ -49,9 +49,11 @@ func (s *Store) Write(ctx context.Context, write store.Write) error {
 // tx implements store.Tx.
 type tx struct{ *writer }
 
-func keyColumns(name store.Table) string {
-	return tables[slices.IndexFunc(tables, func(t table) bool { return t.name == string(name) })].primary
+func tableOf(name store.Table) *table {
+	return &tables[slices.IndexFunc(tables, func(t table) bool { return t.name == string(name) })]
 }
+
+func keyColumns(name store.Table) string { return tableOf(name).primary }
 
 func keyValues(key store.Key) (values []any) {
 	for _, part := range key.Parts {
@@ -75,24 +77,34 @@ func (t tx) get(into any, query string, args ...any) error {
 	return json.Unmarshal(doc, into)
 }
 
-func (t tx) put(value any, table store.Table, columns string, values ...any) error {
-	doc, err := json.Marshal(value)
-	if err == nil {
-		_, err = t.exec(fmt.Sprintf("REPLACE INTO %s_data (%s, doc) VALUES %s", table, columns, tuples(1, len(values)+1)), append(values, string(doc))...)
-	}
+// executor runs a statement that returns no rows.
+type executor func(statement string, args ...any) error
+
+func (t tx) run(statement string, args ...any) error {
+	_, err := t.exec(statement, args...)
 	return err
+}
+
+func put(run executor, value any, table store.Table, columns string, values ...any) error {
+	doc, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return run(fmt.Sprintf("REPLACE INTO %s_data (%s, doc) VALUES %s", table, columns, tuples(1, len(values)+1)), append(values, string(doc))...)
+}
+
+func putRecord(run executor, key store.Key, value any) error {
+	if token, ok := value.(record.Token); ok {
+		return put(run, token, key.Table, "id, expire_ms", token.ID, token.ExpireTS.UnixMilli())
+	}
+	return put(run, value, key.Table, keyColumns(key.Table), keyValues(key)...)
 }
 
 func (t tx) Get(key store.Key, into any) error {
 	return t.get(into, "SELECT doc "+fromKey(key), keyValues(key)...)
 }
 
-func (t tx) Put(key store.Key, value any) error {
-	if token, ok := value.(record.Token); ok {
-		return t.put(token, key.Table, "id, expire_ms", token.ID, token.ExpireTS.UnixMilli())
-	}
-	return t.put(value, key.Table, keyColumns(key.Table), keyValues(key)...)
-}
+func (t tx) Put(key store.Key, value any) error { return putRecord(t.run, key, value) }
 
 func (t tx) Delete(key store.Key) error {
 	return t.deleteOne("DELETE "+fromKey(key), keyValues(key)...)
@@ -104,7 +116,7 @@ func (t tx) LatestPlaybook(name string) (latest record.Playbook, err error) {
 }
 
 func (t tx) AddPlaybook(playbook record.Playbook) error {
-	return t.put(playbook, "playbooks", "name, revision", playbook.Name, playbook.Revision)
+	return put(t.run, playbook, "playbooks", "name, revision", playbook.Name, playbook.Revision)
 }
 
 func (t tx) SetPlaybookText(name string, revision int64, text string) error {

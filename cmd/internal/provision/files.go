@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -77,13 +76,7 @@ func (e effects) replace(f file, before []byte, old string) error {
 }
 
 // backupName returns the first unused name of the form PATH.old-N.
-func backupName(path string) string {
-	for n := 1; ; n++ {
-		if name := fmt.Sprintf("%s.old-%d", path, n); !setup.Exists(name) {
-			return name
-		}
-	}
-}
+func backupName(path string) string { return atomicfile.UnusedName(path + ".old") }
 
 // issuingFiles returns the files of an issuing authority in dir.
 func issuingFiles(authority *ca.Authority, dir string, keyMode fs.FileMode) ([]file, error) {

@@ -6,18 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/replicante-io/playbooks/controller"
-	"github.com/replicante-io/playbooks/election"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/etcd"
-	"github.com/replicante-io/playbooks/internal/text"
-	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 	"github.com/replicante-io/playbooks/store/mongo"
 	"github.com/replicante-io/playbooks/store/sqlite"
@@ -52,7 +45,7 @@ func Backup(ctx context.Context, core *config.Core, path string, survivor bool, 
 		err = sqlite.Backup(ctx, core.Store.File(), path)
 	default:
 		err = withMongoDB(core, func(s *mongo.Store) error {
-			return writeAtomically(path, func(to io.Writer) (err error) {
+			return atomicfile.Stream(path, 0o600, func(to io.Writer) (err error) {
 				if survivor {
 					from, err = s.BackupSurvivor(ctx, to)
 				} else if err = s.Backup(ctx, to); errors.Is(err, store.ErrUnavailable) {
@@ -81,75 +74,6 @@ func mayReplace(path string) bool {
 	}
 	defer func() { _ = file.Close() }()
 	return info.Size() == 0 || sqlite.IsBackup(file) || mongo.IsBackup(file)
-}
-
-func writeAtomically(path string, write func(io.Writer) error) error {
-	return atomicfile.Copy(path, strings.NewReader(""), 0o600, func(draft string) error {
-		to, err := os.OpenFile(draft, os.O_WRONLY, 0)
-		if err != nil {
-			return err
-		}
-		return errors.Join(write(to), to.Close())
-	})
-}
-
-// Restore replaces the store with a backup, and makes the next leader pause the open runs. It refuses while a replicore process runs.
-func Restore(ctx context.Context, core *config.Core, path string, out io.Writer) error {
-	backup, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = backup.Close() }()
-	if file := core.Store.File(); file != "" {
-		former, err := sqlite.Restore(ctx, file, backup, func(term record.Term) error {
-			if core.EmbedsEtcd() {
-				return writeMovedNote(file, filepath.Dir(file), term)
-			}
-			return announceRestore(ctx, core, term, false) // the file's lock proves that no process runs
-		})
-		if err != nil {
-			return fmt.Errorf("restore %s: %w", path, err)
-		}
-		fmt.Fprintf(out, "restored the store from %s\n", path)
-		if former != "" {
-			fmt.Fprintf(out, "the former store is %s\n", former)
-		}
-		return nil
-	}
-	return withMongoDB(core, func(s *mongo.Store) error {
-		taken, err := s.Restore(ctx, backup, func(term record.Term, usable bool) error { return announceRestore(ctx, core, term, usable) })
-		if err != nil {
-			return fmt.Errorf("restore %s: %w", path, err)
-		}
-		fmt.Fprintf(out, "restored the store from %s, which was taken at %s\n", path, text.Time(taken))
-		return nil
-	})
-}
-
-// announceRestore binds etcd to the store of a backup, and leaves the note that tells the next leader of the restore. If the present
-// store is usable, a process could lead on it, so none may run.
-func announceRestore(ctx context.Context, core *config.Core, term record.Term, usable bool) error {
-	return withEtcd(core, func(client *clientv3.Client) error {
-		var running []election.Leader
-		if err := etcd.Ask(ctx, client, etcdTimeout, func(ctx context.Context) (err error) {
-			running, err = election.Candidates(ctx, client, core.Etcd.Prefix)
-			return err
-		}); err != nil {
-			return fmt.Errorf("ask etcd which replicore processes run: %w\n  A restore needs etcd. Start it on at least two machines", err)
-		}
-		if len(running) > 0 && usable {
-			return fmt.Errorf("replicore still runs on %s\n  Run systemctl stop replicore on all control machines", running[0].Name)
-		}
-		if bound, err := boundInstallation(ctx, client, core.Etcd.Prefix); err != nil {
-			return err
-		} else if len(running) > 0 && bound != "" && bound != term.Installation {
-			return otherInstallation(core.Etcd.Prefix, bound, term.Installation)
-		}
-		if _, err := AdoptEtcd(ctx, client, core.Etcd.Prefix, term); err != nil {
-			return err
-		}
-		return etcdNote{client, lastCommitKey(core.Etcd.Prefix)}.Write(ctx, controller.MovedNote(term.Installation))
-	})
 }
 
 func withEtcd(core *config.Core, do func(*clientv3.Client) error) error {

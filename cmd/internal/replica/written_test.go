@@ -73,7 +73,7 @@ func restoreAndContinue(t *testing.T, i *installation, c replica.Config, compres
 	backup, err := io.ReadAll(reader)
 	path := filepath.Join(t.TempDir(), "backup")
 	stored.Must(t, err, os.WriteFile(path, backup, 0o600))
-	stored.Must(t, replica.Restore(t.Context(), &c.Core, path, io.Discard))
+	stored.Must(t, replica.Restore(t.Context(), &c.Core, path, true, io.Discard))
 	continues(t, i, c, true)
 }
 
