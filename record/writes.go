@@ -67,6 +67,8 @@ type ShardWrites struct {
 	Node   string     `json:"node,omitempty"` // the node that has reported the cause
 	Cause  string     `json:"cause,omitempty"`
 	Advice string     `json:"advice,omitempty"`
+	// Presumed is true if no driver has seen the outage: the primary's agent is silent, and its replicas get no answer from it.
+	Presumed bool `json:"presumed,omitempty"`
 	// BeforeRun is true if the outage began before the run's first action, so the run has not caused it.
 	BeforeRun bool `json:"before_run,omitempty"`
 	// Alarm is true once writes have been down for WritesAlarmAfter. Announced downtime does not count.
@@ -99,7 +101,11 @@ func (s *ShardWrites) Continue(old *ShardWrites, announced bool, now time.Time) 
 
 // Data returns the data of the events about a shard whose writes are down.
 func (s *ShardWrites) Data() Document {
-	return Document{"shard": s.Shard, "since": s.Since.Format(time.RFC3339Nano), "cause": s.Cause, "advice": s.Advice}
+	data := Document{"shard": s.Shard, "since": s.Since.Format(time.RFC3339Nano), "cause": s.Cause, "advice": s.Advice}
+	if s.Presumed {
+		data["presumed"] = true
+	}
+	return data
 }
 
 // WritePause is a time without writes. It is an estimate: the run asks about once a second, and so can miss a shorter pause.

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -51,11 +52,17 @@ func outageOf(reporter *record.Node, s *record.ShardWrites) *problem {
 	p := because(record.FindingWritesDown, reporter)
 	if reporter != nil {
 		p = because(p.code, reporter, reporter.WritesReasons()...)
+		if s.Presumed {
+			p = because(p.code, reporter, outage.LostPrimary(reporter)...)
+		}
 		if reporter.AgentSilent() {
 			p.data["last_report"] = true
 		}
 	}
 	p.shard, p.data["node"] = s.Shard, s.Node
+	if s.Presumed {
+		p.data["presumed"] = true
+	}
 	return p.saying(s.Cause, s.Advice)
 }
 

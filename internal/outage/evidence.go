@@ -25,6 +25,8 @@ type Evidence struct {
 	// Leads is true for a healthy primary that cannot report on writes, because it has only a probe. Such a node still
 	// refutes a report, or else a failover to it would never end the outage.
 	Leads bool
+
+	presumed bool // true if the leader has made the report
 }
 
 // With returns the evidence after newer facts, which were observed at the given time. If the agent does not answer, its report of
@@ -82,7 +84,7 @@ func Weigh(old *record.ShardWrites, lastUp time.Time, members []Reporter) (recor
 	case proof != nil:
 		r := bestReporter(members, explains)
 		next.State, next.Since = record.WritesDown, cmp.Or(old.Since, new(record.Time(later(proof.DownSince, lastUp))))
-		next.Node, next.Cause, next.Advice = r.Node, r.Report.Cause, r.Report.Advice
+		next.Node, next.Cause, next.Advice, next.Presumed = r.Node, r.Report.Cause, r.Report.Advice, r.presumed
 	case old.State == record.WritesDown && !lastUp.After(*old.Since) && !nobodyKnows:
 		next = *old // the reporter can no longer tell, but nobody has seen the outage end
 	}

@@ -31,11 +31,14 @@ type member struct {
 	// dead is true while the server does not answer. Its agent cannot learn of a failover then, so the reports of a replaced primary
 	// stop counting.
 	dead, replaced bool
-	agentStart     time.Time
-	startID        string
-	askedAt        time.Time
-	countsFrom     time.Time // see watchFor
-	earlyUp        time.Time // since when the node has reported "up" without counting; zero if it has not
+	// silent is true while the agent is unreachable. A member is orphaned while its agent reports that its primary does not answer.
+	silent, orphaned bool
+	orphanedSince    time.Time
+	agentStart       time.Time
+	startID          string
+	askedAt          time.Time
+	countsFrom       time.Time // see watchFor
+	earlyUp          time.Time // since when the node has reported "up" without counting; zero if it has not
 	// mayRepeat is true from a silence or a start of the agent until the agent has given a report that is certainly new. Meanwhile, a
 	// "down" may describe an outage that is over, so it opens none. unconfirmedSince is when the agent first gave such a "down", and an
 	// answer confirms it from confirmsFrom.
@@ -98,10 +101,10 @@ func (t *Tracker) Adopt(outages []record.ShardWrites, now time.Time) {
 			continue
 		}
 		since := slices.MinFunc([]time.Time{*o.Since, now}, time.Time.Compare) // that leader's clock may have been ahead
-		s.ShardWrites = record.ShardWrites{Shard: o.Shard, State: record.WritesDown, Since: &since, Node: o.Node, Cause: o.Cause, Advice: o.Advice}
+		s.ShardWrites = record.ShardWrites{Shard: o.Shard, State: record.WritesDown, Since: &since, Node: o.Node, Cause: o.Cause, Advice: o.Advice, Presumed: o.Presumed}
 		s.lastUp = time.Time{}
 		for _, m := range s.members {
-			m.Evidence, m.Healthy, m.replaced = Evidence{}, false, false
+			m.Evidence, m.Healthy, m.replaced, m.orphaned = Evidence{}, false, false, false
 		}
 	}
 }
@@ -241,6 +244,7 @@ func (m *member) unconfirmed() bool { return !m.unconfirmedSince.IsZero() }
 
 func (m *member) describe(n *record.Node) {
 	m.Primary = cmp.Or(n.Role, n.LastRole) == record.RolePrimary
+	m.silent, m.orphaned = n.Status == record.StatusUnreachable, len(LostPrimary(n)) > 0
 	if n.Status != record.StatusUnreachable {
 		m.saidUp = Evidence{}.With(n, time.Time{}).up()
 		m.dead = n.Status == record.StatusUnavailable || n.Status == record.StatusUnknown
@@ -284,13 +288,17 @@ func (t *Tracker) Judge(now time.Time) (changed bool, ended []Ended) {
 func (s *shard) judge(now time.Time) {
 	s.markReplaced(func(successor, dead *member) bool { return successor.up() && successor.At.After(dead.DownSince) })
 	reporters := make([]Reporter, 0, len(s.members))
-	doubted := false
+	doubted, presumed := false, s.presumption(now)
 	for _, m := range s.members {
 		if m.replaced {
 			m.Report = nil
 		}
-		doubted = doubted || m.unconfirmed() || m.down() && now.Sub(m.At) < upLasts
-		reporters = append(reporters, m.Reporter)
+		r := m.presume(presumed, s.Presumed, now)
+		doubted = doubted || m.unconfirmed() || r.down() && now.Sub(r.At) < upLasts
+		reporters = append(reporters, r)
+		if r.presumed {
+			s.lastDown = later(s.lastDown, r.At)
+		}
 	}
 	s.ShardWrites, s.lastUp = Weigh(&s.ShardWrites, s.lastUp, reporters)
 	s.doubtedSince = cmp.Or(s.doubtedSince, now)

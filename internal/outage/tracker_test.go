@@ -221,3 +221,52 @@ func TestAnOutageEndsAsSoonAsTheReturnedAgentHasWatchedLongEnough(t *testing.T) 
 		}
 	}
 }
+
+func TestTheLossOfAPrimarysMachineIsAnOutageOnlyIfItsReplicasMissItToo(t *testing.T) {
+	orphaned := func(l *leader) {
+		n := l.nodes["replica"]
+		n.Status, n.Upkeep = record.StatusUnhealthy, &record.Upkeep{Driver: "redis"}
+		n.SetReasons([]record.NodeReason{{Kind: record.ReasonUnhealthy, Key: record.ReasonPrimaryLost, Cause: "no answer",
+			Members: []record.NamedMember{{Name: "at-primary", State: record.MemberDown}}}})
+		l.Answer(&n, timeAt(l.second))
+		l.judge()
+	}
+	follows := func(l *leader) { l.says("replica", nil) }
+	promoted := func(l *leader) {
+		n := l.nodes["replica"]
+		n.Role = record.RolePrimary
+		l.nodes["replica"] = n
+		l.says("replica", up)
+	}
+	newLeaderAdopts := func(l *leader) {
+		outages := []record.ShardWrites{l.Shards()[""].ShardWrites}
+		l.Tracker = NewTracker([]*record.Node{new(l.nodes["primary"]), new(l.nodes["replica"])}, timeAt(l.second))
+		l.Adopt(outages, timeAt(l.second))
+		l.judge()
+	}
+	silent := (*leader).primaryFallsSilent
+	for name, c := range map[string]struct {
+		steps []func(*leader)
+		want  bool
+	}{
+		"the machine is lost":                   {[]func(*leader){silent, orphaned}, true},
+		"the replica notices first":             {[]func(*leader){orphaned, silent, orphaned}, true},
+		"the leader changes":                    {[]func(*leader){silent, orphaned, newLeaderAdopts}, true},
+		"the replica falls silent too":          {[]func(*leader){silent, orphaned, func(l *leader) { l.key("replica", record.StatusUnreachable, nil) }}, true},
+		"it is only cut off from us":            {[]func(*leader){silent, follows}, false},
+		"it is only cut off from its replica":   {[]func(*leader){orphaned}, false},
+		"the replica is promoted":               {[]func(*leader){silent, orphaned, promoted}, false},
+		"the replica follows it again":          {[]func(*leader){silent, orphaned, follows}, false},
+		"it follows again under another leader": {[]func(*leader){silent, orphaned, newLeaderAdopts, follows}, false},
+	} {
+		l := newLeader()
+		l.says("primary", up)
+		for _, step := range c.steps {
+			l.second += 5
+			step(l)
+		}
+		if got := l.Shards()[""]; (got.State == record.WritesDown) != c.want || got.Presumed != c.want {
+			t.Errorf("%s: want a presumed outage: %t; got %+v", name, c.want, got.ShardWrites)
+		}
+	}
+}

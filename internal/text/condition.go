@@ -150,6 +150,7 @@ func findingValues(f *record.ClusterFinding, now time.Time) values {
 	v["Nodes"] = v.text("Nodes") + listOf(f.Nodes, count)
 	v["Servers"] = "the " + v.text("Server") + " of " + v.text("Nodes")
 	v["Unseen"], v["AllUnseen"] = List(v.strings("seen_by_members")), len(v.strings("seen_by_members")) == count
+	v["AreDown"] = "are " + when(v["presumed"] == true, "probably ") + "down"
 	v["Down"] = "down" + when(count > 0 && v["AllUnseen"] == true, " or cut off")
 	v["Start"] = cmp.Or(when(record.HarmKind(v.text("harm")).PreventsStart(), "start again"), "come back well from a restart")
 	v["Settings"] = cmp.Or(when(v.number("changes") > 0, Plural(v.number("changes"), "setting")), "settings")

@@ -102,7 +102,12 @@ func explainWrites(s *record.ShardWrites, ended bool) draft {
 		v["Since"] = Time(*s.Since)
 	}
 	cause := []string{"Node {node} reports: {cause}", when(s.Node == "", "{cause}"), when(s.Cause == "", "The cause is not known.")}
+	if s.Presumed { // the leader says so, and not the node
+		cause = []string{"{cause}", ""}
+	}
 	switch {
+	case s.Presumed && s.Alarm && !ended:
+		return v.headline("{Where} have probably been down since {Since}").cause(cause...).advice("{advice}")
 	case ended:
 		return v.headline("{Where} were still down when the run ended").
 			cause("They had been down since {Since}"+when(s.BeforeRun, ", before the run had changed anything")+".").cause(cause...).
@@ -120,7 +125,8 @@ func explainWrites(s *record.ShardWrites, ended bool) draft {
 
 // alarm explains an event of type EventWritesDown.
 func (e event) alarm() draft {
-	return explainWrites(&record.ShardWrites{Shard: e.text("shard"), Since: e.time("since"), Node: e.Node, Cause: e.text("cause"), Advice: e.text("advice"), Alarm: true}, false)
+	return explainWrites(&record.ShardWrites{Shard: e.text("shard"), Since: e.time("since"), Node: e.Node, Cause: e.text("cause"), Advice: e.text("advice"),
+		Presumed: e.Data["presumed"] == true, Alarm: true}, false)
 }
 
 // alarmEnded describes an event of type EventWritesUp.

@@ -20,7 +20,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 	record.FindingShardSplit: {"shard is split", "{Shard} is split", "",
 		"a shard is split, so its copies diverge", "%d shards are split, so their copies diverge",
 		"Send all clients to one side. To see the repair: replictl doctor -c CLUSTER"},
-	record.FindingWritesDown: {"writes are down", "{Writes} are down", "{cause}",
+	record.FindingWritesDown: {"writes are down", "{Writes} {AreDown}", "{cause}",
 		"a shard takes no writes", "%d shards take no writes", seeDoctor},
 	record.FindingServerDown: {"server is down", "{Servers} {Is} {Down}", "{cause}",
 		"a server is down", "%d servers are down", seeDoctor},
@@ -114,6 +114,6 @@ var consequences = []struct {
 	code              record.FindingCode
 	headline, summary string
 }{
-	{record.FindingWritesDown, "{Writes} are down", "writes are down"},
+	{record.FindingWritesDown, "{Writes} {AreDown}", "writes are down"},
 	{record.FindingNoFailover, "{Shard} could not fail over", "no failover"},
 }
