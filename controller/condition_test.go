@@ -264,20 +264,20 @@ func TestALeaderWithoutAHookKeepsTheEndOfAnOutageForADay(t *testing.T) {
 		s.wantFindings(time.Second, "")
 		s.kill()
 		c := s.storedCondition()
-		for event, age := range map[record.EventType]time.Duration{record.EventClusterWritesDown: 0, record.EventClusterWritesUp: 24*time.Hour - 2*time.Minute} {
-			c.Unsent = append(c.Unsent, record.UnsentEvent{Hook: "pager", Event: record.Event{Type: event, TS: time.Now().Add(-age)}})
-		}
+		ended := time.Now().Add(2*time.Minute - 24*time.Hour)
+		c.Unsent = []record.UnsentEvent{{Hook: "pager", Event: record.Event{Type: record.EventClusterWritesUp, TS: ended, // as release df978fb5 has stored it
+			Data: record.Document{"shard": "data", "since": ended.Add(-time.Hour).Format(time.RFC3339Nano), "writes": "up"}}}}
 		term, err := s.store.Term(t.Context())
 		if err := cmp.Or(err, store.SaveConditions(t.Context(), s.store, term.Term, map[string]*record.ConditionRecord{"c": c})); err != nil {
 			s.t.Fatal(err)
 		}
 		s.lead()
 		time.Sleep(time.Minute)
-		if got := s.storedCondition().Unsent; len(got) != 1 || got[0].Event.Type != record.EventClusterWritesUp {
+		if got := s.storedCondition(); got.Unsent != nil || unheard(got) != 1 || got.Announcements[0].Unheard("c")[0].About != "cluster.writes_up data" {
 			s.t.Errorf("want only the end kept; got %+v", got)
 		}
 		time.Sleep(3 * time.Minute)
-		if got := s.storedCondition().Unsent; len(got) > 0 {
+		if got := s.storedCondition().Announcements; len(got) > 0 {
 			s.t.Errorf("want nothing after a day; got %+v", got)
 		}
 	})

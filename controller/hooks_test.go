@@ -69,6 +69,14 @@ func (h *hooked) report(writes record.WritesReport) {
 	h.join <- membership.Update{Changes: []membership.Change{change}}
 }
 
+// unheard counts the messages that hooks have yet to take.
+func unheard(c *record.ConditionRecord) (count int) {
+	for i := range c.Announcements {
+		count += len(c.Announcements[i].Unheard(c.Cluster))
+	}
+	return count
+}
+
 // The receiver rejects all events from the first leader.
 func TestOnlyAHookThatAsksIsToldOfAnOutageAlsoByTheNextLeader(t *testing.T) {
 	t.Parallel()
@@ -77,12 +85,13 @@ func TestOnlyAHookThatAsksIsToldOfAnOutageAlsoByTheNextLeader(t *testing.T) {
 		h.hook("runs", notify.FormatPagerDuty, "*", record.EventRunFinished), h.hook("other", notify.FormatPagerDuty, "other", record.EventClusterWritesDown))
 	defer func() { h.kill() }()
 	h.report(record.WritesReport{State: record.WritesDown, ForMS: time.Minute.Milliseconds()})
-	wait.Until(t, "the events are stored", func() bool { return len(h.storedCondition().Unsent) == 2 })
+	wait.Until(t, "the events are stored", func() bool { return unheard(h.storedCondition()) == 2 })
 	h.kill()
 	h.lead()
-	h.report(record.WritesReport{State: record.WritesUp})
 	h.takes.Store(true)
-	wait.Until(t, "all events are sent", func() bool { return len(h.taken) >= 4 && len(h.storedCondition().Unsent) == 0 })
+	wait.Until(t, "the outage is told", func() bool { return len(h.taken) >= 2 })
+	h.report(record.WritesReport{State: record.WritesUp})
+	wait.Until(t, "all events are sent", func() bool { return len(h.taken) >= 4 && unheard(h.storedCondition()) == 0 })
 	var got []string
 	for len(h.taken) > 0 {
 		got = append(got, strings.ReplaceAll(<-h.taken, " <nil>", ""))

@@ -49,6 +49,17 @@ func (c *Controller) RetryDelivery(ctx context.Context, request record.Request, 
 	return err
 }
 
+// RetryHook tries again at once what waits for a hook. It returns store.ErrNotFound if the leader lacks the hook.
+func (c *Controller) RetryHook(ctx context.Context, hook string) error {
+	_, err := inTerm(ctx, c, func(_ context.Context, t *term) (struct{}, error) { return struct{}{}, t.notifier.Resend(hook) })
+	return err
+}
+
+// TestHook sends a marked message to a hook. It returns store.ErrNotFound if the leader lacks the hook.
+func (c *Controller) TestHook(ctx context.Context, actor, hook string) (record.HookTest, error) {
+	return inTerm(ctx, c, func(ctx context.Context, t *term) (record.HookTest, error) { return t.notifier.Test(ctx, hook, actor) })
+}
+
 // Plan returns what a requested run would do, and creates nothing. It rejects the same requests as Start, except that the cluster
 // may be busy or frozen.
 func (c *Controller) Plan(ctx context.Context, request record.Request, wanted record.RunRequest) (record.Plan, error) {

@@ -98,7 +98,7 @@ func newTerm(config Config, of record.Term) *term {
 	}
 	t.conditions = keeper.New(keeper.Config{
 		Store: config.Store, Term: of.Term, Clock: clock, Version: config.Version, Inventory: t.shared.Inventory, History: t.history,
-		Notifier: t.notifier, Work: t.runners.Work, ShownCertificate: config.ShownCertificate, Log: t.log,
+		Notifier: t.notifier, Work: t.runners.Work, Restored: t.restores.Restored, ShownCertificate: config.ShownCertificate, Log: t.log,
 	})
 	t.shared.Inventory.Conditions = t.conditions
 	t.addServices(config)

@@ -37,6 +37,22 @@ type ReplicaState struct {
 	// of replicore apply.
 	MongodVersion string `json:"mongod_version,omitempty"`
 	MongodError   string `json:"mongod_error,omitempty"`
+	// StoreRestarts says, by address, how often the replica has seen a member of MongoDB restart within RestartsWindow.
+	StoreRestarts map[string]int `json:"store_restarts,omitempty"`
+	Disks         []Disk         `json:"disks,omitempty"`
+	// Hooks is nil if it is unknown. Only other replicas get it.
+	Hooks []HookState `json:"hooks,omitzero"`
+}
+
+// RestartsWindow is the time over which ReplicaState.StoreRestarts counts.
+const RestartsWindow = 15 * time.Minute
+
+// Disk is a file system on which a control machine keeps data.
+type Disk struct {
+	Path      string `json:"path"` // a directory of the control plane on it
+	Bytes     int64  `json:"bytes"`
+	FreeBytes int64  `json:"free_bytes"` // for users other than root
+	NoInodes  bool   `json:"no_inodes,omitempty"`
 }
 
 // Certificate says when a certificate is valid.
@@ -171,6 +187,11 @@ const (
 	FindingEtcdDisagrees      FindingCode = "etcd_members_disagree"
 	FindingStoreFCV           FindingCode = "store_fcv_lags"
 	FindingMongodDown         FindingCode = "store_member_down"
+	FindingMongodRestarts     FindingCode = "store_member_restarts"
+	FindingDiskFull           FindingCode = "disk_full"
+	FindingDiskSize           FindingCode = "disk_nearly_full"
+	FindingHookFails          FindingCode = "hook_fails"
+	FindingHooksDiffer        FindingCode = "hooks_differ"
 	FindingMongodUnfit        FindingCode = "mongod_cannot_open_store"
 	FindingStoreUnreachable   FindingCode = "store_unreachable"
 	FindingStoreProblem       FindingCode = "store_problem"

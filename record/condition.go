@@ -157,9 +157,10 @@ type ConditionRecord struct {
 	Pending []ClusterFinding `json:"pending,omitempty"`
 	// Outages lists the shards whose writes are down. An outage is a finding once it has an alarm.
 	Outages []ShardWrites `json:"outages,omitempty"`
-	// Unsent has the events that hooks have yet to receive, the oldest first.
+	// Unsent has the events of outages that hooks have yet to receive, the oldest first. Only the format of release df978fb5 has it. A
+	// leader converts it to Announcements.
 	Unsent []UnsentEvent `json:"unsent,omitempty"`
-	// Announcements is empty unless a hook has asked for the cluster's findings.
+	// Announcements is empty unless a hook has asked for the cluster's findings or outages.
 	Announcements []Announcement `json:"announcements,omitempty"`
 	// Term is set only in the record of AllClusters. It is the last term whose leader has kept the conditions.
 	Term int64 `json:"term,omitempty"`

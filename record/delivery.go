@@ -9,8 +9,11 @@ type Delivery struct {
 	RunID    string `json:"run_id"`
 	Cluster  string `json:"cluster"`
 	Playbook string `json:"playbook"`
-	Seq      int64  `json:"seq"`
-	Until    int64  `json:"until"`
+	// About is set, in place of RunID, for a message about a finding, an outage or a schedule. It has the event's type and its subject.
+	// The API makes such deliveries for its list, and they are never stored.
+	About string `json:"about,omitempty"`
+	Seq   int64  `json:"seq"`
+	Until int64  `json:"until"`
 	// SinceTS is when the next event started waiting. Attempts counts the failed attempts to send it, and Reason is the last error.
 	SinceTS  time.Time `json:"since_ts"`
 	Attempts int       `json:"attempts,omitempty"`

@@ -485,6 +485,17 @@ func (c *Client) RetryNotification(ctx context.Context, runID, hook string) erro
 	return c.post(ctx, join("runs", runID, "notifications", hook, "retry"), nil)
 }
 
+// RetryHook sends a hook now what waits for another attempt. Use RetryNotification for the events of a run that have been given up.
+func (c *Client) RetryHook(ctx context.Context, hook string) error {
+	return c.post(ctx, join("hooks", hook, "retry"), nil)
+}
+
+// TestHook lets the leader send a marked message to a hook. A message that the receiver does not take is no error.
+func (c *Client) TestHook(ctx context.Context, hook string) (result record.HookTest, err error) {
+	err = c.post(ctx, join("hooks", hook, "test"), &result)
+	return result, err
+}
+
 // StatsOptions select the runs that the statistics of a playbook cover. The zero value means the last 50 runs on all clusters.
 type StatsOptions struct {
 	Cluster string

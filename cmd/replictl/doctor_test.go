@@ -189,6 +189,38 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 				}
 			})
 		}},
+		{"a member keeps restarting", "store_member_restarts", 1, "core-3:16021: it has restarted 4 times", func(p *installation) {
+			p.with(func(c *api.Config) {
+				c.StoreRestarts = func() map[string]int { return map[string]int{"core-2:16021": 2, "core-3:16021": 4} }
+			})
+		}},
+		{"disks fill up", "disk_full disk_nearly_full", 1, "the disk of /a has 4.0 MiB free", func(p *installation) {
+			p.with(func(c *api.Config) {
+				c.Disks = func() []record.Disk {
+					return []record.Disk{{Path: "/a", Bytes: 10 << 30, FreeBytes: 4 << 20}, {Path: "/b", Bytes: 10 << 30, FreeBytes: 500 << 20}}
+				}
+			})
+		}},
+		{"a large disk has a small share left", "", 0, "no problems found", func(p *installation) {
+			p.with(func(c *api.Config) {
+				c.Disks = func() []record.Disk { return []record.Disk{{Path: "/a", Bytes: 1000 << 30, FreeBytes: 20 << 30}} }
+			})
+		}},
+		{"the hooks agree", "", 0, "no problems found", func(p *installation) {
+			p.with(withHooks(record.HookState{Name: "chat", Receiver: "a"}))
+			p.replica("test", p.Replica("core-2", withHooks(record.HookState{Name: "chat", Receiver: "a"})))
+		}},
+		{"a replica lacks a hook", "hooks_differ", 1, "chat: it is missing on core-2", func(p *installation) {
+			p.with(withHooks(record.HookState{Name: "chat"}))
+			p.replica("test", p.Replica("core-2", withHooks()))
+		}},
+		{"a replica has another secret", "hooks_differ", 1, "another URL or secret on core-1 than on core-2", func(p *installation) {
+			p.with(withHooks(record.HookState{Name: "chat", Receiver: "a"}))
+			p.replica("test", p.Replica("core-2", withHooks(record.HookState{Name: "chat", Receiver: "b"})))
+		}},
+		{"a hook fails", "hook_fails", 1, "replictl notify test chat", func(p *installation) {
+			p.with(withHooks(record.HookState{Name: "chat", Failure: "it answers 410 Gone"}))
+		}},
 		{"mongod is too old", "mongod_cannot_open_store", 1, "mongod 6.0.9", func(p *installation) { p.withMongod("7.0", "6.0.9") }},
 		{"the store is down", "store_unreachable", 1, "cannot be reached", func(p *installation) {
 			p.with(func(c *api.Config) {
@@ -315,6 +347,12 @@ func TestEachViewShowsTheSameFindings(t *testing.T) {
 		if printed := fmt.Sprint(got.out, "exit ", got.code); !regexp.MustCompile("(?s)" + want).MatchString(printed) {
 			t.Errorf("%s: want %s; got\n%s", command, want, printed)
 		}
+	}
+}
+
+func withHooks(hooks ...record.HookState) func(*api.Config) {
+	return func(c *api.Config) {
+		c.Hooks = func() []record.HookState { return append([]record.HookState{}, hooks...) }
 	}
 }
 

@@ -5,52 +5,62 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// FindingHook describes a hook that has asked for findings.
+// FindingHook describes a hook that has asked for findings or outages.
 type FindingHook struct {
-	Name    string
-	Format  Format
-	MinRank record.Rank // the least harmful rank that it gets
-	Outages bool        // true if it hears of outages by cluster.writes_down instead
+	Name        string
+	Format      Format
+	MinRank     record.Rank // the least harmful rank that it gets
+	Outages     bool        // true if it hears of outages by cluster.writes_down, and not as findings
+	OnlyOutages bool        // true if it gets no findings
 }
 
-// FindingHooks returns the hooks that have asked for the findings of a cluster. With record.AllClusters, it returns those of any cluster.
+// FindingHooks returns the hooks that have asked for the findings or the outages of a cluster. With record.AllClusters, it returns those of
+// any cluster.
 func (n *Notifier) FindingHooks(cluster string) (hooks []FindingHook) {
 	for _, q := range n.queues {
-		if h := q.hook; slices.Contains(h.On, record.EventClusterFinding) && h.isForCluster(cluster) {
+		h := q.hook
+		if findings := slices.Contains(h.On, record.EventClusterFinding); (findings || h.getsOutageEvents()) && h.isForCluster(cluster) {
 			byDefault := record.RankVisibility
 			if h.Format == FormatPagerDuty {
 				byDefault = record.RankWrites
 			}
-			hooks = append(hooks, FindingHook{h.Name, h.Format, cmp.Or(h.MinRank, byDefault), h.getsOutageEvents()})
+			hooks = append(hooks, FindingHook{h.Name, h.Format, cmp.Or(h.MinRank, byDefault), h.getsOutageEvents(), !findings})
 		}
 	}
 	return hooks
 }
 
-// FindingMessage is one message about findings. A program gets each finding in a message of its own.
+// FindingMessage is one message about findings, or one event of an outage. A program gets each finding in a message of its own.
 type FindingMessage struct {
 	// News is empty if the message only resolves an incident.
 	News []text.FindingNews
 	// Incident identifies the incident of a pager.
 	Incident string
+
+	// Event and Cluster are set for an outage, in place of the fields above.
+	Event   *record.Event
+	Cluster string
 }
 
-// TellFindings makes one attempt to send a message to a hook. It gives up if the message has been failing for a day.
-func (n *Notifier) TellFindings(ctx context.Context, name string, m *FindingMessage, failingSince time.Time) Attempt {
-	return n.sendStandalone(ctx, name, standalone{kind: "finding", about: m.Incident, at: failingSince}, func(h *hook, to *receiver) (message, error) {
-		switch {
+// TellFindings makes one attempt to send a message to one of FindingHooks.
+func (n *Notifier) TellFindings(ctx context.Context, name string, m *FindingMessage) Attempt {
+	q := n.queue(name)
+	return q.sendStandalone(ctx, "finding", cmp.Or(m.Cluster, m.Incident), func(to *receiver) (message, error) {
+		switch h := q.hook; {
+		case m.Event != nil:
+			return h.outageMessage(to, m.Cluster, *m.Event, n.term.Installation, n.config.URL)
 		case h.Format == FormatCloudEvents:
 			return cloudFinding(to, &m.News[0], n.term.Installation)
 		case len(m.News) == 0:
-			return post(to, "application/json", pagerDutyBody{RoutingKey: to.routingKey, Action: "resolve", DedupKey: findingKey(m.Incident)})
+			return resolveIncident(to, findingKey(m.Incident))
+		default:
+			return h.findingsForPeople(to, m, n.config.URL)
 		}
-		return h.findingsForPeople(to, m, n.config.URL)
 	})
 }
 
@@ -90,5 +100,6 @@ func cloudFinding(to *receiver, news *text.FindingNews, installation string) (me
 	}
 	finding := text.BriefFinding(news.Finding)
 	finding.Data = news.Finding.Data
-	return cloudClusterEvent(to, installation, "finding-"+digestOf(news.Cluster, news.ID, e.TS, e.Type), cloudClusterData{Event: e, Cluster: news.Cluster, Finding: &finding})
+	return signedEvent(to, installation, "finding-"+digestOf(news.Cluster, news.ID, e.TS, e.Type), "clusters/"+news.Cluster,
+		cloudData{Event: e, Cluster: news.Cluster, Finding: &finding})
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/notify"
@@ -39,7 +40,7 @@ func TestEachFormatTellsAFindingWithItsCauseAndTheNextStep(t *testing.T) {
 			return http.StatusOK, nil, "", nil
 		})
 		w.lead()
-		w.notifier.TellFindings(t.Context(), "hook", &c.message, time.Now())
+		w.notifier.TellFindings(t.Context(), "hook", &c.message)
 		w.kill()
 		for _, want := range c.want {
 			if !strings.Contains(got, want) {
@@ -49,26 +50,59 @@ func TestEachFormatTellsAFindingWithItsCauseAndTheNextStep(t *testing.T) {
 	}
 }
 
-func TestARejectedOutageHoldsUpNoLaterOne(t *testing.T) {
-	for _, c := range []struct {
-		format        notify.Format
-		status        int
-		holdsUp, done bool
-	}{
-		{notify.FormatPagerDuty, http.StatusBadRequest, false, true},
-		{notify.FormatPagerDuty, http.StatusTooManyRequests, true, false},
-		{notify.FormatCloudEvents, http.StatusUnprocessableEntity, false, true},
-		{notify.FormatCloudEvents, http.StatusBadRequest, false, false}, // the program may have an old secret
-		{notify.FormatCloudEvents, http.StatusBadRequest, true, true},
+func TestNoAnswerButASuccessMakesAFindingHeard(t *testing.T) {
+	for status, want := range map[int]notify.Attempt{
+		http.StatusAccepted: {Done: true}, http.StatusFound: {Refused: true}, http.StatusBadRequest: {Refused: true}, http.StatusNotFound: {Refused: true},
+		http.StatusGone: {Refused: true}, http.StatusUnprocessableEntity: {Refused: true}, http.StatusInternalServerError: {},
+		http.StatusTooManyRequests: {Wait: 30 * time.Second}, http.StatusGatewayTimeout: {Unsure: true},
 	} {
-		w := newWorld(t, notify.Hook{Name: "hook", Format: c.format})
-		w.at("hook").answers(func(*http.Request, []byte) (int, http.Header, string, error) { return c.status, nil, "", nil })
+		w := newWorld(t, notify.Hook{Name: "hook", Format: notify.FormatPagerDuty})
+		calls := 0
+		w.at("hook").answers(func(*http.Request, []byte) (int, http.Header, string, error) {
+			calls++
+			return status, http.Header{"Retry-After": {"30"}}, "", nil
+		})
 		w.lead()
-		got := w.notifier.TellOutage(t.Context(), "hook", "c", record.Event{Type: record.EventClusterWritesDown, TS: time.Now()}, c.holdsUp)
+		got := w.notifier.TellFindings(t.Context(), "hook", &notify.FindingMessage{Incident: "one"})
+		w.notifier.TellFindings(t.Context(), "hook", &notify.FindingMessage{Incident: "another"})
+		failure := w.notifier.States(true)[0].Failure
 		w.kill()
-		if got != c.done {
-			t.Errorf("want %+v; got %t", c, got)
+		if got.Reason = ""; got != want || want.Wait > 0 && calls != 1 || want.Refused != (failure != "") {
+			t.Errorf("%d: want %+v; got %+v after %d calls, and the failure %q", status, want, got, calls, failure)
 		}
+	}
+}
+
+func TestATestIsMarkedAndLeavesNoIncidentOpen(t *testing.T) {
+	for _, c := range []struct {
+		format   notify.Format
+		statuses []int
+		want     string // in the last message
+		open     bool
+	}{
+		{notify.FormatSlack, []int{200}, "TEST: hook hook works", false},
+		{notify.FormatCloudEvents, []int{200}, `"io.replicante.hook.test"`, false},
+		{notify.FormatAlertmanager, []int{200}, `"replicante_test"`, false},
+		{notify.FormatPagerDuty, []int{400}, `"severity":"info"`, false},
+		{notify.FormatPagerDuty, []int{202, 202}, `"resolve","dedup_key":"replicante/test/hook"`, false},
+		{notify.FormatPagerDuty, []int{504, 202}, `"resolve"`, false},
+		{notify.FormatPagerDuty, []int{202, 500, 500}, `"resolve"`, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, notify.Hook{Name: "hook", Format: c.format})
+			var bodies []string
+			w.at("hook").answers(func(_ *http.Request, body []byte) (int, http.Header, string, error) {
+				bodies = append(bodies, string(body))
+				return c.statuses[len(bodies)-1], nil, "its own words", nil
+			})
+			w.lead()
+			defer w.kill()
+			got, err := w.notifier.Test(t.Context(), "hook", "alice")
+			if err != nil || len(bodies) != len(c.statuses) || !strings.Contains(bodies[len(bodies)-1], c.want) || !strings.Contains(got.Answer, "its own words") ||
+				got.Delivered != (c.statuses[0] < 300 && !c.open) || (got.OpenIncident != "") != c.open {
+				t.Errorf("%+v: got %+v, %v after %q", c, got, err, bodies)
+			}
+		})
 	}
 }
 
@@ -82,8 +116,5 @@ func TestOnlyHooksThatAskGetFindings(t *testing.T) {
 		notify.FindingHook{Name: "pager", Format: notify.FormatPagerDuty, MinRank: record.RankWrites, Outages: true}
 	if got := w.notifier.FindingHooks("c"); len(got) != 2 || got[0] != chat || got[1] != pager {
 		t.Errorf("want %+v and %+v; got %+v", chat, pager, got)
-	}
-	if got := w.notifier.OutageHooks("c"); len(got) != 1 || got[0] != "pager" {
-		t.Errorf("want the events of outages only for the pager; got %q", got)
 	}
 }

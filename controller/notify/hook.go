@@ -54,15 +54,17 @@ const (
 // hook adds an HTTP client and runtime state to a Hook.
 type hook struct {
 	Hook
-	http  *http.Client
-	roots *transport.Credentials // nil for the system's root certificates
-	log   hclog.Logger
-	ahead atomic.Int64 // how far the receiver's clock is ahead of ours, in nanoseconds
+	http    *http.Client
+	roots   *transport.Credentials // nil for the system's root certificates
+	log     hclog.Logger
+	ahead   atomic.Int64 // how far the receiver's clock is ahead of ours, in nanoseconds
+	repairs atomic.Int64 // see Notifier.Repairs
 
-	mu     sync.Mutex // held while the files are read
-	last   *receiver  // the most recent valid contents of the files
-	failed string     // the error from the last read of the files, or ""
-	gone   string     // the URL that answered 410 Gone: nothing more is sent to that URL
+	mu      sync.Mutex // held while the files are read
+	last    *receiver  // the most recent valid contents of the files
+	failed  string     // the error from the last read of the files, or ""
+	gone    string     // the URL that answered 410 Gone: nothing more is sent to that URL
+	failure failure
 }
 
 func newHook(given Hook, log hclog.Logger) (*hook, error) {

@@ -86,6 +86,7 @@ func (h *Hooks) Lead(s store.Store, term record.Term, clock record.Clock, log hc
 	n := &Notifier{Hooks: h, store: s, term: term, clock: clock, log: log.Named("notify"), scheduleSlots: make(chan struct{}, atOnce)}
 	if h != nil {
 		for _, hook := range h.hooks {
+			hook.noteResult(nil) // it may have been mended under another leader
 			n.queues = append(n.queues, newQueue(n, hook))
 		}
 	}

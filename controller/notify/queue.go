@@ -301,6 +301,12 @@ func (q *queue) holdFor(d time.Duration) {
 	q.hold = time.Now().Add(min(d, maxHold))
 }
 
+func (q *queue) heldFor() time.Duration {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return time.Until(q.hold)
+}
+
 func (q *queue) stats(now time.Time) Stats {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -36,6 +36,10 @@ func (h *hook) receiver() (*receiver, error) {
 	defer h.mu.Unlock()
 	fresh, err := h.read()
 	if err == nil {
+		if h.last != nil && h.last.digest() != fresh.digest() {
+			h.failure = failure{}
+			h.repairs.Add(1)
+		}
 		h.last, h.failed = fresh, ""
 		return fresh, nil
 	}

@@ -38,19 +38,31 @@ func (n *Notifier) OfSchedule(schedule *record.Schedule, result *record.Schedule
 	return hooks
 }
 
-// TellSchedule makes one attempt to send a schedule's result to a hook. It returns true if no retry is needed: the hook has accepted
-// the message, has rejected it permanently, or has been failing for a day.
+// TellSchedule makes one attempt to send a schedule's result to a hook. It returns true if no retry is needed: the hook has taken the
+// message, or has been failing for a day. It also gives up a refused message once the schedule has a later result for the hook.
 func (n *Notifier) TellSchedule(ctx context.Context, name string, schedule *record.Schedule, result *record.ScheduleResult) bool {
 	e := text.ForEvent(scheduleEvent(schedule, result))
+	q, old := n.queue(name), n.clock.Now().Sub(e.TS) >= GiveUpAfter
+	if q == nil {
+		return old
+	}
 	select {
 	case n.scheduleSlots <- struct{}{}:
 		defer func() { <-n.scheduleSlots }()
 	case <-ctx.Done():
 		return false
 	}
-	return n.sendStandalone(ctx, name, standalone{kind: "schedule", about: schedule.Name, at: e.TS}, func(h *hook, to *receiver) (message, error) {
-		return h.scheduleMessage(to, schedule, e, n.term.Installation, n.config.URL)
-	}).Done
+	attempt := q.sendStandalone(ctx, "schedule", schedule.Name, func(to *receiver) (message, error) {
+		return q.hook.scheduleMessage(to, schedule, e, n.term.Installation, n.config.URL)
+	})
+	holdsUp := slices.ContainsFunc(schedule.Results, func(r record.ScheduleResult) bool {
+		return r.DueTS.After(result.DueTS) && slices.Contains(r.Untold, name)
+	})
+	if attempt.Done || ctx.Err() != nil || !old && !(attempt.Refused && holdsUp) {
+		return attempt.Done
+	}
+	q.hook.log.Error("gave up delivering a schedule notification to the hook", "schedule", schedule.Name, "at", e.TS, "reason", attempt.Reason)
+	return true
 }
 
 // scheduleEvent converts a schedule's result to an event.

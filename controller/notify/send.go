@@ -47,14 +47,15 @@ type sendError struct {
 
 func (e *sendError) Error() string { return e.text }
 
-// isAboutMessage reports whether the receiver objects to this message, and so may take another one.
-func (e *sendError) isAboutMessage() bool {
-	return e.status == http.StatusBadRequest || e.status == http.StatusRequestEntityTooLarge || e.status == http.StatusUnprocessableEntity
+// isRefusal reports whether the receiver objects to the message, or to the hook's URL or secret. Its answer often does not say which.
+func (e *sendError) isRefusal() bool {
+	return e.status >= 300 && e.status < 500 && e.status != http.StatusRequestTimeout && e.status != http.StatusTooManyRequests
 }
 
-// rejectsForGood reports whether no retry can help. A program may also answer 400 to a signature, until it gets the right secret.
+// rejectsForGood reports whether a run's event is not tried again, so that its later events can be sent. A program may also answer 400 to
+// a signature, until it gets the right secret.
 func (h *hook) rejectsForGood(e *sendError) bool {
-	return e.isAboutMessage() && (h.Format != FormatCloudEvents || e.status != http.StatusBadRequest)
+	return e.status == http.StatusRequestEntityTooLarge || e.status == http.StatusUnprocessableEntity || e.status == http.StatusBadRequest && h.Format != FormatCloudEvents
 }
 
 // try rereads the hook's files, and sends the message that build() returns. Only the response's status matters. The body is drained
@@ -88,6 +89,14 @@ func (h *hook) exchange(ctx context.Context, build func(to *receiver) (message, 
 
 // call sends a message, and returns the response if its status is 2xx.
 func (h *hook) call(ctx context.Context, build func(to *receiver) (message, error)) (*http.Response, *receiver, *sendError) {
+	response, to, failed := h.send(ctx, build)
+	if failed == nil || !errors.Is(ctx.Err(), context.Canceled) {
+		h.noteResult(failed)
+	}
+	return response, to, failed
+}
+
+func (h *hook) send(ctx context.Context, build func(to *receiver) (message, error)) (*http.Response, *receiver, *sendError) {
 	to, err := h.receiver()
 	if err != nil {
 		return nil, nil, &sendError{text: err.Error(), answered: true}
@@ -142,9 +151,7 @@ func (h *hook) setGone(url string) {
 
 // refusalOf converts a non-2xx response to a sendError.
 func refusalOf(response *http.Response, to *receiver) *sendError {
-	answer, _ := transport.ReadAll(response.Body, maxAnswer) // a read error is ignored, because the HTTP status is enough
-	refusal := &sendError{text: fmt.Sprintf("it answers %d %s", response.StatusCode, http.StatusText(response.StatusCode)), answered: true,
-		status: response.StatusCode}
+	refusal := &sendError{text: describeAnswer(response, to), answered: true, status: response.StatusCode}
 	switch response.StatusCode {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
 		refusal.wait = retryAfter(response.Header.Get("Retry-After"), time.Now())
@@ -152,12 +159,20 @@ func refusalOf(response *http.Response, to *receiver) *sendError {
 	case http.StatusBadGateway, http.StatusGatewayTimeout:
 		refusal.answered, refusal.unsure = false, response.StatusCode == http.StatusGatewayTimeout
 	}
-	if response.StatusCode/100 == 3 {
-		refusal.text += "; redirects are not followed: put the final URL into url_file"
-	} else if quote := record.CleanText(to.redact(string(answer)), maxQuote); strings.TrimSpace(quote) != "" {
-		refusal.text += ": " + quote
-	}
 	return refusal
+}
+
+// describeAnswer reads a response, and returns its status and the beginning of its body.
+func describeAnswer(response *http.Response, to *receiver) string {
+	answer, _ := transport.ReadAll(response.Body, maxAnswer) // a read error is ignored, because the HTTP status is enough
+	text := fmt.Sprintf("it answers %d %s", response.StatusCode, http.StatusText(response.StatusCode))
+	if response.StatusCode/100 == 3 {
+		return text + "; redirects are not followed: put the final URL into url_file"
+	}
+	if quote := strings.TrimSpace(record.CleanText(to.redact(string(answer)), maxQuote)); quote != "" {
+		text += ": " + quote
+	}
+	return text
 }
 
 // cause describes why a request got no response. It omits the URL.

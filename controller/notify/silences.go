@@ -54,13 +54,15 @@ func (s *silence) run() string {
 	return run
 }
 
+func postSilence(to *receiver, s *silence) (message, error) {
+	m, err := post(to, "application/json", s)
+	m.url = to.url.JoinPath("api/v2/silences")
+	return m, err
+}
+
 // putSilence creates a silence, or updates it if s.ID is set. It returns the id, which an update may change.
 func (h *hook) putSilence(ctx context.Context, s *silence) (string, *sendError) {
-	answer, failed := h.exchange(ctx, func(to *receiver) (message, error) {
-		m, err := post(to, "application/json", s)
-		m.url = to.url.JoinPath("api/v2/silences")
-		return m, err
-	})
+	answer, failed := h.exchange(ctx, func(to *receiver) (message, error) { return postSilence(to, s) })
 	if failed != nil {
 		return "", failed
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -16,39 +15,32 @@ import (
 
 // Attempt is the result of one attempt to send such a message.
 type Attempt struct {
-	// Done is true if no retry is needed: the hook has accepted the message, has rejected it for good, or has been failing for a day.
-	Done bool
-	// Unsure is true if the attempt has failed, but the receiver may have taken the message.
-	Unsure bool
+	Done bool // true if the hook has taken the message
+	// The other fields describe a failure. Unsure is true if the receiver may have taken the message nevertheless. Refused is true if it
+	// objects to the message, or to the hook's URL or secret.
+	Unsure, Refused bool
+	Reason          string
+	Wait            time.Duration // how long the receiver has asked to be left alone
 }
 
-// standalone describes a message. Its kind, such as "schedule", and the name in "about" are for the log.
-type standalone struct {
-	kind, about string
-	at          time.Time
-	holdsUp     bool // true if later messages wait for this one
-}
-
-func (n *Notifier) sendStandalone(ctx context.Context, name string, m standalone, build func(*hook, *receiver) (message, error)) Attempt {
-	q, old := n.queue(name), n.clock.Now().Sub(m.at) >= GiveUpAfter
-	if q == nil {
-		return Attempt{Done: old}
+// sendStandalone makes one attempt, unless the receiver has asked to wait. The kind and the name of the message's subject are for the log.
+func (q *queue) sendStandalone(ctx context.Context, kind, about string, build func(*receiver) (message, error)) Attempt {
+	if wait := q.heldFor(); wait > 0 {
+		return Attempt{Wait: wait, Reason: "the receiver has asked to wait, with Retry-After"}
 	}
-	failed := q.hook.try(ctx, func(to *receiver) (message, error) { return build(q.hook, to) })
+	failed := q.hook.try(ctx, build)
 	if ctx.Err() != nil {
 		return Attempt{Unsure: true}
 	}
-	n.config.Result(name, failed == nil)
+	q.n.config.Result(q.hook.Name, failed == nil)
 	if failed == nil {
 		return Attempt{Done: true}
 	}
-	done := old || failed.status == http.StatusGone || q.hook.rejectsForGood(failed) || m.holdsUp && failed.isAboutMessage()
-	if done {
-		q.hook.log.Error("gave up delivering a "+m.kind+" notification to the hook", m.kind, m.about, "at", m.at, "reason", failed.text)
-	} else {
-		q.hook.log.Warn("cannot deliver a "+m.kind+" notification to the hook; retrying for up to a day", m.kind, m.about, "reason", failed.text)
+	if failed.wait > 0 {
+		q.holdFor(failed.wait)
 	}
-	return Attempt{Done: done, Unsure: failed.unsure}
+	q.hook.log.Warn("cannot deliver a "+kind+" notification to the hook; will try again", kind, about, "reason", failed.text)
+	return Attempt{Unsure: failed.unsure, Refused: failed.isRefusal(), Reason: record.CleanText(failed.text, maxReason), Wait: failed.wait}
 }
 
 // notice is a message for people. The link has a label, and "show" is a command that prints the same as its page.
@@ -79,23 +71,27 @@ func incidentKey(prefix, name string, parts ...any) string {
 	return prefix + name
 }
 
-// cloudClusterBody is a CloudEvent about a cluster.
-type cloudClusterBody struct {
-	cloudEventBody
-	Data cloudClusterData `json:"data"`
+func resolveIncident(to *receiver, key string) (message, error) {
+	return post(to, "application/json", pagerDutyBody{RoutingKey: to.routingKey, Action: "resolve", DedupKey: key})
 }
 
-type cloudClusterData struct {
+// cloudBody is a CloudEvent about a cluster or a hook.
+type cloudBody struct {
+	cloudEventBody
+	Data cloudData `json:"data"`
+}
+
+type cloudData struct {
 	Event   record.Event           `json:"event"`
-	Cluster string                 `json:"cluster"`
+	Cluster string                 `json:"cluster,omitempty"`
 	Finding *record.ClusterFinding `json:"finding,omitempty"`
 }
 
-func cloudClusterEvent(to *receiver, installation, id string, data cloudClusterData) (message, error) {
+func signedEvent(to *receiver, installation, id, subject string, data cloudData) (message, error) {
 	e := &data.Event
-	m, err := post(to, "application/cloudevents+json; charset=utf-8", cloudClusterBody{
+	m, err := post(to, "application/cloudevents+json; charset=utf-8", cloudBody{
 		cloudEventBody: cloudEventBody{SpecVersion: "1.0", ID: id, Source: "urn:replicante:" + installation, Type: "io.replicante." + string(e.Type),
-			Subject: "clusters/" + data.Cluster, Time: e.TS, Sequence: fmt.Sprintf("%015d", e.TS.UnixMilli()), ContentType: "application/json"},
+			Subject: subject, Time: e.TS, Sequence: fmt.Sprintf("%015d", e.TS.UnixMilli()), ContentType: "application/json"},
 		Data: data,
 	})
 	if err == nil {

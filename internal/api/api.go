@@ -81,6 +81,8 @@ type controller interface {
 
 	// RetryDelivery sends the pending events of a run to a hook again.
 	RetryDelivery(ctx context.Context, request record.Request, runID, hook string) error
+	RetryHook(ctx context.Context, hook string) error
+	TestHook(ctx context.Context, actor, hook string) (record.HookTest, error)
 
 	view.Memory
 }
@@ -122,6 +124,10 @@ type Config struct {
 	StoreKind    string
 	Etcd         func(context.Context) record.EtcdState
 	Certificates func() ([]record.Certificate, error)
+	// Hooks, Disks and StoreRestarts are optional. They return the fields of record.ReplicaState.
+	Hooks         func() []record.HookState
+	Disks         func() []record.Disk
+	StoreRestarts func() map[string]int
 	// Name and Instance identify this replica. Version is the version of the program.
 	Name, Instance, Version string
 	// Metrics serves /metrics, if it is not nil.

@@ -1,6 +1,9 @@
 package api_test
 
 import (
+	"cmp"
+	"net/url"
+	"slices"
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/api"
@@ -38,4 +41,28 @@ func TestUndeliveredNotificationsAreListedAndRetriedOnce(t *testing.T) {
 	if err != nil || len(entries) != 1 {
 		t.Errorf("%v: the audit has %+v", err, entries)
 	}
+}
+
+func TestUnheardFindingsAreListedAfterTheRunsAndOnePageAtATime(t *testing.T) {
+	p, h := leading(t)
+	p.GiveUp(started(t, h), "chat", "it answers 404 Not Found")
+	c := &record.ConditionRecord{Condition: record.Condition{Cluster: "orders"}, Announcements: []record.Announcement{{Revision: 2,
+		Finding:   record.ClusterFinding{Code: record.FindingBadStart},
+		Listeners: []record.Listener{{Hook: "heard", Revision: 2}, {Hook: "chat", Revision: 1}, {Hook: "pager", Reason: "it answers 400"}}}}}
+	term, err := p.Term(t.Context())
+	if err := cmp.Or(err, store.SaveConditions(t.Context(), p.Memory, term.Term, map[string]*record.ConditionRecord{"orders": c})); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for cursor := ""; len(got) == 0 || cursor != ""; {
+		page := into[api.List[record.Delivery]](t, ok(t, call(t, h, "GET", "/api/v1/notifications?limit=1&cursor="+url.QueryEscape(cursor), ""), 200))
+		for _, d := range page.Items {
+			got = append(got, d.Hook+":"+d.About+":"+d.Reason)
+		}
+		cursor = page.NextCursor
+	}
+	if want := []string{"chat::", "chat:cluster.finding bad_start:", "pager:cluster.finding bad_start:it answers 400"}; !slices.Equal(got, want) {
+		t.Errorf("want %q; got %q", want, got)
+	}
+	rejected(t, call(t, h, "POST", "/api/v1/hooks/chta/test", ""), 404, "not_found", `has no hook "chta"`)
 }

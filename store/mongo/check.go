@@ -205,7 +205,7 @@ func (s *database) unreachable(ctx context.Context, err error) error {
 	if slices.ContainsFunc(reports, func(s string) bool { return strings.HasSuffix(s, " answers") }) {
 		advice = "the set has no primary, or its members have host names (rs.conf()) that this host cannot reach"
 	}
-	return fmt.Errorf("%w: %s: %s: %w", store.ErrUnavailable, strings.Join(reports, ", "), advice, err)
+	return fmt.Errorf("%w: %s: %s", store.ErrUnavailable, strings.Join(reports, ", "), advice)
 }
 
 // probe asks one host for its replica set and its state. It uses the store's certificates and credentials.

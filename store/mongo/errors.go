@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver"
+	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/description"
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver/topology"
 
 	"github.com/replicante-io/playbooks/store"
@@ -80,10 +82,37 @@ func translate(err error) error {
 		return fmt.Errorf("%w: %w", store.ErrNotStorable, err)
 	case hasCode(err, codeOutOfDiskSpace):
 		return fmt.Errorf("the disk of MongoDB's primary is full, make room on it: %w: %w", store.ErrUnavailable, err)
+	case errors.As(err, new(topology.ServerSelectionError)):
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, noPrimaryError{err})
 	case unavailable(err):
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
 	return err
+}
+
+// noPrimaryError replaces the driver's dump of all that it knows about the members.
+type noPrimaryError struct{ error }
+
+func (e noPrimaryError) Unwrap() error { return e.error }
+
+func (e noPrimaryError) Error() string {
+	selection, _ := errors.AsType[topology.ServerSelectionError](e.error)
+	var members []string
+	for _, server := range selection.Desc.Servers {
+		state := "answers"
+		if server.Kind == description.Unknown {
+			state = "does not answer"
+		}
+		if cause := server.LastError; cause != nil {
+			for errors.Unwrap(cause) != nil {
+				cause = errors.Unwrap(cause)
+			}
+			state += " (" + cause.Error() + ")"
+		}
+		members = append(members, server.Addr.String()+" "+state)
+	}
+	slices.Sort(members)
+	return strings.TrimSuffix("MongoDB has no primary: "+strings.Join(members, ", "), ": ")
 }
 
 // unavailable reports whether trying again, later or on another server, may help.

@@ -83,8 +83,9 @@ type database struct {
 	log    hclog.Logger
 	client *mongo.Client
 	// options holds the options of the MongoDB client. A mongodb+srv URL is already resolved to its members.
-	options *options.ClientOptions
-	db      *mongo.Database
+	options  *options.ClientOptions
+	db       *mongo.Database
+	restarts *restarts
 
 	playbooks, schedules, freezes, runs, agents, events, nodes, terms, keys, audit, tokens, bindings, disabled, deliveries *mongo.Collection
 }
@@ -102,10 +103,11 @@ func Open(config Config) (*Store, error) {
 	if err := checkURL(config.URL); err != nil {
 		return nil, fmt.Errorf("%w: store.url: %w", store.ErrUnusable, err)
 	}
+	seen := &restarts{members: map[string]*processes{}}
 	majority := &writeconcern.WriteConcern{W: writeconcern.WCMajority, Journal: new(true)}
 	opts := options.Client().SetServerSelectionTimeout(selectionTimeout).SetConnectTimeout(selectionTimeout).SetHeartbeatInterval(heartbeat).
 		ApplyURI(config.URL).SetAppName("replicore").SetRegistry(registry).SetBSONOptions(bsonOptions).
-		SetRetryWrites(true).SetRetryReads(true).SetMonitor(config.monitor).
+		SetRetryWrites(true).SetRetryReads(true).SetMonitor(config.monitor).SetServerMonitor(seen.monitor()).
 		SetReadPreference(readpref.Primary()).SetReadConcern(readconcern.Majority()).SetWriteConcern(majority)
 	for i, host := range opts.Hosts {
 		opts.Hosts[i] = hostAddress(host)
@@ -122,7 +124,7 @@ func Open(config Config) (*Store, error) {
 	s := &Store{fencing: make(chan struct{}, 1), notifier: newNotifier()}
 	s.closing = make(chan struct{})
 	s.database = database{
-		config: config, log: config.Log, client: client, options: opts, db: db,
+		config: config, log: config.Log, client: client, options: opts, db: db, restarts: seen,
 		playbooks: db.Collection("playbooks"), schedules: db.Collection("schedules"), freezes: db.Collection("freezes"), runs: db.Collection("playbook_runs"),
 		agents: db.Collection("playbook_run_agents"), events: db.Collection("playbook_run_events"),
 		nodes: db.Collection("nodes"), terms: db.Collection("terms"), keys: db.Collection("idempotency_keys"),

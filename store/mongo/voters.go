@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -43,7 +45,8 @@ func (s *database) Voters(ctx context.Context) ([]record.Voter, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	var set memberHello
-	if err := s.db.RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}).Decode(&set); err != nil {
+	anyMember := options.RunCmd().SetReadPreference(readpref.PrimaryPreferred())
+	if err := s.db.RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}, anyMember).Decode(&set); err != nil {
 		return nil, translate(err)
 	}
 	if len(set.Passives) > 0 {

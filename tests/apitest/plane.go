@@ -218,6 +218,14 @@ func (p *Plane) RetryDelivery(ctx context.Context, request record.Request, runID
 	})
 }
 
+// RetryHook does nothing, because the fake sends no messages.
+func (p *Plane) RetryHook(context.Context, string) error { return nil }
+
+// TestHook reports that the fake has no hooks.
+func (p *Plane) TestHook(context.Context, string, string) (record.HookTest, error) {
+	return record.HookTest{}, store.ErrNotFound
+}
+
 // GiveUp marks a run's last event as undeliverable to a hook.
 func (p *Plane) GiveUp(runID, hook, reason string) {
 	p.t.Helper()

@@ -21,6 +21,43 @@ import (
 
 const firstStartUnit = "replicore-first-start"
 
+// start says how this machine's member of MongoDB may take part.
+type start int
+
+const (
+	startWaits     start = iota // it is empty, and another machine does not answer
+	startFounds                 // it is empty, and so are both others
+	startJoins                  // the set has a primary, which decides about the member's vote
+	startContinues              // it has the data of an earlier start
+	startRefused                // it is empty, and the set has run or may have
+)
+
+// startFacts is what this machine's disk and file say about its member of MongoDB.
+type startFacts struct {
+	hasRun, lostData bool // see folder
+	fileHasRun       bool // see machines.hasRun
+}
+
+// startOf decides how a member may take part, given what the other two have answered.
+func startOf(own startFacts, others replicaset.Members, hasPrimary bool) start {
+	switch empty := len(others.Where(replicaset.Member.Empty)); {
+	case hasPrimary:
+		return startJoins
+	case own.hasRun:
+		return startContinues
+	case others.Initiated() || own.fileHasRun || own.lostData && empty == 0:
+		return startRefused
+	case empty == len(others):
+		return startFounds
+	}
+	return startWaits
+}
+
+// howToStart calls startOf with the last answers of the members.
+func (d *mongod) howToStart() start {
+	return startOf(startFacts{d.hasRun(), d.lostData(), d.machines.hasRun()}, d.others(), d.primary() != "")
+}
+
 // issue returns a file with a new key and certificate for the member.
 func (f *folder) issue(waiting bool) (file, error) {
 	// The names of the two programs differ, or MongoDB would warn of each client that has its own.
@@ -100,10 +137,10 @@ func tryToAdmit(ctx context.Context, place setup.Place, out io.Writer) (state st
 		return "waiting until replicore apply has written all files" + because(err), false, nil
 	}
 	d.members = d.set.AskAll(ctx)
-	switch {
-	case d.othersWait():
+	switch startOf(startFacts{}, d.others(), d.primary() != "") {
+	case startFounds:
 		return "both other machines are new too", true, admit(effects{out: out}, m, d)
-	case d.others().Initiated():
+	case startJoins, startRefused:
 		return "this control plane has run before, so this machine's members do not vote\n  " +
 			"When both other machines run, join them with replicore apply --replace", true, nil
 	}

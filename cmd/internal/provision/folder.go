@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/replicante-io/playbooks/cmd/internal/replica"
 	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
 	"github.com/replicante-io/playbooks/internal/ca"
@@ -35,12 +36,7 @@ type folder struct {
 // path returns a path in the directory of replicore.yaml.
 func (f *folder) path(name string) string { return filepath.Join(f.place.Config, name) }
 
-func (f *folder) dataDir() string {
-	if f.place.Data == f.place.Config {
-		return filepath.Join(f.place.Data, f.name+"-data")
-	}
-	return f.place.Data + "-" + f.name // the unit's StateDirectory
-}
+func (f *folder) dataDir() string { return replica.MemberDir(f.place.Config, f.place.Data, f.name) }
 
 func (f *folder) data(names ...string) string {
 	return filepath.Join(append([]string{f.dataDir(), "member"}, names...)...)

@@ -73,7 +73,8 @@ func (d *mongod) writeFiles(e effects) error {
 	if d.hasData() {
 		return nil
 	}
-	waiting := !d.founds && d.primary() == ""
+	how := d.howToStart()
+	waiting := how != startFounds && how != startJoins
 	if d.configured() { // they never change, and the user may have edited them
 		if err := d.setWaiting(e, waiting); err != nil {
 			return err

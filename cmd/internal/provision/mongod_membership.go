@@ -62,16 +62,16 @@ func (d *mongod) othersWait() bool { return len(d.others().Where(replicaset.Memb
 func (d *mongod) plan(ctx context.Context) error {
 	d.change = change{}
 	d.ask(ctx)
-	switch {
-	case ctx.Err() != nil:
+	if ctx.Err() != nil {
 		return ctx.Err()
-	case d.primary() != "":
+	}
+	switch d.howToStart() {
+	case startJoins:
 		d.stale = d.stale || d.hasData() && d.waits()
 		return d.planChange(ctx)
-	case d.hasRun():
+	case startContinues:
 		return nil
-	case d.members.Initiated() || d.machines.hasRun() || d.lostData() && len(d.others().Where(replicaset.Member.Empty)) == 0:
-		// The set has run, or may have. The member could only wait.
+	case startRefused:
 		return fmt.Errorf("this machine has no data of MongoDB in %s, and the other machines have no primary\n  %s\n"+
 			"  If both other machines can come back, wait until they run, and repeat this command with --replace.\n  %s", d.dataDir(), d.others(), restoreAdvice)
 	}
@@ -163,7 +163,7 @@ func (d *mongod) loadCertificates(ctx context.Context) error {
 // form initiates the set if all three members are empty. Afterwards the set has a primary, unless it waits for a member.
 func (d *mongod) form(ctx context.Context, e effects, etcd *member) error {
 	d.ask(ctx)
-	if d.othersWait() {
+	if d.howToStart() == startFounds {
 		if err := admit(e, etcd, d); err != nil {
 			return err
 		}

@@ -55,7 +55,7 @@ func (a *Application) startEtcd(ctx context.Context) error {
 		return err
 	}
 	// If the store answers, the plan has made sure that it has had no leader, or that etcd is rebuilt.
-	if err := m.writeFiles(e, m.formed || a.storeAnswers() || a.mongod.founds); err != nil {
+	if err := m.writeFiles(e, a.mongod == nil || a.mongod.founds || m.formed || a.storeAnswers()); err != nil {
 		return err
 	}
 	if err := e.start(ctx, etcdUnit, func() error { return a.runEtcd(ctx) }); err != nil {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -19,6 +20,14 @@ import (
 
 // MemberPair is the file, relative to the directory of replicore.yaml, in which replicore apply keeps the key and certificate of etcd.
 const MemberPair = "etcd/member.pem"
+
+// MemberDir returns where replicore apply keeps the data of "etcd" or "mongodb", given replicore's own two directories.
+func MemberDir(config, data, program string) string {
+	if data == config {
+		return filepath.Join(data, program+"-data")
+	}
+	return data + "-" + program // the unit's StateDirectory
+}
 
 // IsApplied reports whether a configuration uses the etcd that replicore apply has set up.
 func IsApplied(core *config.Core) bool {

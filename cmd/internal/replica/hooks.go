@@ -25,3 +25,8 @@ func (r *Replica) openHooks() (*notify.Hooks, error) {
 	}
 	return hooks, nil
 }
+
+func (r *Replica) hookStates() []record.HookState {
+	_, leads := r.controller()
+	return r.hooks.States(leads)
+}

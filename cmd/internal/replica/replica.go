@@ -81,6 +81,7 @@ type Replica struct {
 	url             string
 	store           store.Store
 	storeVoters     func(context.Context) ([]record.Voter, error) // nil unless the store is MongoDB
+	storeRestarts   func() map[string]int                         // likewise
 	monitor         *storeMonitor
 	embedded        *embedded.Private // nil with an external etcd
 	etcd            *clientv3.Client

@@ -39,7 +39,7 @@ func (r *Replica) serve(ctx context.Context) error {
 			Directory: r.directory, Login: login(r.config.TLS), Provider: r.provider, Programs: r.programs, Name: r.config.Name,
 			Proxies: r.config.Auth.Proxies(), Authority: authority(r.config.CA), Instance: r.instance, Version: r.config.Version,
 			StoreKind: r.storeKind(), Etcd: r.etcdState, EtcdVoters: r.etcdVoters, StoreVoters: r.storeVoters, Certificates: r.certificates,
-			StoreFCV: r.storeFCV, Mongod: r.mongod,
+			StoreFCV: r.storeFCV, Mongod: r.mongod, Hooks: r.hookStates, Disks: r.disks, StoreRestarts: r.storeRestarts,
 			Hub: r.hub, Agents: r.agents.Refusing(r.refuseDisabled),
 			Metrics: withEtcdMetrics(r.metrics.handler(), &r.config.Core, r.config.Credentials.Etcd),
 			TLS:     r.config.Credentials.Peers, Log: r.config.Log.Named("api"),

@@ -51,7 +51,7 @@ func (r *Replica) start(ctx context.Context) (err error) {
 		return err
 	}
 	if replicated, ok := opened.(*mongo.Store); ok {
-		r.storeVoters = replicated.Voters
+		r.storeVoters, r.storeRestarts = replicated.Voters, replicated.Restarts
 		if HasAppliedStore(&r.config.Core) {
 			r.storeFCV, r.mongod = replicated.FCV, new(installedMongod).ask
 			r.peers = transport.NewClient(transport.ClientConfig{DialTimeout: answerTimeout, Timeout: answerTimeout, TLS: r.config.Credentials.Peers})

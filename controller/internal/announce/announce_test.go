@@ -2,6 +2,7 @@ package announce_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ const (
 	serverDown = "the server of node n0 is down"
 	anOutage   = serverDown + ", so writes are down"
 	moment     = 12 * time.Second
+	down, up   = string(record.EventClusterWritesDown), string(record.EventClusterWritesUp)
 )
 
 func TestAFindingHasOneBeginningAndOneEndWhateverHappensMeanwhile(t *testing.T) {
@@ -125,13 +127,79 @@ func TestAHookThatAsksForBothHearsOfAnOutageOnce(t *testing.T) {
 	c := w.clusters["c0"]
 	w.pass(time.Second)
 	c.writesDown()
-	w.hears("program", time.Minute)
+	w.hears("program", time.Minute, down)
 	c.repair()
-	w.hears("program", time.Minute)
+	w.hears("program", time.Minute, up)
 	c.losePrimary()
-	w.hears("program", time.Minute, serverDown)
+	w.hears("program", time.Minute, serverDown, down)
 	c.repair()
-	w.hears("program", time.Minute, "ended: ")
+	w.hears("program", time.Minute, up, "ended: ")
+}
+
+func TestWhatIsRefusedIsSentOnceTheHookIsMendedEvenAfterDays(t *testing.T) {
+	outages := notify.FindingHook{Name: "outages", Format: notify.FormatCloudEvents, Outages: true, OnlyOutages: true}
+	w := newWorld(t, 1, chat, pager, outages)
+	for _, r := range w.receivers {
+		r.refuses, r.fails = true, func(*notify.FindingMessage) (bool, bool) { return true, false }
+	}
+	c := w.clusters["c0"]
+	w.pass(time.Second)
+	c.writesDown()
+	w.pass(time.Minute)
+	c.repair()
+	w.pass(25 * time.Hour) // the end of this outage is given up
+	for _, change := range []func(){c.writesDown, c.repair, c.writesDown} {
+		change()
+		w.pass(16*time.Minute + 7*time.Second)
+	}
+	for _, r := range w.receivers {
+		r.fails = nil
+	}
+	w.hears("outages", time.Minute, down, up, down)
+	w.hears("pager", 0, "writes are down")
+	if heard := w.receivers["chat"].heard; !slices.Contains(heard, "writes are down") {
+		t.Errorf("want the open outage in the chat; got %q", heard)
+	}
+}
+
+func TestARefusedMessageDelaysNoOtherAndIsNeverSentAfterALaterOutage(t *testing.T) {
+	both := program
+	both.Outages = true
+	w := newWorld(t, 2, both)
+	r, c := w.receivers["program"], w.clusters["c0"]
+	w.pass(time.Second)
+	first := w.now
+	r.refuses, r.fails = true, func(m *notify.FindingMessage) (bool, bool) {
+		refused := m.Event != nil && m.Event.TS.Sub(first) < time.Hour || m.Event == nil && m.News[0].Cluster == "c0"
+		return refused, !refused
+	}
+	c.writesDown()
+	w.pass(time.Minute)
+	c.repair()
+	c.badLine(2, "port")
+	w.pass(time.Hour)
+	w.clusters["c1"].badLine(1, "port")
+	w.hears("program", 5*time.Second, badStart)
+	c.writesDown()
+	w.hears("program", 17*time.Second, down)
+	r.fails = nil
+	w.hears("program", time.Hour, "node n2 would not start")
+}
+
+func TestAStoreThatHasLostAnAnnouncementStillResolvesItsIncident(t *testing.T) {
+	all := pager
+	all.MinRank = record.RankVisibility
+	w := newWorld(t, 1, all)
+	c := w.clusters["c0"]
+	c.badLine(1, "port")
+	w.pass(time.Minute)
+	c.saved = &record.ConditionRecord{}
+	w.newLeader()
+	w.pass(time.Minute)
+	w.wantIncidents(1)
+	c.repair()
+	w.pass(time.Minute)
+	w.wantIncidents(0)
 }
 
 func TestAFindingThatEndsBeforeItsDeliveryWakesNobody(t *testing.T) {
@@ -210,6 +278,7 @@ func TestAfterAnyFaultsEachOutageHasAnIncidentAndNoneIsLeftOver(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		hook := pager
 		hook.MinRank = rapid.SampledFrom(record.Ranks).Draw(t, "rank")
+		hook.Outages = rapid.Bool().Draw(t, "outages")
 		w := newWorld(t, 5, hook)
 		r := w.receivers["pager"]
 		w.pass(time.Second)
@@ -221,6 +290,7 @@ func TestAfterAnyFaultsEachOutageHasAnIncidentAndNoneIsLeftOver(t *testing.T) {
 			}
 			mode := rapid.IntRange(0, 3).Draw(t, "receiver")
 			r.fails = func(*notify.FindingMessage) (bool, bool) { return mode >= 2, mode <= 2 }
+			r.refuses = mode == 3 && rapid.Bool().Draw(t, "refuses")
 			w.pass(time.Duration(rapid.IntRange(1, 20).Draw(t, "seconds")) * time.Second)
 			if rapid.IntRange(0, 3).Draw(t, "leader") == 0 {
 				w.newLeader()

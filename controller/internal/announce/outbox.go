@@ -34,7 +34,10 @@ func HasListeners(all []record.Announcement) bool {
 
 // wants reports whether a hook should take an announcement as open. It has heard of the given revision.
 func wants(h *notify.FindingHook, a *record.Announcement, heard int) bool {
-	return a.Change != record.FindingEnded && a.Finding.Rank.Compare(h.MinRank) <= 0 && (heard > 0 || !toldOtherwise(h, a))
+	if a.Events != nil {
+		return a.Change != record.FindingEnded && h.Outages
+	}
+	return a.Change != record.FindingEnded && !h.OnlyOutages && a.Finding.Rank.Compare(h.MinRank) <= 0 && (heard > 0 || !toldOtherwise(h, a))
 }
 
 // toldOtherwise reports whether the event cluster.writes_down tells a hook the news of an announcement.
@@ -71,6 +74,10 @@ func Items(hook string, latest, saved *record.ConditionRecord) (items []Item) {
 
 func (i *Item) key() string { return i.Cluster + "/" + i.Announcement.ID }
 
+func (i *Item) receipt(revision int, closed bool) Receipt {
+	return Receipt{i.Cluster, i.Announcement.ID, record.Listener{Hook: i.Heard.Hook, Revision: revision, Incident: i.Heard.Incident}, closed}
+}
+
 // Receipt says what a hook has heard of an announcement after a Step.
 type Receipt struct {
 	Cluster, ID string
@@ -92,12 +99,24 @@ func (r *Receipt) Apply(all []record.Announcement) []record.Announcement {
 	return all
 }
 
+// ApplyFailure returns a cluster's announcements with the reason why the hook has not heard what the receipt says.
+func (r *Receipt) ApplyFailure(all []record.Announcement, reason string) []record.Announcement {
+	for i := range all {
+		if at := listenerOf(&all[i], r.Heard.Hook); all[i].ID == r.ID && at >= 0 && all[i].Listeners[at].Reason != reason {
+			failed := Receipt{ID: r.ID, Heard: all[i].Listeners[at]}
+			failed.Heard.Reason = reason
+			return failed.Apply(all)
+		}
+	}
+	return all
+}
+
 // Step is what to send, in order, and what to store once all of it is sent. It may have no messages.
 type Step struct {
 	Messages []notify.FindingMessage
 	Receipts []Receipt
-	// FailingSince is when the first attempt failed, or the current time.
-	FailingSince  time.Time
+	// Superseded closes the announcements that the messages make outdated.
+	Superseded    []Receipt
 	urgent, paced bool
 }
 
@@ -111,11 +130,14 @@ type Outbox struct {
 
 // failure describes the failed attempts of an item.
 type failure struct {
-	first, last time.Time
-	unsure      bool // true if a message may have arrived nevertheless
+	last   time.Time
+	unsure bool // true if a message may have arrived nevertheless
+	// A refused item has a delay of its own, so that it holds up no other.
+	delay   time.Duration
+	retryAt time.Time
 }
 
-// NewOutbox returns the Outbox of a term that has begun at the given time.
+// NewOutbox returns the Outbox of a term. An earlier leader may have told the hook of the findings that begin before the given time.
 func NewOutbox(hook notify.FindingHook, began time.Time) *Outbox {
 	return &Outbox{hook: hook, began: began, failures: map[string]failure{}}
 }
@@ -123,12 +145,22 @@ func NewOutbox(hook notify.FindingHook, began time.Time) *Outbox {
 // Plan returns the steps that are due, the urgent ones first. Carry them out in order, and stop at the first that fails.
 func (o *Outbox) Plan(items []Item, now time.Time) (steps []Step) {
 	p := planner{Outbox: o, now: now, holders: map[string]int{}}
-	var due []Item
+	var due, outages []Item
 	for _, i := range items {
 		p.holders[i.Heard.Incident]++
-		if i.Stored && (i.Heard.Revision != i.Announcement.Revision || !o.wants(&i)) {
+		switch a, f := i.Announcement, o.failures[i.key()]; {
+		case !i.Stored || i.Heard.Revision == a.Revision && o.wants(&i):
+		case a.Change == record.FindingEnded && f.last.Sub(a.TS) > notify.GiveUpAfter && !o.hasIncident(&i),
+			a.Events != nil && !o.hook.Outages:
+			steps = append(steps, Step{Receipts: []Receipt{i.receipt(a.Revision, true)}})
+		case a.Events != nil:
+			outages = append(outages, i)
+		case !now.Before(f.retryAt):
 			due = append(due, i)
 		}
+	}
+	if !now.Before(o.pace.urgentAt) {
+		steps = append(steps, p.outageSteps(outages)...)
 	}
 	if len(items) == 0 {
 		clear(o.failures)
@@ -165,20 +197,43 @@ func (o *Outbox) Plan(items []Item, now time.Time) (steps []Step) {
 
 func (o *Outbox) wants(i *Item) bool { return wants(&o.hook, i.Announcement, i.Heard.Revision) }
 
+// hasIncident reports whether a pager has opened an incident for an item. Its end is never given up.
+func (o *Outbox) hasIncident(i *Item) bool {
+	return o.hook.Format == notify.FormatPagerDuty && i.Heard.Revision > 0
+}
+
 // Sent notes that a step is done.
 func (o *Outbox) Sent(s *Step, now time.Time) {
-	for _, r := range s.Receipts {
+	for _, r := range slices.Concat(s.Receipts, s.Superseded) {
 		delete(o.failures, r.Cluster+"/"+r.ID)
 	}
 	o.pace.sent(s, o.hook.Format, now)
 }
 
-// Failed notes that a step has failed. The argument unsure is true if one of its messages has arrived, or may have.
-func (o *Outbox) Failed(s *Step, unsure bool, now time.Time) {
+// Failed notes that a step has failed. Set attempt.Unsure also if one of the step's earlier messages has arrived.
+func (o *Outbox) Failed(s *Step, attempt notify.Attempt, now time.Time) {
 	for _, r := range s.Receipts {
 		key := r.Cluster + "/" + r.ID
-		earlier := o.failures[key]
-		o.failures[key] = failure{cmp.Or(earlier.first, now), now, earlier.unsure || unsure}
+		f := o.failures[key]
+		f.last, f.unsure = now, f.unsure || attempt.Unsure
+		if attempt.Refused {
+			f.delay = longer(f.delay)
+			f.retryAt = now.Add(f.delay)
+		}
+		o.failures[key] = f
 	}
-	o.pace.failed(s, now)
+	if !attempt.Refused {
+		o.pace.failed(s, attempt.Wait, now)
+	}
+}
+
+// Failing reports whether a message waits for another attempt.
+func (o *Outbox) Failing() bool { return len(o.failures) > 0 }
+
+// RetryNow ends all delays after failures.
+func (o *Outbox) RetryNow() {
+	for key, f := range o.failures {
+		o.failures[key] = failure{unsure: f.unsure}
+	}
+	o.pace.urgentAt, o.pace.retryAt, o.pace.urgentDelay, o.pace.retryDelay = time.Time{}, time.Time{}, 0, 0
 }

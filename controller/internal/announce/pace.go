@@ -1,6 +1,7 @@
 package announce
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -78,7 +79,7 @@ func (p *pace) sent(s *Step, format notify.Format, now time.Time) {
 		return
 	case s.urgent:
 		p.urgentDelay = 0
-		if format == notify.FormatSlack {
+		if format == notify.FormatSlack && s.Messages[0].Event == nil {
 			p.urgentAt = now.Add(outagePause)
 		}
 		return
@@ -99,11 +100,14 @@ func (p *pace) sent(s *Step, format notify.Format, now time.Time) {
 	}
 }
 
-func (p *pace) failed(s *Step, now time.Time) {
+// failed delays the next attempt. The argument wait is the least delay that the receiver has asked for.
+func (p *pace) failed(s *Step, wait time.Duration, now time.Time) {
 	at, delay := &p.retryAt, &p.retryDelay
 	if s.urgent {
 		at, delay = &p.urgentAt, &p.urgentDelay
 	}
-	*delay = min(max(2**delay, time.Second), maxRetryDelay)
-	*at = now.Add(*delay)
+	*delay = longer(*delay)
+	*at = now.Add(cmp.Or(wait, *delay))
 }
+
+func longer(delay time.Duration) time.Duration { return min(max(2*delay, time.Second), maxRetryDelay) }

@@ -36,10 +36,11 @@ func (p *planner) isNews(i *Item) bool {
 
 // incident returns a key for an item's incident. The first rank has its own, because a pager wakes nobody for an incident that is open.
 func incident(i *Item, firstRank bool) string {
+	key := i.Cluster + "/" + cmp.Or(i.Announcement.Key, i.Announcement.ID)
 	if firstRank {
-		return i.key() + "/" + string(record.RankWrites)
+		key += "/" + string(record.RankWrites)
 	}
-	return i.key()
+	return key
 }
 
 func ownIncident(i *Item) string {
@@ -51,11 +52,9 @@ func (p *planner) step(group []Item, s Step) Step {
 	var news []text.FindingNews
 	// A summary takes the key of its oldest finding. So if a new leader repeats it, or sends its findings one by one, no incident is left over.
 	key := ownIncident(&group[0])
-	s.FailingSince = cmp.Or(p.failures[group[0].key()].first, p.now)
 	for _, i := range group {
 		a, open := i.Announcement, p.wants(&i)
-		r := Receipt{Cluster: i.Cluster, ID: a.ID, Heard: i.Heard, Closed: !open}
-		r.Heard.Revision = a.Revision
+		r := i.receipt(a.Revision, !open)
 		if p.isNews(&i) {
 			news = append(news, text.FindingNews{Cluster: i.Cluster, Announcement: a, Begins: i.Heard.Revision == 0, Ends: !open})
 			if p.hook.Format == notify.FormatPagerDuty {

@@ -1,4 +1,4 @@
-// Package announce decides which findings hooks hear of, and when. It has no clock, and does no I/O.
+// Package announce decides which findings and outages hooks hear of, and when. It has no clock, and does no I/O.
 //
 // Track follows each finding of a cluster from its beginning to its end. An Outbox compares the result with what one hook has heard, and
 // plans the messages. All that a new leader needs is in the announcements, so nothing is queued.
@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/condition"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -28,9 +29,11 @@ const (
 	maxEnded = 200
 )
 
-// Track returns the announcements of a cluster after a new judgement. It changes none of its arguments.
-func Track(facts *condition.Facts, previous, next *record.ConditionRecord) []record.Announcement {
-	t := tracker{facts: facts, previous: previous, next: next, all: slices.Clone(previous.Announcements)}
+// Track returns the announcements of a cluster after a new judgement. The argument ended has the outages that have ended since the previous
+// one. Track changes none of its arguments.
+func Track(facts *condition.Facts, previous, next *record.ConditionRecord, ended []outage.Ended) []record.Announcement {
+	t := tracker{facts: facts, previous: previous, next: next}
+	t.all = slices.DeleteFunc(slices.Clone(previous.Announcements), func(a record.Announcement) bool { return a.Events != nil })
 	t.found = slices.DeleteFunc(slices.Clone(next.Problems()), func(f record.ClusterFinding) bool {
 		return f.Code == record.FindingNodeDisabled // a person has just done that
 	})
@@ -44,7 +47,7 @@ func Track(facts *condition.Facts, previous, next *record.ConditionRecord) []rec
 			t.begin(f)
 		}
 	}
-	var kept []record.Announcement
+	kept := trackOutages(previous.Announcements, next.Outages, ended, facts.At)
 	for _, a := range t.all {
 		if t.advance(&a) {
 			kept = append(kept, a)
@@ -98,7 +101,8 @@ func (t *tracker) followCause(a *record.Announcement) {
 
 func (t *tracker) begin(f *record.ClusterFinding) {
 	now := t.facts.At
-	a := record.Announcement{ID: fmt.Sprintf("%s-%d", f.ID, now.UnixMilli()), Finding: *f, TS: now.Add(settle)}
+	a := record.Announcement{ID: fmt.Sprintf("%s-%d", f.ID, now.UnixMilli()), Finding: *f, TS: now.Add(settle),
+		Key: string(f.Code) + "-" + record.SubjectOf(f.Shard+"/"+f.CauseID())}
 	if slices.ContainsFunc(t.previous.Findings, func(old record.ClusterFinding) bool { return old.ExplainedBy != "" && overlap(f, &old) }) {
 		a.TS = now.Add(afterCause)
 		if f.Rank == record.RankWrites { // it takes over when the end of its cause is announced

@@ -46,6 +46,7 @@ type receiver struct {
 	outbox *announce.Outbox
 	// fails says whether an attempt fails, and whether the message arrives nevertheless.
 	fails     func(*notify.FindingMessage) (fails, arrives bool)
+	refuses   bool // true if its failures are refusals
 	heard     []string
 	incidents map[string]bool
 }
@@ -88,7 +89,7 @@ func (w *world) pass(d time.Duration) {
 		for _, c := range w.clusters {
 			c.At = w.now
 			next := condition.Judge(&c.Facts, c.latest)
-			next.Announcements = announce.Track(&c.Facts, c.latest, &next)
+			next.Announcements = announce.Track(&c.Facts, c.latest, &next, nil)
 			announce.Enrol(next.Announcements, hooks, w.now)
 			c.latest, c.saved = &next, &next
 		}
@@ -114,12 +115,15 @@ func (w *world) send(r *receiver) {
 				r.hear(m)
 			}
 			if fails {
-				r.outbox.Failed(&step, arrives || i > 0, w.now)
+				r.outbox.Failed(&step, notify.Attempt{Unsure: arrives || i > 0, Refused: r.refuses}, w.now)
+				if r.refuses {
+					w.send(r)
+				}
 				return
 			}
 		}
 		r.outbox.Sent(&step, w.now)
-		for _, receipt := range step.Receipts {
+		for _, receipt := range slices.Concat(step.Receipts, step.Superseded) {
 			c := w.clusters[receipt.Cluster]
 			c.latest = new(*c.latest)
 			c.latest.Announcements = receipt.Apply(c.latest.Announcements)
@@ -128,6 +132,13 @@ func (w *world) send(r *receiver) {
 }
 
 func (r *receiver) hear(m *notify.FindingMessage) {
+	if m.Event != nil {
+		r.heard = append(r.heard, string(m.Event.Type))
+		if r.incidents[m.Cluster+"/outage/writes"] = true; m.Event.Type == record.EventClusterWritesUp {
+			delete(r.incidents, m.Cluster+"/outage/writes")
+		}
+		return
+	}
 	switch len(m.News) {
 	case 0:
 		r.heard = append(r.heard, "resolve")

@@ -2,59 +2,87 @@ package keeper
 
 import (
 	"context"
+	"reflect"
+	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/internal/announce"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/internal/condition"
+	"github.com/replicante-io/playbooks/internal/outage"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // announceFindings sets next.Announcements. A leader without a hook for findings still follows those of earlier leaders to their end.
-func (k *Keeper) announceFindings(facts *condition.Facts, previous, next *record.ConditionRecord) {
+func (k *Keeper) announceFindings(facts *condition.Facts, previous, next *record.ConditionRecord, ended []outage.Ended) {
 	hooks := k.Notifier.FindingHooks(next.Cluster)
 	if len(hooks) > 0 || announce.HasListeners(previous.Announcements) {
-		next.Announcements = announce.Track(facts, previous, next)
+		next.Announcements = announce.Track(facts, previous, next, ended)
 		announce.Enrol(next.Announcements, hooks, facts.At)
 	}
 }
 
-// sendFindings delivers the findings for one hook until ctx ends. It runs beside send, so that it delays no event of an outage.
+// foundAgainWithin is how long the leader may need to find the problems that a restored store does not know.
+const foundAgainWithin = 2 * time.Minute
+
+// sendFindings delivers the findings and the outages for one hook until ctx ends. A message is sent only once it is stored, so the next
+// leader knows of each incident that it has to resolve. That leader may repeat a message.
 func (k *Keeper) sendFindings(ctx context.Context, hook notify.FindingHook) {
-	outbox := announce.NewOutbox(hook, k.began)
+	began := k.began
+	if k.Restored() {
+		began = began.Add(foundAgainWithin)
+	}
+	outbox, repairs := announce.NewOutbox(hook, began), k.Notifier.Repairs(hook.Name)
 	for backlog := false; backlog && ctx.Err() == nil || retry.Sleep(ctx, tick); {
+		if outbox.Failing() {
+			if count := k.Notifier.Repairs(hook.Name); count != repairs {
+				repairs = count
+				outbox.RetryNow()
+			}
+		}
 		planned := k.Clock.Now()
 		backlog = false
 		for _, step := range outbox.Plan(k.announced(hook.Name), planned) {
-			if !k.sendStep(ctx, hook.Name, outbox, &step) {
-				break
-			}
-			backlog = k.Clock.Now().Sub(planned) > tick
-			if backlog { // plan anew, because there may be an outage by now
+			attempt := k.sendStep(ctx, hook.Name, outbox, &step)
+			backlog = attempt.Refused || attempt.Done && k.Clock.Now().Sub(planned) > tick
+			if backlog || !attempt.Done { // plan anew, because later steps count on this one, and there may be an outage by now
 				break
 			}
 		}
 	}
 }
 
-// sendStep reports whether the step is done.
-func (k *Keeper) sendStep(ctx context.Context, hook string, outbox *announce.Outbox, step *announce.Step) bool {
+// sendStep sends the messages of a step, and notes the result in the announcements.
+func (k *Keeper) sendStep(ctx context.Context, hook string, outbox *announce.Outbox, step *announce.Step) notify.Attempt {
 	for i := range step.Messages {
-		if attempt := k.Notifier.TellFindings(ctx, hook, &step.Messages[i], step.FailingSince); !attempt.Done {
-			outbox.Failed(step, attempt.Unsure || i > 0, k.Clock.Now())
-			return false
+		if attempt := k.Notifier.TellFindings(ctx, hook, &step.Messages[i]); !attempt.Done {
+			attempt.Unsure = attempt.Unsure || i > 0
+			outbox.Failed(step, attempt, k.Clock.Now())
+			k.apply(step.Receipts, func(r *announce.Receipt, all []record.Announcement) []record.Announcement {
+				return r.ApplyFailure(all, attempt.Reason)
+			})
+			return attempt
 		}
 	}
 	outbox.Sent(step, k.Clock.Now())
+	k.apply(slices.Concat(step.Receipts, step.Superseded), (*announce.Receipt).Apply)
+	return notify.Attempt{Done: true}
+}
+
+func (k *Keeper) apply(receipts []announce.Receipt, change func(*announce.Receipt, []record.Announcement) []record.Announcement) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, r := range step.Receipts {
-		if c := k.clusters[r.Cluster]; c != nil && c.latest != nil {
+	for _, r := range receipts {
+		c := k.clusters[r.Cluster]
+		if c == nil || c.latest == nil {
+			continue
+		}
+		if changed := change(&r, c.latest.Announcements); !reflect.DeepEqual(changed, c.latest.Announcements) {
 			c.latest = new(*c.latest)
-			c.latest.Announcements = r.Apply(c.latest.Announcements)
+			c.latest.Announcements = changed
 		}
 	}
-	return true
 }
 
 // announced returns the announcements that a hook listens to.

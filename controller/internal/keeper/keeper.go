@@ -45,6 +45,8 @@ type Config struct {
 	History   *history.Recorder
 	Notifier  *notify.Notifier
 	Work      func() map[string]*condition.Work
+	// Restored reports whether this term is the first after a restore of the store.
+	Restored func() bool
 	// ShownCertificate returns the expired certificate with which a node that is gone has tried to connect, or nil. It may be nil.
 	ShownCertificate func(*record.Node) *record.Certificate
 	Log              hclog.Logger
@@ -89,7 +91,7 @@ func (k *Keeper) Load(ctx context.Context) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for id, c := range stored {
-		k.clusters[id] = &kept{latest: c, saved: c, takenOver: k.Clock.Now()}
+		k.clusters[id] = &kept{latest: announce.Converted(c), saved: c, takenOver: k.Clock.Now()}
 		k.Inventory.ContinueWrites(id, c.Outages, nil)
 	}
 	return err
@@ -113,9 +115,6 @@ func (k *Keeper) Run(ctx context.Context) error {
 	defer background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	for _, hook := range k.Notifier.OutageHooks(record.AllClusters) {
-		background.Go(func() { k.send(ctx, hook) })
-	}
 	for _, hook := range k.Notifier.FindingHooks(record.AllClusters) {
 		background.Go(func() { k.sendFindings(ctx, hook) })
 	}
@@ -222,7 +221,7 @@ func (k *Keeper) judgeDue() map[string]*record.ConditionRecord {
 		if !now.Before(c.due) && !now.Before(c.restUntil) {
 			k.judge(id, c, work[id])
 		}
-		if c.gone && c.latest != nil && len(c.latest.Unsent) == 0 && !announce.HasListeners(c.latest.Announcements) {
+		if c.gone && c.latest != nil && !announce.HasListeners(c.latest.Announcements) {
 			c.latest = nil
 		}
 		if c.latest != c.saved || c.latest == nil {
@@ -253,7 +252,7 @@ func (k *Keeper) judge(id string, c *kept, work *condition.Work) {
 	next.Failover = k.History.RecentFailover(id, previous.Failover)
 	k.reportOutages(previous, &next, ended, c.mayBeDueToWork)
 	c.noteOutages(next.Outages)
-	k.announceFindings(&facts, previous, &next)
+	k.announceFindings(&facts, previous, &next, ended)
 	if !reflect.DeepEqual(previous, &next) {
 		c.latest = &next
 	}

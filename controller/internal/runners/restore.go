@@ -94,6 +94,13 @@ func (d *RestoreDetector) check(ctx context.Context, s store.Store, now time.Tim
 	return restored, err
 }
 
+// Restored reports whether this term has detected a restore. Call it after the takeover.
+func (d *RestoreDetector) Restored() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.note.RestoredIn == d.term.Term
+}
+
 // predatesRestore reports whether a run's last commit is older than the last restore.
 func (d *RestoreDetector) predatesRestore(run *record.Run) bool {
 	var term int64

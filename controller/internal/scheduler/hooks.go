@@ -15,7 +15,7 @@ import (
 // The shortest and the longest delay before a failed notification is retried.
 const (
 	minNotifyDelay = time.Second
-	maxNotifyDelay = 10 * time.Minute
+	maxNotifyDelay = time.Minute
 )
 
 // notification is a schedule's result that still has to be sent to a hook.

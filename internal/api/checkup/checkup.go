@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -100,6 +101,9 @@ func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader, clus
 	if e.StoreFCV != nil {
 		x.judgeMongod(answers, storeVoters, passive)
 	}
+	x.judgeRestarts(answers)
+	x.judgeHookSettings(answers)
+	x.incomplete("notifications", x.judgeDeliveries(ctx, answers, ofStore == nil))
 	if ofStore == nil {
 		x.Fleet = &record.FleetState{Statuses: record.Counts{}, Agents: record.Counts{}, Datastores: record.Counts{}}
 		x.incomplete("nodes", x.addClusters(ctx))
@@ -169,10 +173,14 @@ func (x *exam) judgeMongod(answers []answer, members []record.Voter, passive *st
 		x.Findings.Add(record.FindingMongodDown, record.Case{Name: passive.Address, Detail: "it has no vote yet",
 			Advice: "Its replacement has not finished. Repeat replicore apply on that machine."})
 	}
-	for _, member := range members {
-		if !member.Serves {
-			x.Findings.Add(record.FindingMongodDown, record.Case{Name: member.Address})
+	// A majority has every acknowledged write. Without one, any member that is down may have the only copy of some.
+	down := slices.DeleteFunc(slices.Clone(members), func(v record.Voter) bool { return v.Serves })
+	for _, member := range down {
+		c := record.Case{Name: member.Address}
+		if len(down) > len(members)/2 || x.Findings.Has(record.FindingStoreUnreachable) {
+			c.Detail = "it may have the only copy of the latest writes"
 		}
+		x.Findings.Add(record.FindingMongodDown, c)
 	}
 	fcv, ahead := x.Store.FCV, 0
 	for _, a := range answers {
@@ -188,6 +196,38 @@ func (x *exam) judgeMongod(answers []answer, members []record.Voter, passive *st
 	if ahead == len(answers) {
 		x.Findings.Add(record.FindingStoreFCV, record.Case{Name: x.Store.Kind, Detail: fmt.Sprintf("it is %s, and mongod has version %s", fcv, answers[0].MongodVersion)})
 	}
+}
+
+// judgeRestarts adds the members of MongoDB that restart more often than an upgrade needs. Such a member may serve at the moment.
+func (x *exam) judgeRestarts(answers []answer) {
+	const often = 3
+	restarts := map[string]int{}
+	for _, a := range answers {
+		for address, count := range a.StoreRestarts {
+			restarts[address] = max(restarts[address], count)
+		}
+	}
+	for _, address := range slices.Sorted(maps.Keys(restarts)) {
+		if restarts[address] >= often {
+			x.Findings.Add(record.FindingMongodRestarts, record.Case{Name: address,
+				Detail: fmt.Sprintf("it has restarted %d times in the last %.0f minutes", restarts[address], record.RestartsWindow.Minutes())})
+		}
+	}
+}
+
+// judgeDisk returns the finding about a disk, or "". etcd takes the space for its log in files of 64 MB, and MongoDB in files of 100 MB.
+func judgeDisk(d record.Disk) (code record.FindingCode, detail string) {
+	const full, nearlyFull = 128 << 20, 1 << 30
+	detail = fmt.Sprintf("the disk of %s has %s free", d.Path, text.Bytes(d.FreeBytes))
+	switch {
+	case d.NoInodes:
+		return record.FindingDiskFull, "the disk of " + d.Path + " has no free inode"
+	case d.FreeBytes < min(full, d.Bytes/20):
+		return record.FindingDiskFull, detail
+	case d.FreeBytes < min(nearlyFull, d.Bytes/10):
+		return record.FindingDiskSize, detail
+	}
+	return "", ""
 }
 
 func (x *exam) judgeEtcd() {
@@ -236,7 +276,7 @@ func (x *exam) judgeReplicas(answers []answer, leader string) {
 		add := func(code record.FindingCode, detail string) {
 			x.Findings.Add(code, record.Case{Name: a.Name, Detail: detail})
 		}
-		a.Leading = a.Name == leader
+		a.Leading, a.Hooks = a.Name == leader, nil
 		x.Replicas = append(x.Replicas, a.ReplicaState)
 		if a.err != nil {
 			add(record.FindingReplicaUnreachable, a.err.Error())
@@ -249,6 +289,11 @@ func (x *exam) judgeReplicas(answers []answer, leader string) {
 		}
 		if a.offset.Abs() > record.ClockTolerance {
 			add(record.FindingClock, text.ClockOffset(a.offset, x.Replica))
+		}
+		for _, disk := range a.Disks {
+			if code, detail := judgeDisk(disk); code != "" && !(x.Store.Kind == "sqlite" && x.Findings.Has(record.FindingStoreProblem)) { // that store checks its own disk
+				add(code, detail)
+			}
 		}
 		if a.AuthorityError != "" {
 			add(record.FindingAuthorityUnusable, a.AuthorityError)

@@ -172,6 +172,56 @@ func TestRunsContinueSoonAfterAPowerCutAndLoadCausesNoElection(t *testing.T) {
 	c.awaitTicks(node)
 }
 
+// These are the dangerous orders of the simulation in cmd/internal/provision.
+func TestReinstalledMachinesNeverMakeAMajorityWithAStaleOne(t *testing.T) {
+	c := newControl(t, "again", 3, "7.0")
+	c.follow(available, "1.")
+	c.follow(available, "2.")
+	c.await(1, survives)
+	c.run(1, "replicore prepare --from /etc/replicante/replicore.yaml --out . && mv machines.yaml later.yaml && cp control-plane/machines.yaml first.yaml && sync")
+	for n := 2; n <= 3; n++ {
+		c.copy(1, "first.yaml", n)
+		c.copy(1, "later.yaml", n)
+		c.run(n, "replicore init && sync")
+	}
+	powerOn := func(n int) { must(t, c.machines[n-1].PowerOn(t.Context())) }
+	reinstall := func(n int) {
+		c.run(n, "apt-get purge -y replicante-core && apt-get install -y replicante-core")
+		c.refuses(n, "replicore apply later.yaml", "have no primary")
+		c.run(n, "replicore apply first.yaml && sync")
+	}
+	staysOut := func(n int) {
+		c.await(n, "journalctl -b -u replicore-first-start | grep 'has run before'")
+		c.refuses(n, "replicore apply first.yaml --replace", "have no primary")
+		c.await(1, "replictl doctor >doctor; cat doctor; grep store_unreachable doctor && grep 'only copy' doctor")
+	}
+
+	c.powerOff(1)
+	c.await(2, "replictl freeze create acknowledged -c orders --for 1h --reason test")
+	c.powerOff(2)
+	reinstall(3)
+	c.powerOff(3)
+	powerOn(3)
+	powerOn(1)
+	staysOut(3)
+	powerOn(2)
+	c.await(1, "replictl freeze list | grep acknowledged")
+	c.refuses(3, "replicore apply first.yaml", "with --replace")
+	c.run(3, "replicore apply first.yaml --replace && sync")
+	c.await(1, survives)
+
+	// Two empty machines do not found a second control plane either.
+	c.powerOff(1)
+	c.run(3, "apt-get purge -y replicante-core")
+	reinstall(2)
+	reinstall(3)
+	c.await(2, "journalctl -u replicore-first-start | grep 'again-3.*is empty, and waits'")
+	powerOn(1)
+	staysOut(2)
+	staysOut(3)
+	c.run(1, "replicore store backup --survivor survivor.backup && zcat survivor.backup | grep -aq acknowledged")
+}
+
 func (c *control) onAllThree(do func(*lab.Machine) error) {
 	c.t.Helper()
 	var all errgroup.Group

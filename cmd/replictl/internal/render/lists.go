@@ -164,14 +164,29 @@ func nodeStepsText(r *record.NodeRun) string {
 // Deliveries lists the runs whose events have not reached a hook.
 func Deliveries(items []record.Delivery) layout.Listing {
 	as := layout.Table{Columns: "HOOK\tRUN\tCLUSTER\tPLAYBOOK\tEVENTS\tSTATE\tSINCE\tTRIES\tREASON", Text: "REASON", Name: "RUN",
-		Spare: []string{"EVENTS", "TRIES", "PLAYBOOK"}}
+		Spare: []string{"TRIES", "PLAYBOOK", "EVENTS"}}
 	return layout.List(as, items, func(d *record.Delivery) []string {
-		row := []string{d.Hook, d.RunID, d.Cluster, d.Playbook}
+		row := []string{d.Hook, layout.Dash(d.RunID), d.Cluster, layout.Dash(d.Playbook)}
+		if d.About != "" {
+			return append(row, d.About, "TRYING", layout.When(&d.SinceTS), "-", layout.Dash(d.Reason))
+		}
 		if u := d.Undelivered; u != nil {
 			return append(row, seqs(u.From, u.To), "UNDELIVERED", layout.When(&u.SinceTS), strconv.Itoa(u.Attempts), layout.Dash(u.Reason))
 		}
 		return append(row, seqs(d.Seq+1, d.Until), "TRYING", layout.When(&d.SinceTS), strconv.Itoa(d.Attempts), layout.Dash(d.Reason))
 	})
+}
+
+// HookTest describes the result of a test message.
+func HookTest(t *record.HookTest) string {
+	headline, advice := "has taken the test message from "+t.Leader, ""
+	switch {
+	case t.OpenIncident != "":
+		headline, advice = "has not taken the message that resolves the test's incident", "  Repeat the test, or resolve the incident "+t.OpenIncident+" by hand.\n"
+	case !t.Delivered:
+		headline, advice = "has not taken the test message from "+t.Leader, "  Repair the receiver, or correct the hook's files on each control machine. Changed files need no restart.\n"
+	}
+	return fmt.Sprintf("Hook %s %s\n  Result: %s\n%s", t.Hook, headline, layout.OneLine(t.Answer), advice)
 }
 
 // seqs returns a range of event numbers, such as "3-7".
