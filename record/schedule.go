@@ -11,6 +11,15 @@ type Documents struct {
 	Schedules []Schedule
 	Freezes   []Freeze
 	Clusters  []Cluster
+	// Bases are conditions for storing the documents.
+	Bases []BaseRevision
+}
+
+// BaseRevision is the revision that a document must have in the store when its next version is applied.
+type BaseRevision struct {
+	Kind     string // playbook, schedule, freeze or cluster; a campaign counts as a playbook
+	Name     string
+	Revision int64 // 0 if the document must not exist
 }
 
 // Schedule starts runs of a playbook at set times. Spec is the applied document. The leader records the outcome of each due time in

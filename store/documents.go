@@ -16,7 +16,8 @@ import (
 // Apply stores documents atomically, and returns them as stored. No two documents may have the same kind and name.
 //
 // A playbook becomes a new revision. If the latest revision has the same Digest, only its Text is updated. For the other kinds, see
-// NextSchedule, NextFreeze and NextCluster.
+// NextSchedule, NextFreeze and NextCluster. If a stored document does not have its revision in documents.Bases, Apply returns a
+// *ChangedError.
 //
 // The answer callback builds the response from the stored documents. The same transaction saves the response under the request's
 // idempotency key.
@@ -39,7 +40,52 @@ func Apply(ctx context.Context, s Store, term int64, documents record.Documents,
 	return applied, nil
 }
 
+// ChangedError says that a stored document does not have the revision that an apply is based on. It wraps ErrConflict.
+type ChangedError struct {
+	Base   record.BaseRevision
+	Stored int64 // 0 if the document does not exist
+}
+
+func (e *ChangedError) Error() string {
+	return fmt.Sprintf("%s %s has revision %d, not %d", e.Base.Kind, e.Base.Name, e.Stored, e.Base.Revision)
+}
+
+func (*ChangedError) Unwrap() error { return ErrConflict }
+
+// storedRevision returns the latest revision of a document, or 0 if the document does not exist.
+func storedRevision(tx Tx, kind, name string) (revision int64, err error) {
+	switch kind {
+	case "schedule":
+		var stored record.Schedule
+		err = tx.Get(TableSchedules.key(name), &stored)
+		revision = stored.Revision
+	case "freeze":
+		var stored record.Freeze
+		err = tx.Get(TableFreezes.key(name), &stored)
+		revision = stored.Revision
+	case "cluster":
+		var stored record.Cluster
+		err = tx.Get(TableClusters.key(name), &stored)
+		revision = stored.Revision
+	default:
+		var stored record.Playbook
+		stored, err = tx.LatestPlaybook(name)
+		revision = stored.Revision
+	}
+	if errors.Is(err, ErrNotFound) {
+		return 0, nil
+	}
+	return revision, err
+}
+
 func applyAll(tx Tx, documents record.Documents) (applied record.Documents, err error) {
+	for _, base := range documents.Bases {
+		if stored, err := storedRevision(tx, base.Kind, base.Name); err != nil {
+			return applied, fmt.Errorf("%s %s: %w", base.Kind, base.Name, err)
+		} else if stored != base.Revision {
+			return applied, &ChangedError{Base: base, Stored: stored}
+		}
+	}
 	for _, playbook := range documents.Playbooks {
 		stored, err := applyPlaybook(tx, playbook)
 		if err != nil {

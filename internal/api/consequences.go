@@ -19,7 +19,7 @@ import (
 )
 
 func (s *server) registerConsequences(documents *documentRoutes, fleet *fleetRoutes, grants *accessRoutes) {
-	foresee(s, "apply", "/apply", somewhere[upload.Input](access.Write), documents.ifApplied, withDocuments)
+	register(s, withDocuments(dryRun("apply", "/apply")), somewhere[upload.Input](access.Write), documents.ifApplied)
 	foresee(s, "delete-schedule", "/schedules/{name}", documents.toDeleteSchedule(), documents.ifScheduleDeleted)
 	foresee(s, "suspend-schedule", "/schedules/{name}/suspend", documents.onSchedule(access.Write), documents.ifScheduleSuspended)
 	foresee(s, "resume-schedule", "/schedules/{name}/resume", documents.onSchedule(access.Write, access.Start), documents.ifScheduleResumed)
@@ -42,35 +42,37 @@ func (s *server) registerConsequences(documents *documentRoutes, fleet *fleetRou
 // consequence describes what a command would do if it were given now.
 type consequence struct {
 	// Consequence is a human-readable sentence.
-	Consequence string `json:"consequence"`
+	Consequence string           `json:"consequence"`
+	Base        map[string]int64 `json:"base,omitempty" doc:"Only for apply: the stored revisions of the first 100 documents by KIND/NAME, for its parameter base."`
+}
+
+// dryRun returns the operation that describes what a command would do.
+func dryRun(command, path string) huma.Operation {
+	return huma.Operation{OperationID: "foresee-" + command, Method: http.MethodPost, Path: path + "/consequence",
+		Summary: "Say what " + command + " would do now, without doing it"}
 }
 
 // foresee registers the dry run of a command: POST path/consequence describes what the command would do. The dry run requires the
 // same permission as the command.
-func foresee[I any](s *server, command, path string, needs right[I], say func(context.Context, *I) (string, error), as ...func(huma.Operation) huma.Operation) {
-	op := huma.Operation{OperationID: "foresee-" + command, Method: http.MethodPost, Path: path + "/consequence",
-		Summary: "Say what " + command + " would do now, without doing it"}
-	for _, change := range as {
-		op = change(op)
-	}
-	register(s, op, needs,
+func foresee[I any](s *server, command, path string, needs right[I], say func(context.Context, *I) (string, error)) {
+	register(s, dryRun(command, path), needs,
 		func(ctx context.Context, in *I) (*oneOutput[consequence], error) {
 			message, err := say(ctx, in)
-			return &oneOutput[consequence]{Body: consequence{message}}, err
+			return &oneOutput[consequence]{Body: consequence{Consequence: message}}, err
 		})
 }
 
-func (r *documentRoutes) ifApplied(ctx context.Context, in *upload.Input) (string, error) {
+func (r *documentRoutes) ifApplied(ctx context.Context, in *upload.Input) (*oneOutput[consequence], error) {
 	up, err := r.uploads.Read(ctx, in)
 	if err == nil {
 		err = r.rights.MayStore(ctx, up.Documents)
 	}
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	before, err := r.uploads.Before(ctx, up)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	var created, replaced, reworded, same []string
 	for _, of := range up.Order {
@@ -100,7 +102,7 @@ func (r *documentRoutes) ifApplied(ctx context.Context, in *upload.Input) (strin
 			parts = append(parts, "warning: "+w.Message)
 		}
 	}
-	return strings.Join(parts, "; "), nil
+	return &oneOutput[consequence]{Body: consequence{strings.Join(parts, "; "), up.StoredRevisions(before)}}, nil
 }
 
 func (r *documentRoutes) ifScheduleDeleted(ctx context.Context, in *nameInput) (string, error) {

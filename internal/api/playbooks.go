@@ -48,7 +48,7 @@ type appliedOutput struct {
 
 func (r *documentRoutes) registerPlaybooks(s *server) {
 	register(s, withDocuments(write(huma.Operation{OperationID: "apply", Method: http.MethodPost, Path: "/apply",
-		Summary: "Apply documents: store all of them, or none"})), somewhere[upload.Input](access.Write), r.apply)
+		Summary: "Apply documents: store all of them, or none"})), somewhere[applyInput](access.Write), r.apply)
 	register(s, withDocuments(huma.Operation{OperationID: "validate", Method: http.MethodPost, Path: "/validate",
 		Summary: "Validate documents without storing them"}), somewhere[upload.Input](access.Read), r.validate)
 	register(s, withDocuments(huma.Operation{OperationID: "diff", Method: http.MethodPost, Path: "/diff",
@@ -63,7 +63,12 @@ func (r *documentRoutes) registerPlaybooks(s *server) {
 		onKnown(access.Read, func(in *revisionsInput) access.Target { return access.Target{Playbook: in.Name} }), r.revisions)
 }
 
-func (r *documentRoutes) apply(ctx context.Context, in *upload.Input) (*appliedOutput, error) {
+type applyInput struct {
+	upload.Input
+	Base []string `query:"base,explode" maxItems:"100" doc:"Store nothing unless a document of the request still has this stored revision, as in playbook/restart@3. Revision 0 means that it must not exist."`
+}
+
+func (r *documentRoutes) apply(ctx context.Context, in *applyInput) (*appliedOutput, error) {
 	items, err := once(ctx, r, func(ctx context.Context, written *record.RequestRecord) ([]Applied, error) {
 		return r.store(ctx, in, written)
 	})
@@ -76,8 +81,11 @@ func (r *documentRoutes) apply(ctx context.Context, in *upload.Input) (*appliedO
 }
 
 // store stores the documents of an upload, together with the record of the request.
-func (r *documentRoutes) store(ctx context.Context, in *upload.Input, written *record.RequestRecord) ([]Applied, error) {
-	up, err := r.uploads.Read(ctx, in)
+func (r *documentRoutes) store(ctx context.Context, in *applyInput, written *record.RequestRecord) ([]Applied, error) {
+	up, err := r.uploads.Read(ctx, &in.Input)
+	if err == nil {
+		err = up.SetBases(in.Base)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -96,7 +104,9 @@ func (r *documentRoutes) store(ctx context.Context, in *upload.Input, written *r
 		text, _ := json.Marshal(up.Applied(stored, before)) // encoding strings and numbers cannot fail
 		return string(text)
 	})
-	if err != nil {
+	if changed, is := errors.AsType[*store.ChangedError](err); is {
+		return nil, upload.Conflict(changed)
+	} else if err != nil {
 		return nil, err
 	}
 	items := up.Applied(stored, before)

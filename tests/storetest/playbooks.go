@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -135,6 +136,11 @@ func applyIsAllOrNone(t *testing.T, backend Backend) {
 	same(t, "recorded key", recorded, record.IdempotencyRecord{Key: "k", Digest: "d", Answer: "[a:1 b:1]"})
 	_, err = store.Apply(ctx, s, term, playbooks(revision("a", "2"), revision("c", "1")), request(key), answer)
 	wantError(t, "apply under a used key", err, store.ErrExists)
+	stale := playbooks(revision("a", "2"), revision("c", "1"))
+	stale.Bases = []record.BaseRevision{{Kind: "schedule", Name: "a"}, {Kind: "playbook", Name: "b", Revision: 1}, {Kind: "playbook", Name: "a"}}
+	_, err = store.Apply(ctx, s, term, stale, nil, nil)
+	changed, _ := errors.AsType[*store.ChangedError](err)
+	same(t, "error of an apply with a stale base", changed, &store.ChangedError{Base: stale.Bases[2], Stored: 1})
 	latest, err := s.Playbook(ctx, "a", 0)
 	must(t, err)
 	same(t, "latest revision", latest.Revision, int64(1))

@@ -19,6 +19,7 @@ const (
 	CodeIdempotencyKeyReused = "idempotency_key_reused" // The `Idempotency-Key` was used for another request.
 	CodeInvalidPlaybook      = "invalid_playbook"       // A document is invalid. The `problems` field has the details.
 	CodeNoPlaybook           = "no_playbook"            // The text contains no playbook or other document.
+	CodeDocumentChanged      = "document_changed"       // A stored document does not have the revision that `base` names. Nothing was stored.
 	CodeNotStorable          = "not_storable"           // The primary store refused the write, for example because the params are too large. Nothing was written.
 	CodeExists               = "exists"                 // The token already exists, or the name of a joining node is already taken.
 
