@@ -23,6 +23,8 @@ const (
 	codeDividedStages = "divided_stages"
 	// A stage with `health: none` restarts its nodes. It does not wait for them to come back, so they may all be down at once.
 	codeUnprotected = "unprotected_restart"
+	// A step's action begins with `agent.replicante.io/`, but is no built-in action. A schedule that starts the playbook gets this warning too.
+	codeUnknownBuiltin = "unknown_builtin_action"
 	// A step starts a reboot, and does not wait for it.
 	codeNoWaitFor = "no_wait_for"
 	// A step's `expect` reads neither `result.exit_code` nor `result.error`, so a crashed command may count as successful.

@@ -33,6 +33,17 @@ func (s *Schedule) Warnings(now time.Time) record.Problems {
 	return warnings
 }
 
+// Inherited takes the warnings of the schedule's playbook, and returns those that would keep the schedule from starting a run.
+func (s *Schedule) Inherited(ofPlaybook record.Problems) (warnings record.Problems) {
+	for _, w := range ofPlaybook {
+		if w.Code == codeUnknownBuiltin {
+			warnings = append(warnings, s.at(record.Problem{Path: "playbook", Code: w.Code,
+				Message: "playbook: in " + s.Spec.Playbook + ", " + strings.TrimPrefix(w.Message, "action: ")}))
+		}
+	}
+	return warnings
+}
+
 // schedule parses a Schedule document. It also returns the YAML value of the name, if the name is valid.
 func (w *walk) schedule(root yamltree.Value) (s *Schedule, name yamltree.Value) {
 	s = &Schedule{places: map[string]record.Problem{}}

@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/expr"
 	"github.com/replicante-io/playbooks/internal/spelling"
 	"github.com/replicante-io/playbooks/internal/yamltree"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // step parses a step of a stage. The argument `names` maps the name of each earlier step to its line number.
@@ -131,8 +132,22 @@ func (w *walk) action(v yamltree.Value) string {
 		w.Add(v, yamltree.CodeBadValue, "cannot contain an expression; to choose between actions, write several steps with when")
 	case !actionKind.MatchString(text):
 		w.Add(v, yamltree.CodeBadValue, "%s is not a valid action; write for example restart", yamltree.Quote(text))
+	case strings.HasPrefix(text, record.ActionPrefix) && !slices.Contains(record.BuiltinActions, text):
+		w.advice.Add(v, codeUnknownBuiltin, "there is no built-in action %s, so a run would be refused%s", yamltree.Quote(text), builtinHint(text))
 	}
 	return text
+}
+
+// builtinHint suggests the built-in action whose name is closest. It compares the names without their common prefix.
+func builtinHint(action string) string {
+	var names []string
+	for _, known := range record.BuiltinActions {
+		names = append(names, strings.TrimPrefix(known, record.ActionPrefix))
+	}
+	if near := spelling.Nearest(strings.TrimPrefix(action, record.ActionPrefix), names); near != "" {
+		return "; did you mean " + record.ActionPrefix + near + "?"
+	}
+	return ""
 }
 
 func (w *walk) retry(v yamltree.Value) Retry {

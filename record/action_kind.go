@@ -7,8 +7,16 @@ import (
 
 // This file describes the built-in action kinds, so that the run engine does not have to refer to any of them by name.
 
+// ActionPrefix begins the names of the built-in actions.
+const ActionPrefix = "agent.replicante.io/"
+
+// BuiltinActions lists all built-in actions, including the test actions.
+var BuiltinActions = []string{ActionHandOver, ActionRestart, ActionPrepareUpgrade, ActionUpgrade, ActionPrepareSeries, ActionUpgradeSeries,
+	ActionPreparePatch, ActionPatch, ActionReboot, ActionLeave, ActionRejoin, ActionAfterStart, ActionCheckStart,
+	ActionPrefix + "test.success", ActionPrefix + "test.fail", ActionPrefix + "test.loop"}
+
 // IsTestAction reports whether kind is one of the built-in test actions, which change nothing on a node.
-func IsTestAction(kind string) bool { return strings.HasPrefix(kind, "agent.replicante.io/test.") }
+func IsTestAction(kind string) bool { return strings.HasPrefix(kind, ActionPrefix+"test.") }
 
 // IsCommand reports whether kind runs a command of the agent's file.
 func IsCommand(kind string) bool { return strings.HasPrefix(kind, CommandPrefix) }

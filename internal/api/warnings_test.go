@@ -1,10 +1,14 @@
 package api_test
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/api/client"
+	"github.com/replicante-io/playbooks/internal/api"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/apitest"
 )
@@ -60,5 +64,27 @@ func TestPlaybookWarningsHaveTheirPosition(t *testing.T) {
 	consequence := into[struct{ Consequence string }](t, ok(t, call(t, h, "POST", "/api/v1/apply/consequence", text), 200)).Consequence
 	if !strings.Contains(consequence, "as before: playbook restart; warning: targets: stages replicas and restart divide the nodes") {
 		t.Errorf("the page says %q", consequence)
+	}
+}
+
+func TestAMisspeltBuiltinActionIsAWarningOfThePlaybookAndOfItsSchedule(t *testing.T) {
+	const hint = "did you mean agent.replicante.io/restart?"
+	_, h := leading(t)
+	for _, c := range []struct {
+		text string
+		line int
+	}{{strings.Replace(apitest.Playbook, "test.success", "restrat", 1), 11}, {schedule, 1 + strings.Count(schedule[:strings.Index(schedule, "playbook:")], "\n")}} {
+		found := into[items[api.Applied]](t, ok(t, call(t, h, "POST", "/api/v1/apply", c.text), 200)).Items[0].Warnings
+		at := slices.IndexFunc(found, func(w record.Problem) bool { return w.Code == "unknown_builtin_action" })
+		if at < 0 || found[at].Line != c.line || !strings.HasSuffix(found[at].Message, hint) {
+			t.Errorf("want a warning with a hint on line %d; got %+v", c.line, found)
+		}
+	}
+	expects(t, ok(t, call(t, h, "GET", "/api/v1/schedules", ""), 200).body, hint)
+	for _, known := range append(slices.Collect(maps.Keys(record.AllowedBy)), wire.KindSuccess, wire.KindFail, wire.KindLoop) {
+		text := strings.Replace(apitest.Playbook, wire.KindSuccess, known, 1)
+		if answer := call(t, h, "POST", "/api/v1/validate", text).body; strings.Contains(answer, "unknown_builtin_action") {
+			t.Errorf("want no warning of %s; got %s", known, answer)
+		}
 	}
 }

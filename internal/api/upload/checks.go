@@ -128,6 +128,7 @@ func (c *Checker) checkSchedules(ctx context.Context, up *Upload) (problems reco
 		default:
 			problems = append(problems, schedule.Check(spec)...)
 			spec.ParamsInHours(schedule.Spec.Params)
+			up.started[schedule.Name] = spec
 		}
 	}
 	return problems, nil

@@ -63,6 +63,7 @@ type Upload struct {
 	clusters        []*playbook.Cluster
 	Warnings        map[playbook.DocumentName]record.Problems
 	latest          map[string]record.Playbook // the latest stored revision of each uploaded playbook, by name
+	started         map[string]*playbook.Spec  // the playbook that each uploaded schedule starts, by the schedule's name
 }
 
 // The kinds of documents.
@@ -91,7 +92,8 @@ func (c *Checker) Read(ctx context.Context, in *Input) (*Upload, error) {
 	if failure != nil {
 		return nil, failure
 	}
-	up := &Upload{Parsed: map[string]*playbook.Playbook{}, files: playbook.Names{}, latest: map[string]record.Playbook{}}
+	up := &Upload{Parsed: map[string]*playbook.Playbook{}, files: playbook.Names{}, latest: map[string]record.Playbook{},
+		started: map[string]*playbook.Spec{}}
 	var problems record.Problems
 	now := record.Now()
 	for _, f := range files {

@@ -45,7 +45,8 @@ func (c *Checker) warningsOfUpload(ctx context.Context, up *Upload) (map[playboo
 	}
 	now := record.Now()
 	for _, schedule := range up.ParsedSchedules {
-		warnings[playbook.DocumentName{Kind: KindSchedule, Name: schedule.Name}] = slices.Concat(schedule.Warnings(now), schedule.UnknownCluster(clusters))
+		warnings[playbook.DocumentName{Kind: KindSchedule, Name: schedule.Name}] = slices.Concat(schedule.Warnings(now), schedule.UnknownCluster(clusters),
+			schedule.Inherited(up.started[schedule.Name].Warnings()))
 	}
 	for _, freeze := range up.freezes {
 		warnings[playbook.DocumentName{Kind: KindFreeze, Name: freeze.Name}] = slices.Concat(freeze.Warnings(now), freeze.UnknownClusters(clusters))
@@ -163,6 +164,9 @@ func (c *Checker) WarnedSchedules(ctx context.Context, schedules []record.Schedu
 			}
 			if err == nil {
 				warnings = RulesChanged(p.Name, cmp.Or(key.revision, p.Revision), p.Spec)
+				for _, w := range (&playbook.Schedule{Spec: *spec}).Inherited(c.advice.about(&p)) {
+					warnings = append(warnings, record.Error{Code: w.Code, Message: w.Message})
+				}
 			}
 			found[key] = warnings
 		}
