@@ -92,6 +92,7 @@ func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string
 	if name != "" {
 		node, err := s.runs.Node(ctx, stored.ID, name)
 		run = s.withPresence(ctx, rule.With(stored, node))
+		run.Outdated = s.isOutdated(ctx, stored)
 		return run, run.OffersFor(name), problem.NoRunNode(stored.ID, name, err)
 	}
 	var nodes []record.RunNode
@@ -104,11 +105,17 @@ func (s *server) commandsOf(ctx context.Context, stored *record.Run, name string
 		nodes = append(nodes, items...)
 	}
 	run = s.withPresence(ctx, rule.With(stored, nodes...))
-	if run.Campaign == nil && run.State.Final() {
-		latest, err := s.Store.Playbook(ctx, run.Playbook.Name, 0)
-		run.Outdated = err == nil && latest.Revision > run.Playbook.Revision
-	}
+	run.Outdated = s.isOutdated(ctx, stored)
 	return run, run.Offers(), nil
+}
+
+// isOutdated reports whether the playbook of a run that may be retried has a later revision. It returns false if the store does not say so.
+func (s *server) isOutdated(ctx context.Context, run *record.Run) bool {
+	if run.Campaign != nil || !run.State.Final() && run.State != record.RunPaused {
+		return false
+	}
+	latest, err := s.Store.Playbook(ctx, run.Playbook.Name, 0)
+	return err == nil && latest.Revision > run.Playbook.Revision
 }
 
 // withPresence marks the removed nodes that have come back. A node whose record cannot be read counts as still absent.

@@ -22,7 +22,7 @@ type Node struct {
 type Run struct {
 	*record.Run
 	Nodes []Node
-	// Outdated is true if the playbook has a later revision. Only Offers uses it.
+	// Outdated is true if the playbook has a later revision. Only the offers and their texts use it.
 	Outdated bool
 }
 

@@ -25,7 +25,7 @@ func (r Run) Offers() (offers []record.Command) {
 	add(true, record.Command{Verb: record.VerbRetry})
 	add(r.HeldByLimit() != nil && r.State.Final(), record.Command{Verb: record.VerbRetry, OverrideLimit: true})
 	add(rule != "" && r.State.Final(), record.Command{Verb: record.VerbRetry, Override: []record.Rule{rule}})
-	add(r.Campaign != nil || r.Outdated && all > 0, record.Command{Verb: record.VerbRetry, Latest: true})
+	add(r.Campaign != nil || r.mayChangeRevision() && all > 0, record.Command{Verb: record.VerbRetry, Latest: true})
 	add(failed > 0 && failed < all, record.Command{Verb: record.VerbRetry, Failed: true})
 	add(true, record.Command{Verb: record.VerbResume})
 	add(r.HeldByLimit() != nil, record.Command{Verb: record.VerbResume, OverrideLimit: true})
@@ -39,12 +39,15 @@ func (r Run) Offers() (offers []record.Command) {
 	return offers
 }
 
+// mayChangeRevision reports whether a retry can take the unfinished nodes into a run of a later revision. An open run keeps its nodes.
+func (r Run) mayChangeRevision() bool { return r.Outdated && r.State.Final() }
+
 // OffersFor returns the commands that the run accepts for one node. If the node can be resolved as either DONE or FAILED, the
 // resolve command has an empty State.
 func (r Run) OffersFor(node string) []record.Command {
 	retry, resolve := record.Command{Verb: record.VerbRetry, Nodes: []string{node}}, record.Command{Verb: record.VerbResolve, Node: node, State: record.NodeFailed}
 	offers := []record.Command{retry}
-	if r.Campaign != nil {
+	if r.Campaign != nil || r.mayChangeRevision() {
 		retry.Latest = true
 		offers = append(offers, retry)
 	}

@@ -125,3 +125,32 @@ func TestEachRuleHasAnOverrideThatSaysWhatItLifts(t *testing.T) {
 		said[sentence] = true
 	}
 }
+
+func TestTheEndOfARunIsDescribedAsTheRulesHaveIt(t *testing.T) {
+	begun, counts := new(time.Now()), map[record.NodeState]int{record.NodePending: 3}
+	for name, run := range map[string]record.Run{"a run that has begun": {StartTS: begun}, "a queued run": {}, "a hold": {StartTS: begun, Hold: &record.Hold{}}} {
+		run.State, run.Counts = record.RunRunning, counts
+		ended := run
+		ended.State, ended.Counts = record.RunCancelled, map[record.NodeState]int{record.NodeNotReached: 3}
+		continues := command.With(&ended).Takes(record.Command{Verb: record.VerbRetry})
+		for _, c := range []record.Command{{Verb: record.VerbCancel}, {Verb: record.VerbCancel, Kill: true}, {Verb: record.VerbReject, Stage: "second"}} {
+			_, sentence := text.Consequence(command.With(&run), c)
+			if strings.Contains(sentence, "A retry can continue") != continues || c.Verb == record.VerbReject && strings.Contains(sentence, "3 nodes") {
+				t.Errorf("%s, whose retry is accepted (%v): %s says %q", name, continues, c.Verb, sentence)
+			}
+		}
+	}
+}
+
+func TestTheRetryOfANodeOffersALaterRevisionOrSaysThatItKeepsItsOwn(t *testing.T) {
+	stage := record.RunStage{Name: "all", State: record.StageRunning}
+	for state, want := range map[record.RunState]bool{record.RunFailed: true, record.RunPaused: false} {
+		run := command.With(&record.Run{State: state, StartTS: new(time.Now()), Stages: []record.RunStage{stage}},
+			record.RunNode{Node: "a", State: record.NodeFailed, Stages: []record.NodeStage{{Name: "all"}}})
+		run.Outdated, run.Playbook.Revision = true, 4
+		offers := run.OffersFor("a")
+		if _, sentence := text.Consequence(run, offers[0]); !strings.Contains(sentence, "keeps revision 4") || offers[1].Latest != want {
+			t.Errorf("%s: want the kept revision named, and the latest one offered (%v); got %q and %+v", state, want, sentence, offers)
+		}
+	}
+}

@@ -37,7 +37,7 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 	case c.Verb == record.VerbReject && c.Stage == "":
 		return left, "the run ends before anything is done on a node"
 	case c.Verb == record.VerbReject:
-		return left, "the run ends; " + Plural(left, "node") + " will not go through stage " + c.Stage
+		return left, "the run ends, and stage " + c.Stage + " does not begin" + mayContinue(run)
 	case c.Verb == record.VerbRetry:
 		return forRetry(run, c)
 	case c.OverrideLimit:
@@ -53,17 +53,28 @@ func forRun(run command.Run, c record.Command, left, working int) (int, string) 
 	case c.Verb == record.VerbPause:
 		return working, forPause(run, working)
 	case c.Kill:
-		return left + working, "the run ends for good" + ifAny(working, "node", "; actions on %s are stopped in the middle: look at those nodes afterwards")
+		return left + working, "the run ends" + ifAny(working, "node", "; actions on %s are stopped in the middle: look at those nodes afterwards") + mayContinue(run)
 	case c.Verb == record.VerbCancel:
-		return left + working, "the run ends for good" + leftText(run) + ifAny(working, "node", "; actions on %s end first")
+		return left + working, "the run ends" + leftText(run) + ifAny(working, "node", "; actions on %s end first") + mayContinue(run)
 	}
 	return 0, ""
+}
+
+// mayContinue says what remains possible after a command has ended the run. A hold, and a run that has not begun, accept no retry.
+func mayContinue(run command.Run) string {
+	return when(run.StartTS != nil && run.Hold == nil, ". A retry can continue it later")
+}
+
+// keptRevision warns that a retry does not use the corrections of a later revision.
+func keptRevision(run command.Run, c record.Command) string {
+	return when(run.Outdated && !c.Latest, fmt.Sprintf(". The run keeps revision %d, although the playbook has a later one", run.Playbook.Revision))
 }
 
 func forRetry(run command.Run, c record.Command) (int, string) {
 	states, nodes := run.Retries(c)
 	_, all := run.Retries(record.Command{})
-	unknown := ifAny(states[record.NodeUnknown], "node", ". On %s a step has ended in an unknown way, and may run a second time: look there first")
+	caveats := ifAny(states[record.NodeUnknown], "node", ". On %s a step has ended in an unknown way, and may run a second time: look there first") +
+		keptRevision(run, c)
 	switch {
 	case c.OverrideLimit:
 		return nodes, pastLimit(run)
@@ -74,14 +85,14 @@ func forRetry(run command.Run, c record.Command) (int, string) {
 	case nodes == 0:
 		return 0, "the run tries again to exit maintenance"
 	case c.Latest:
-		return nodes, "this run stays as it ended; a new run of the latest revision takes " + Plural(nodes, "node") + ", each from its first step" + unknown
+		return nodes, "this run stays as it ended; a new run of the latest revision takes " + Plural(nodes, "node") + ", each from its first step" + caveats
 	case !run.State.Final():
-		return nodes, Plural(nodes, "node") + " that failed in the open stage will begin again at the step that failed, and the run continues" + unknown
+		return nodes, Plural(nodes, "node") + " that failed in the open stage will begin again at the step that failed, and the run continues" + caveats
 	case c.Failed:
 		return nodes, Plural(nodes, "node") + " that failed will begin again at the step that failed; the run then ends without " +
-			Plural(all-nodes, "other node") + ", which a further retry can take" + unknown
+			Plural(all-nodes, "other node") + ", which a further retry can take" + caveats
 	}
-	return nodes, Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone" + unknown
+	return nodes, Plural(nodes, "node") + " will begin again where each stopped, in this same run; nodes that are done are left alone" + caveats
 }
 
 // leftText says how many nodes or clusters the run has left. It returns "" between two stages, because the next stage has not
@@ -152,10 +163,14 @@ func forPause(run command.Run, working int) string {
 
 func forNode(run command.Run, n command.Node, c record.Command) string {
 	switch {
+	case c.Latest:
+		return "this run stays as it ended; a new run of the latest revision takes the node from its first step" +
+			when(n.State == record.NodeUnknown, ". A step has ended there in an unknown way, and may run a second time: look there first")
 	case c.Verb == record.VerbRetry && n.State == record.NodeUnknown:
-		return "the node will begin again where it stopped. That step has ended in an unknown way, and may run a second time: look there first"
+		return "the node will begin again where it stopped. That step has ended in an unknown way, and may run a second time: look there first" +
+			keptRevision(run, c)
 	case c.Verb == record.VerbRetry:
-		return "the node will begin again where it stopped; the others are left alone"
+		return "the node will begin again where it stopped; the others are left alone" + keptRevision(run, c)
 	case c.State == record.NodeDone:
 		return "what failed on the node counts as done, and is not repeated; the run, or a retry of it, does what is left"
 	case n.Unsettled() && n.Actions[len(n.Actions)-1].Pass == record.PassMaintenance:
@@ -186,7 +201,7 @@ func forCampaign(run command.Run, c record.Command, left, open int) (int, string
 	case c.Verb == record.VerbReject && c.Stage == "":
 		return left, "the campaign ends before it starts another run"
 	case c.Verb == record.VerbReject:
-		return left, "the campaign ends; " + Plural(left, "cluster") + " will not go through stage " + c.Stage
+		return left, "the campaign ends, and stage " + c.Stage + " does not begin"
 	case c.Failed:
 		return again, turn + " that failed"
 	case c.Latest:
