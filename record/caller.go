@@ -1,5 +1,7 @@
 package record
 
+import "strings"
+
 // Caller is the authenticated identity behind a request.
 type Caller struct {
 	Name string     `json:"name"`
@@ -42,6 +44,17 @@ func (c Caller) Actor() string {
 		return c.Name + " (" + string(c.Kind) + ")"
 	}
 	return c.Name
+}
+
+// Label returns the caller's name as the audit shows it. For a caller that acts on behalf of a user, it returns "USER (by CALLER)".
+func (c Caller) Label() string {
+	if c.OnBehalfOf != "" {
+		return c.OnBehalfOf + " (by " + c.Name + ")"
+	}
+	if name, _, _ := strings.Cut(c.Name, "/"); c.Kind == CallerCampaign { // a campaign's caller name is CAMPAIGN/RUN_ID
+		return name + " (campaign)"
+	}
+	return c.Actor()
 }
 
 // Program returns the name of the program that acts on behalf of a user, such as "ci (token)". It returns "" if the caller acts for itself.

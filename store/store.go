@@ -212,13 +212,14 @@ type Cluster struct {
 
 // AuditFilter selects audit log entries. An empty field matches every entry.
 type AuditFilter struct {
-	Caller    string // the caller's name, or the user on whose behalf it called
-	Operation string
-	Cluster   string
-	RunID     string
-	Result    record.AuditResult
-	Since     time.Time // entries at this time and later
-	Until     time.Time // entries before this time
+	Caller        string // the caller's name, or the user on whose behalf it called
+	Operation     string
+	OperationPart string // a text that the operation contains; do not set it together with Operation
+	Cluster       string
+	RunID         string
+	Result        record.AuditResult
+	Since         time.Time // entries at this time and later
+	Until         time.Time // entries before this time
 }
 
 // HistoryQuery selects entries of the clusters' history.

@@ -52,7 +52,7 @@ func (t *tool) audit() *cobra.Command {
 	flags.StringP("cluster", "c", "", "only requests about this `cluster`")
 	flags.StringVar(&run, "run", "", "only requests about this `run`")
 	flags.StringVar(&filter.Caller, "caller", "", "only requests made by this `caller`, or on behalf of this user")
-	flags.StringVar(&filter.Operation, "operation", "", "only this `operation`, such as start-run")
+	flags.StringVar(&filter.Operation, "operation", "", "only this `operation`, such as start-run, or all whose names contain a text, such as token")
 	flags.StringVar(&filter.Result, "result", "", "only requests with this `result`: done, rejected or denied")
 	flags.StringVar(&since, "since", "", "only requests at this `time` or later: 7d, 12h, today or 2026-12-24")
 	flags.IntVar(&filter.Limit, "limit", 100, "the maximum `number` of entries to list; 0 lists all, and is the default with -o json or -o yaml")

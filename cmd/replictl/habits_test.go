@@ -62,6 +62,14 @@ func TestTheAuditNamesPlaybookClusterAndGrantee(t *testing.T) {
 	}
 }
 
+func TestTheAuditShowsWhatARequestWithoutALoginAskedFor(t *testing.T) {
+	d := newOperator(t)
+	if err := d.SaveAudit(t.Context(), []record.AuditEntry{{ID: "a", TS: record.Now(), Call: "GET /api/v1/runs", Result: record.AuditDenied}}); err != nil {
+		t.Fatal(err)
+	}
+	d.matches(`GET /api/v1/runs +denied`, "audit")
+}
+
 func TestDaysAreStoredInHoursForEarlierVersions(t *testing.T) {
 	d := newOperator(t)
 	d.applyText(`kind: Playbook

@@ -59,8 +59,6 @@ func (r *accessRoutes) registerAccess(s *server) {
 	register(s, huma.Operation{OperationID: "create-login-code", Method: http.MethodPost, Path: "/login-codes", DefaultStatus: http.StatusCreated,
 		Summary: "Create a one-time code that logs a browser in with the caller's token. The code is valid for 10 minutes, at this replicore process only"},
 		somewhere[loginCodeInput](access.Known), r.createLoginCode)
-	register(s, huma.Operation{OperationID: "list-audit", Method: http.MethodGet, Path: "/audit",
-		Summary: "List the audit log, newest first: who requested what, and the result"}, onKnown(access.Audit, func(in *auditInput) access.Target { return access.Target{Cluster: in.Cluster} }), r.audit)
 }
 
 // whoAmI describes the caller.
@@ -302,25 +300,6 @@ type loginCodeAnswer struct {
 func (r *accessRoutes) createLoginCode(ctx context.Context, in *loginCodeInput) (*oneOutput[loginCodeAnswer], error) {
 	code, expire, err := r.browser.NewCode(ctx, in.Authorization)
 	return &oneOutput[loginCodeAnswer]{Body: loginCodeAnswer{code, expire}}, err
-}
-
-type auditInput struct {
-	Caller    string             `query:"caller" doc:"The name of the caller, or of the user on whose behalf the request was made."`
-	Operation string             `query:"operation" doc:"The operationId, such as start-run."`
-	Cluster   string             `query:"cluster"`
-	Run       string             `query:"run" doc:"The id of a run."`
-	Result    record.AuditResult `query:"result" enum:"done,rejected,denied"`
-	Since     time.Time          `query:"since" doc:"Only entries at this time and later."`
-	Until     time.Time          `query:"until" doc:"Only entries before this time."`
-	PageInput
-}
-
-func (r *accessRoutes) audit(ctx context.Context, in *auditInput) (*listOutput[record.AuditEntry], error) {
-	filter := store.AuditFilter{Caller: in.Caller, Operation: in.Operation, Cluster: in.Cluster, RunID: in.Run, Result: in.Result,
-		Since: in.Since, Until: in.Until}
-	return list(view.ReadPage(in.page(), nil, func(page store.Page) ([]record.AuditEntry, string, error) {
-		return r.Store.AuditEntries(ctx, filter, page)
-	}))
 }
 
 // bindingTarget returns the audit target for a binding, which names the subject and the role.

@@ -187,6 +187,8 @@ type server struct {
 	streams  *stream.Streams
 	starts   *startRoutes
 	runPlans runPlans
+
+	operations map[string]bool // the IDs of the registered operations
 }
 
 // backend holds the dependencies that the route types share.
@@ -247,7 +249,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 
 // newServer creates the components of a server in dependency order.
 func newServer(config Config, controller func() controller) *server {
-	s := &server{Config: config, files: web.Handler(), reads: limit.NewReads()}
+	s := &server{Config: config, files: web.Handler(), reads: limit.NewReads(), operations: map[string]bool{}}
 	s.gate = &auth.Gate{Login: s.Login, Directory: s.Directory, Programs: s.Programs, Proxies: s.Proxies, Log: s.Log}
 	s.browser = &auth.Browser{Gate: s.gate, Provider: s.Provider}
 	s.rights = &auth.Rights{Store: s.Store, Directory: s.Directory}
@@ -292,6 +294,7 @@ func (s *server) registerRoutes() {
 	fleet.registerClusterViews(s)
 	(&holdRoutes{shared}).registerHolds(s)
 	grants.registerAccess(s)
+	s.registerAudit()
 	grants.registerEnrolment(s)
 	grants.registerJoining(s)
 	s.registerConsequences(documents, fleet, grants)

@@ -20,6 +20,7 @@ import (
 // register adds an operation under /api/v1. The handler checks the caller's permission, sets a deadline, turns errors into
 // problem+json responses, and audits refused requests.
 func register[I, O any](s *server, op huma.Operation, needs right[I], answer func(context.Context, *I) (*O, error)) {
+	s.operations[op.OperationID] = true
 	op.Path = "/api/v1" + op.Path
 	op.MaxBodyBytes = MaxBody + 1 // add 1, so that a large body hits the server's own limit first
 	op.BodyReadTimeout = writeTimeout

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -92,6 +93,9 @@ func auditWhere(filter store.AuditFilter) bson.D {
 		if equal[1] != "" {
 			where = append(where, bson.E{Key: equal[0], Value: equal[1]})
 		}
+	}
+	if filter.OperationPart != "" {
+		where = append(where, bson.E{Key: "operation", Value: bson.Regex{Pattern: regexp.QuoteMeta(filter.OperationPart)}})
 	}
 	if filter.Caller != "" {
 		where = append(where, bson.E{Key: "$and", Value: bson.A{bson.D{{Key: "$or", Value: bson.A{

@@ -49,6 +49,9 @@ func (s *Store) AuditEntries(ctx context.Context, filter store.AuditFilter, page
 	if filter.Caller != "" {
 		where.and("? IN (doc ->> '$.caller.name', doc ->> '$.caller.on_behalf_of')", filter.Caller)
 	}
+	if filter.OperationPart != "" {
+		where.and("instr(doc ->> '$.operation', ?) > 0", filter.OperationPart)
+	}
 	for _, equal := range [][2]string{
 		{"operation", filter.Operation}, {"target.cluster", filter.Cluster}, {"target.run_id", filter.RunID}, {"result", string(filter.Result)},
 	} {

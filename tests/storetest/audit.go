@@ -163,6 +163,8 @@ func auditIsPagedAndFiltered(t *testing.T, backend Backend) {
 		{store.AuditFilter{}, want},
 		{store.AuditFilter{Caller: "alice"}, at(0, 2, 4, 5, 6, 8, 10)},
 		{store.AuditFilter{Operation: "pause"}, at(1, 3, 5, 7, 9, 11)},
+		{store.AuditFilter{OperationPart: "aus"}, at(1, 3, 5, 7, 9, 11)},
+		{store.AuditFilter{OperationPart: "p.use"}, nil},
 		{store.AuditFilter{Cluster: "c1"}, at(1, 4, 7, 10)},
 		{store.AuditFilter{RunID: "r2", Result: record.AuditDone}, at(2, 6, 10)},
 		{store.AuditFilter{Result: record.AuditDenied}, at(5)},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
@@ -56,7 +57,7 @@ func (m *Memory) AuditEntries(ctx context.Context, filter store.AuditFilter, pag
 
 func selects(f store.AuditFilter, entry *record.AuditEntry) bool {
 	return (f.Caller == "" || f.Caller == entry.Caller.Name || f.Caller == entry.Caller.OnBehalfOf) &&
-		(f.Operation == "" || f.Operation == entry.Operation) &&
+		(f.Operation == "" || f.Operation == entry.Operation) && strings.Contains(entry.Operation, f.OperationPart) &&
 		(f.Cluster == "" || f.Cluster == entry.Target.Cluster) &&
 		(f.RunID == "" || f.RunID == entry.Target.RunID) &&
 		(f.Result == "" || f.Result == entry.Result) &&

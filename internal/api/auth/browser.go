@@ -154,7 +154,7 @@ func (b *Browser) endLogin(w http.ResponseWriter, r *http.Request) *problem.Fail
 	caller := CallerOf(r.Context())
 	caller.Name, caller.Kind, caller.How, caller.Groups = user.Name, record.CallerUser, howProvider, user.Groups
 	text := access.NewTokenText()
-	if failure := b.askLeader(context.WithValue(r.Context(), callerKey{}, caller), http.MethodPost, access.HashToken(text), record.TokenSession); failure != nil {
+	if failure := b.askLeader(WithCaller(r.Context(), caller), http.MethodPost, access.HashToken(text), record.TokenSession); failure != nil {
 		return failure
 	}
 	b.Log.Info("somebody has logged in", "user", caller.Name, "address", caller.Address, "groups", len(user.Groups), "no_groups", user.NoGroups, "claims", user.Found)
@@ -201,7 +201,7 @@ func (b *Browser) loginFailed(ctx context.Context, err error) *problem.Failure {
 		return errProviderUnavailable
 	}
 	b.Log.Info("login refused", "address", CallerOf(ctx).Address, "error", err)
-	b.RecordRefusal(ctx, "login", record.AuditTarget{}, record.AuditDenied, errLoginRefused)
+	b.RecordRefusal(ctx, OperationLogin, record.AuditTarget{}, record.AuditDenied, errLoginRefused)
 	// It is safe to show the reason, because the provider has already sent it to the browser.
 	if refused := new(openid.RefusedError); errors.As(err, &refused) {
 		return problem.New(errLoginRefused.Status, errLoginRefused.Code, refused.Error())

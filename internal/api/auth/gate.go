@@ -85,6 +85,11 @@ type Gate struct {
 
 type callerKey struct{}
 
+// WithCaller returns a context whose work is done with the rights of the caller.
+func WithCaller(ctx context.Context, caller record.Caller) context.Context {
+	return context.WithValue(ctx, callerKey{}, caller)
+}
+
 // CallerOf returns the caller of a request.
 func CallerOf(ctx context.Context) record.Caller {
 	caller, _ := ctx.Value(callerKey{}).(record.Caller)
@@ -115,7 +120,7 @@ func (g *Gate) Admit(r *http.Request) (*http.Request, *problem.Failure) {
 	if failure == nil && caller.Kind == "" && !OpenPaths[r.URL.Path] {
 		failure = errNoLogin
 	}
-	r = r.WithContext(context.WithValue(ctx, callerKey{}, caller))
+	r = r.WithContext(WithCaller(ctx, caller))
 	if failure == nil || failure == errTokensUnavailable { // a store outage does not count as a failed login
 		return r, failure
 	}
@@ -268,6 +273,9 @@ func (g *Gate) RecordRefusal(ctx context.Context, operation string, about record
 		g.Directory.refused(entry)
 	}
 }
+
+// OperationLogin is the operation in the audit entry of a browser's refused login.
+const OperationLogin = "login"
 
 // refusalCount counts refused requests by address. The counts are reset every minute.
 type refusalCount struct {

@@ -127,7 +127,7 @@ func (b *Browser) loginWithToken(w http.ResponseWriter, r *http.Request) *proble
 	if tooMany {
 		return ErrManyLogins
 	}
-	b.RecordRefusal(r.Context(), "login", record.AuditTarget{}, record.AuditDenied, failure)
+	b.RecordRefusal(r.Context(), OperationLogin, record.AuditTarget{}, record.AuditDenied, failure)
 	return failure
 }
 

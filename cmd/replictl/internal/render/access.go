@@ -15,7 +15,11 @@ func Audit(items []record.AuditEntry) layout.Listing {
 	as := layout.Table{Columns: "TIME\tCALLER\tADDRESS\tOPERATION\tTARGET\tRESULT\tID", Text: "TARGET", Spare: []string{"ADDRESS"},
 		Wide: []string{"ID"}, Name: "ID"}
 	return layout.List(as, items, func(e *record.AuditEntry) []string {
-		return []string{layout.When(&e.TS), Caller(&e.Caller), layout.Dash(e.Caller.Address), e.Operation, layout.Dash(targetText(&e.Target)),
+		target := targetText(&e.Target)
+		if target == "" && e.Result != record.AuditDone { // a request can be refused before its operation and its target are known
+			target = e.Call
+		}
+		return []string{layout.When(&e.TS), layout.Dash(e.Caller.Label()), layout.Dash(e.Caller.Address), layout.Dash(e.Operation), layout.Dash(target),
 			strings.TrimSpace(string(e.Result) + " " + e.Code), e.ID}
 	})
 }
@@ -38,7 +42,7 @@ func Bindings(items []record.Binding) layout.Listing {
 
 // Identity shows who a caller is, and its roles.
 func Identity(who *record.Caller, bindings []record.Binding) string {
-	lines := [][]string{{"Name:", Caller(who)}, {"Kind:", string(who.Kind)}, {"Proven by:", layout.Dash(who.How)}}
+	lines := [][]string{{"Name:", who.Label()}, {"Kind:", string(who.Kind)}, {"Proven by:", layout.Dash(who.How)}}
 	if len(who.Groups) > 0 {
 		lines = append(lines, []string{"Groups:", text.List(who.Groups)})
 	}
@@ -49,17 +53,6 @@ func Identity(who *record.Caller, bindings []record.Binding) string {
 		lines = append(lines, []string{"Role:", "none is needed: this control plane has no login, and everybody may do everything"})
 	}
 	return layout.Rows(lines)
-}
-
-// Caller returns the display name of a caller. For a caller that acts on behalf of a user, it returns "USER (by CALLER)".
-func Caller(caller *record.Caller) string {
-	if caller.OnBehalfOf != "" {
-		return caller.OnBehalfOf + " (by " + caller.Name + ")"
-	}
-	if name, _, _ := strings.Cut(caller.Name, "/"); caller.Kind == record.CallerCampaign { // a campaign's caller name is CAMPAIGN/RUN_ID
-		return name + " (campaign)"
-	}
-	return caller.Actor()
 }
 
 // targetText says what a request was about: "run 0197… node redis-1 playbook restart of cluster orders".
