@@ -64,7 +64,9 @@ func (t *tool) conclude(ctx context.Context, cmd *cobra.Command, err error) int 
 		}
 	}
 	corrected := t.find.Correct(ctx, cmd, answer.Code)
-	if message := corrected.Apply(err.Error()); answer.Explanation != nil && message == answer.Message {
+	message := corrected.Apply(err.Error())
+	namesFlag := answer.Code == "bad_request" && flagWords(message) != message
+	if answer.Explanation != nil && message == answer.Message && !namesFlag {
 		t.NoteWrapped(flagWords(strings.Join(render.Message("replictl: ", answer.Explanation), "\n")))
 	} else { // the server sent no explanation, or replictl has added details that the explanation lacks
 		t.NoteWrapped("replictl: " + flagWords(message))

@@ -3,9 +3,11 @@ package api
 import (
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/replicante-io/playbooks/internal/api/jsonbody"
 	"github.com/replicante-io/playbooks/internal/api/problem"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // The maximum sizes in bytes of an operator's reason and of a run's params.
@@ -28,4 +30,14 @@ func checkReason(reason string) error {
 		return problem.BadRequest(fmt.Sprintf("body.reason must be at most %d bytes", maxReason))
 	}
 	return nil
+}
+
+// requireReason rejects a reason that is empty or blank, if the request has set a field that needs one.
+func requireReason(reason, field string, isSet bool) error {
+	if !isSet || strings.TrimSpace(reason) != "" {
+		return nil
+	}
+	failure := problem.BadRequest("body.reason is required with body." + field)
+	failure.Explanation = &record.Explanation{Headline: "a reason is required", Advice: "Say in a few words why you do this."}
+	return failure
 }

@@ -85,11 +85,14 @@ type resolveInput struct {
 	Node string `path:"node"`
 	Body struct {
 		State  record.NodeState `json:"state" enum:"DONE,FAILED"`
-		Reason string           `json:"reason" minLength:"1"`
+		Reason string           `json:"reason" doc:"It must not be blank."`
 	} `nameHint:"Resolve"`
 }
 
 func (s *server) resolve(ctx context.Context, in *resolveInput) (*runOutput, error) {
+	if err := requireReason(in.Body.Reason, "state", true); err != nil {
+		return nil, err
+	}
 	return s.command(ctx, in.ID, record.Command{Verb: record.VerbResolve, Node: in.Node, State: in.Body.State, Reason: in.Body.Reason})
 }
 
@@ -121,13 +124,8 @@ func (s *server) command(ctx context.Context, id string, command record.Command)
 func checkOverride(limit bool, rules *[]record.Rule, reason string) error {
 	slices.Sort(*rules)
 	*rules = slices.Compact(*rules)
-	switch {
-	case slices.ContainsFunc(*rules, func(rule record.Rule) bool { return !slices.Contains(record.Rules, rule) }):
+	if slices.ContainsFunc(*rules, func(rule record.Rule) bool { return !slices.Contains(record.Rules, rule) }) {
 		return problem.BadRequest("body.override may name only " + strings.Join(record.RuleNames(record.Rules), ", "))
-	case limit && reason == "":
-		return problem.BadRequest("body.reason is required with body.override_limit")
-	case len(*rules) > 0 && reason == "":
-		return problem.BadRequest("body.reason is required with body.override")
 	}
-	return nil
+	return cmp.Or(requireReason(reason, "override_limit", limit), requireReason(reason, "override", len(*rules) > 0))
 }

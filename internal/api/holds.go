@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,10 +85,8 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 		return nil, problem.BadRequest("body.holder must be one line of text")
 	case ask.ByNode && (ask.OverrideFreeze || slices.ContainsFunc(ask.Override, func(rule record.Rule) bool { return rule != record.RuleBadStart })):
 		return nil, problem.Forbidden("a hold requested by a node cannot override any rule but bad_start")
-	case ask.OverrideFreeze && ask.Reason == "":
-		return nil, problem.BadRequest("body.reason is required with body.override_freeze")
 	}
-	if err := checkReason(ask.Reason); err != nil {
+	if err := cmp.Or(requireReason(ask.Reason, "override_freeze", ask.OverrideFreeze), checkReason(ask.Reason)); err != nil {
 		return nil, err
 	}
 	if err := checkOverride(false, &ask.Override, ask.Reason); err != nil {
@@ -116,10 +115,7 @@ func (r *holdRoutes) renew(ctx context.Context, in *renewHoldInput) (*holdOutput
 }
 
 func (r *holdRoutes) release(ctx context.Context, in *releaseInput) (*holdOutput, error) {
-	if in.Body.Force && in.Body.Reason == "" {
-		return nil, problem.BadRequest("body.reason is required with body.force")
-	}
-	if err := checkReason(in.Body.Reason); err != nil {
+	if err := cmp.Or(requireReason(in.Body.Reason, "force", in.Body.Force), checkReason(in.Body.Reason)); err != nil {
 		return nil, err
 	}
 	accepted := false

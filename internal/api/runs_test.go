@@ -266,3 +266,19 @@ func TestNodesAreListedAndForgotten(t *testing.T) {
 	rejected(t, call(t, h, "GET", odd, ""), 404, "not_found", "a/b c")
 	rejected(t, call(t, h, "GET", "/api/v1/clusters/other/nodes", ""), 404, "not_found", "other")
 }
+
+func TestAnInvalidRequestIsExplainedInPlainWords(t *testing.T) {
+	_, h := leading(t)
+	run := "/api/v1/runs/" + started(t, h)
+	for _, c := range []struct{ method, path, body, want string }{
+		{"POST", run + "/resume", `{"override":["window"],"reason":"  "}`, "a reason is required"},
+		{"POST", run + "/nodes/node-1/resolve", `{"state":"DONE","reason":""}`, "a reason is required"},
+		{"POST", "/api/v1/clusters/demo/nodes/node-1/release", `{"force":true,"reason":" "}`, "a reason is required"},
+		{"GET", "/api/v1/runs?since=1h&until=2h", "", `"since" must be before "until"`},
+		{"GET", "/api/v1/runs?limit=0", "", `"limit": expected number >= 1`},
+	} {
+		if got := rejected(t, call(t, h, c.method, c.path, c.body), 400, "bad_request").Explanation; got == nil || got.Headline != c.want {
+			t.Errorf("%s: want the headline %q; got %+v", c.path, c.want, got)
+		}
+	}
+}

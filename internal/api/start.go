@@ -68,8 +68,8 @@ func (r *startRoutes) checkStart(ctx context.Context, start *record.RunRequest) 
 	if err := checkReason(start.Reason); err != nil {
 		return err
 	}
-	if start.OverrideFreeze && start.Reason == "" {
-		return problem.BadRequest("body.reason is required with body.override_freeze")
+	if err := requireReason(start.Reason, "override_freeze", start.OverrideFreeze); err != nil {
+		return err
 	}
 	if err := checkOverride(start.OverrideLimit, &start.Override, start.Reason); err != nil {
 		return err

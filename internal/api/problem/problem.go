@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -49,16 +50,32 @@ func New(status int, code, detail string) *Failure {
 func (f *Failure) Advise(advice string) *Failure {
 	f.Explanation = &record.Explanation{Headline: f.Detail, Advice: advice}
 	f.Detail = f.Explanation.Line()
+	f.Explanation.Headline = plainWords(f.Explanation.Headline)
 	return f
 }
 
 // BadRequest returns a 400 for an invalid request.
-func BadRequest(detail string) *Failure { return New(http.StatusBadRequest, CodeBadRequest, detail) }
+func BadRequest(detail string) *Failure {
+	return New(http.StatusBadRequest, CodeBadRequest, detail).inPlainWords()
+}
 
 // BadValue returns a 422 for a value that is well formed but not allowed.
 func BadValue(detail string) *Failure {
-	return New(http.StatusUnprocessableEntity, "bad_value", detail)
+	return New(http.StatusUnprocessableEntity, "bad_value", detail).inPlainWords()
 }
+
+// location matches the place of a value in a request, such as body.reason.
+var location = regexp.MustCompile(`(^|\s)(?:body|query|path)\.(\w+(?:\.\w+|\[\d+\])*)`)
+
+// inPlainWords adds an explanation for people, who know a value by its name, and not by its place in the request. It changes and returns f.
+func (f *Failure) inPlainWords() *Failure {
+	if plain := plainWords(f.Detail); plain != f.Detail {
+		f.Explanation = &record.Explanation{Headline: plain}
+	}
+	return f
+}
+
+func plainWords(detail string) string { return location.ReplaceAllString(detail, `$1"$2"`) }
 
 // Forbidden returns a 403 for a caller who lacks a permission.
 func Forbidden(detail string) *Failure { return New(http.StatusForbidden, CodeForbidden, detail) }
@@ -154,7 +171,7 @@ func init() {
 		case http.StatusUnsupportedMediaType:
 			message += ": send Content-Type: application/json"
 		}
-		return New(status, codesByStatus[status], message)
+		return New(status, codesByStatus[status], message).inPlainWords()
 	}
 }
 
