@@ -98,7 +98,7 @@ func (d draft) causedBy(inner draft) draft {
 	return d.causeLines(inner.lines("")...).adviceText(inner.Advice)
 }
 
-// lines returns the headline and the cause as sentences. A non-empty label precedes the headline, as in "Node db-1: …".
+// lines returns the headline and the cause as sentences. A non-empty label precedes the headline, as in "Attempt 2: …".
 func (d draft) lines(label string) []string {
 	if d.Headline == "" {
 		return nil
@@ -107,6 +107,17 @@ func (d draft) lines(label string) []string {
 		label += ": "
 	}
 	return append([]string{sentence(label + d.Headline)}, d.Cause...)
+}
+
+// linesAbout is like lines, with a label such as "Node db-1". It leaves the label out if the headline names its subject already.
+func (d draft) linesAbout(noun, name string) []string {
+	words := strings.FieldsFunc(d.Headline, func(r rune) bool { return strings.ContainsRune(" ,:;()", r) })
+	for i := 1; i < len(words); i++ {
+		if words[i] == name && strings.EqualFold(words[i-1], noun) {
+			return d.lines("")
+		}
+	}
+	return d.lines(optional(noun+" ", name))
 }
 
 // done returns the explanation, or nil if the draft is empty.

@@ -183,7 +183,7 @@ func nodeErrorLines(item values) []string {
 	if item.object("error") == nil {
 		return item.sentences("Node {node} failed.")
 	}
-	return item.inner("error").lines(optional("Node ", item.text("node")))
+	return item.inner("error").linesAbout("Node", item.text("node"))
 }
 
 // explainRelapse explains the wait for nodes that passed a stage and are no longer healthy.

@@ -120,7 +120,7 @@ func explainMaintenanceWait(v values) draft {
 			advice("No step starts until the node is repaired or disabled.", atDeadline(v))
 	}
 	return d.cause(when(v.text("wait_for") != "", "The wait_for condition of a maintenance step is not true yet.")).
-		causeLines(v.inner("error").lines("Node " + v.text("node"))...)
+		causeLines(v.inner("error").linesAbout("Node", v.text("node"))...)
 }
 
 func explainStuck(v values) draft {

@@ -236,3 +236,16 @@ func TestAReassignmentIsNotCalledAResharding(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestALineAboutANodeNamesItOnce(t *testing.T) {
+	for headline, want := range map[string]string{
+		"node db-1 is unreachable":        "Node db-1 is unreachable.",
+		"the server of node db-1 is down": "The server of node db-1 is down.",
+		"node db-10 is unreachable":       "Node db-1: node db-10 is unreachable.",
+		"the step has failed":             "Node db-1: the step has failed.",
+	} {
+		if got := (values{}).headline(headline).linesAbout("Node", "db-1")[0]; got != want {
+			t.Errorf("want %q; got %q", want, got)
+		}
+	}
+}

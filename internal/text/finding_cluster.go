@@ -44,7 +44,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"Run systemctl status repliagent on the node. If it is gone for good: replictl node forget NODE -c CLUSTER"},
 	record.FindingDatastoreCertEnded: {"certificate expired", "the datastore's certificate on {Nodes} has expired", "{Certificate} expired at {not_after}",
 		"the certificate of a datastore has expired", "%d certificates of datastores have expired", renewDatastore},
-	record.FindingBadStart: {"would start badly", "{Nodes} would not {Start}", "{cause}",
+	record.FindingBadStart: {"would not start well", "{Nodes} would not {Start}", "{cause}",
 		"a server would not come back well from a restart", "%d servers would not come back well from a restart",
 		"Correct the server's settings now, because a crash or a power cut restarts it too."},
 	record.FindingBadBoot: {"would reboot badly", "{Nodes} might not start after a reboot", "{cause}",

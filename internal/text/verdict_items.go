@@ -60,7 +60,7 @@ func explainItem(plan *record.Plan, r *verdict.Result, item *verdict.Item) *reco
 	case verdict.RefusedClusters:
 		return explainRefusedClusters(item.Clusters)
 	case verdict.BlockedClusters:
-		return below("no cluster of stage "+item.Stage+" can begin now", "Cluster "+item.Clusters[0].Cluster, item.Clusters[0].Waiting.Explained())
+		return below("no cluster of stage "+item.Stage+" can begin now", item.Clusters[0].Cluster, item.Clusters[0].Waiting.Explained())
 	case verdict.Finding:
 		return cmp.Or(item.Finding.Explanation, &record.Explanation{Headline: item.Finding.Summary})
 	case verdict.Gap:
@@ -71,9 +71,9 @@ func explainItem(plan *record.Plan, r *verdict.Result, item *verdict.Item) *reco
 	return item.Error.Explained()
 }
 
-// below returns an explanation under a new headline. The label, which may be empty, precedes its former headline.
-func below(headline, label string, e *record.Explanation) *record.Explanation {
-	return &record.Explanation{Headline: headline, Cause: draft{Explanation: *e}.lines(label), Advice: e.Advice, Command: e.Command}
+// below returns an explanation under a new headline. The former headline is labelled with the cluster, unless that is empty.
+func below(headline, cluster string, e *record.Explanation) *record.Explanation {
+	return &record.Explanation{Headline: headline, Cause: draft{Explanation: *e}.linesAbout("Cluster", cluster), Advice: e.Advice, Command: e.Command}
 }
 
 func explainPlanFreeze(plan *record.Plan) *record.Explanation {
@@ -98,7 +98,7 @@ func explainUndecidedNodes(item *verdict.Item) *record.Explanation {
 	for i, u := range item.Undecided {
 		nodes = append(nodes, u.Node)
 		if i < verdict.MaxExplained {
-			causes = append(causes, draft{Explanation: *u.Error.Explained()}.lines("Node "+u.Node)...)
+			causes = append(causes, draft{Explanation: *u.Error.Explained()}.linesAbout("Node", u.Node)...)
 		}
 	}
 	return values{"stage": item.Stage, "Nodes": List(nodes)}.headline("stage {stage} cannot decide about {Nodes} now").causeLines(causes...).
@@ -110,5 +110,5 @@ func explainRefusedClusters(refused []record.PlanCluster) *record.Explanation {
 	for _, c := range refused {
 		names = append(names, c.Cluster)
 	}
-	return below("the run would be refused in "+List(names), "Cluster "+names[0], refused[0].Error.Explained())
+	return below("the run would be refused in "+List(names), names[0], refused[0].Error.Explained())
 }
