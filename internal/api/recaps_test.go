@@ -111,3 +111,15 @@ func TestAReportHasTheChangedSettingsTheHandOverAndALink(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTimelineHasTheHandOvers(t *testing.T) {
+	p, h := leading(t)
+	id, now := started(t, h), record.Now()
+	p.Move(id, apitest.Change{State: record.RunRunning, Event: record.EventRunStarted, Nodes: []record.RunNode{{Node: "node-1", State: record.NodeRunning,
+		Actions: []record.Action{{ID: "a", Kind: record.ActionHandOver, State: record.ActionDone, StartTS: now, FinishTS: &now,
+			HandOver: &record.HandOver{To: "node-2", PauseMS: new(int64(3000))}}}}}})
+	found := into[recap.Timeline](t, ok(t, call(t, h, "GET", "/api/v1/runs/"+id+"/timeline", ""), 200)).HandOvers
+	if len(found) != 1 || !strings.HasPrefix(found[0].Message, "node node-1 handed over to node-2; writes paused for") {
+		t.Errorf("want the hand-over with its pause; got %+v", found)
+	}
+}

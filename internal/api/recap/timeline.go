@@ -16,13 +16,14 @@ import (
 
 // Timeline lays a run out on a time axis. Positions on the axis range from 0 to 100.
 type Timeline struct {
-	Ticks    []TimelineSpan `json:"ticks" doc:"The times that get a label."`
-	Cuts     []TimelineSpan `json:"cuts" doc:"Long periods without events, which the axis compresses."`
-	Stages   []TimelineSpan `json:"stages"`
-	Waits    []TimelineSpan `json:"waits" doc:"The waits of the run. If there are many, only the longest are listed."`
-	Commands []TimelineSpan `json:"commands" doc:"The last 200 commands."`
-	Lanes    []TimelineLane `json:"lanes" doc:"One lane per node. Failed and slow nodes come first, then the others by start time."`
-	Total    int            `json:"total" doc:"How many lanes the query selects."`
+	Ticks     []TimelineSpan `json:"ticks" doc:"The times that get a label."`
+	Cuts      []TimelineSpan `json:"cuts" doc:"Long periods without events, which the axis compresses."`
+	Stages    []TimelineSpan `json:"stages"`
+	Waits     []TimelineSpan `json:"waits" doc:"The waits of the run. If there are many, only the longest are listed."`
+	Commands  []TimelineSpan `json:"commands" doc:"The last 200 commands."`
+	HandOvers []TimelineSpan `json:"hand_overs" doc:"The hand-overs of the listed lanes' nodes, the earliest first."`
+	Lanes     []TimelineLane `json:"lanes" doc:"One lane per node. Failed and slow nodes come first, then the others by start time."`
+	Total     int            `json:"total" doc:"How many lanes the query selects."`
 }
 
 // TimelineLane is the row of one node, or of one cluster in a campaign.
@@ -65,7 +66,8 @@ type LaneQuery struct {
 // lanes.
 func (r *Reader) Timeline(ctx context.Context, run *record.Run, query LaneQuery) (Timeline, error) {
 	whole := period{run.CreatedTS, record.Now()}
-	t := Timeline{Ticks: []TimelineSpan{}, Cuts: []TimelineSpan{}, Stages: []TimelineSpan{}, Waits: []TimelineSpan{}, Commands: []TimelineSpan{}}
+	t := Timeline{Ticks: []TimelineSpan{}, Cuts: []TimelineSpan{}, Stages: []TimelineSpan{}, Waits: []TimelineSpan{}, Commands: []TimelineSpan{},
+		HandOvers: []TimelineSpan{}}
 	var lulls []lull
 	var waits []wait
 	var commands []record.Event
@@ -104,9 +106,21 @@ func (r *Reader) Timeline(ctx context.Context, run *record.Run, query LaneQuery)
 			return t, fmt.Errorf("read node %s of run %s: %w", lane.Node, run.ID, err)
 		}
 		lane.Spans = laneSpans(text.AudienceOf(run.Playbook.Name).ForNode(r.Rights.VisibleNode(ctx, n)), waitsOf[lane.Node], whole.to)
+		t.HandOvers = append(t.HandOvers, handOverSpans(&n)...)
 	}
+	slices.SortStableFunc(t.HandOvers, func(a, b TimelineSpan) int { return a.TS.Compare(b.TS) })
 	t.place(whole, lulls)
 	return t, nil
+}
+
+// handOverSpans returns a span for each action that has moved the node's role of primary.
+func handOverSpans(n *record.RunNode) (spans []TimelineSpan) {
+	for _, a := range n.Actions {
+		if result := text.HandedOver(&a); result != "" {
+			spans = append(spans, spanOf(period{a.StartTS, *a.FinishTS}, "", "", "node "+n.Node+" "+result))
+		}
+	}
+	return spans
 }
 
 func (r *Reader) shownEvent(ctx context.Context, run *record.Run, e record.Event) record.Event {
@@ -216,7 +230,7 @@ func (t *Timeline) place(whole period, lulls []lull) {
 	for _, cut := range a.cuts {
 		t.Cuts = append(t.Cuts, spanOf(cut, "", "", ""))
 	}
-	all := [][]TimelineSpan{t.Ticks, t.Cuts, t.Stages, t.Waits, t.Commands}
+	all := [][]TimelineSpan{t.Ticks, t.Cuts, t.Stages, t.Waits, t.Commands, t.HandOvers}
 	for _, lane := range t.Lanes {
 		all = append(all, lane.Spans)
 	}
