@@ -178,7 +178,7 @@ func TestTheHistoryTellsThePauseOfAFailoverButNotThatOfARun(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.publish("node-1")
 		s.wantFindings(time.Minute, "server_down node_unhealthy node_unreachable")
-		s.wantHistory("writes went down", "writes were up again after about 6s")
+		s.wantHistory("writes went down", "found: the server of node node-1 is down", "writes were up again after about 6s")
 	})
 	withShard(t, slow, func(s *shard) {
 		s.restart(record.Document{"first_settle": "1m"})

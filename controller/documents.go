@@ -148,6 +148,9 @@ func (c *Controller) DeleteCluster(ctx context.Context, request record.Request, 
 func (c *Controller) Save(ctx context.Context, request record.Request, about record.AuditTarget,
 	save func(ctx context.Context, term int64, written *record.RequestRecord) error) error {
 	_, err := c.write(ctx, request, func(ctx context.Context, t *term, written *record.RequestRecord) (record.Run, error) {
+		if about.Node != "" {
+			t.history.ExpectAccessChange(record.NodeKey{Cluster: about.Cluster, Node: about.Node}, request.Actor)
+		}
 		return record.Run{}, save(ctx, t.shared.Term.Term, written.About(about))
 	})
 	return err

@@ -9,6 +9,7 @@ type HistoryKind string
 const (
 	HistoryJoined     HistoryKind = "joined"      // A node has registered for the first time.
 	HistoryDisabled   HistoryKind = "disabled"    // A person has disabled a node.
+	HistoryEnabled    HistoryKind = "enabled"     // A node is no longer disabled. By is who has enabled it, if that is known.
 	HistoryDown       HistoryKind = "down"        // A node is no longer healthy. To is its status, and From its last role.
 	HistorySilent     HistoryKind = "silent"      // A node's agent has stopped reporting, so the node's state is unknown.
 	HistoryUp         HistoryKind = "up"          // A node is healthy again. From is its previous status.
@@ -61,6 +62,7 @@ type HistoryDetails struct {
 	To     string `json:"to,omitempty"`
 	Shard  string `json:"shard,omitempty"`
 	Reason string `json:"reason,omitempty"`
+	By     string `json:"by,omitempty"`
 	// PauseMS is how long writes were down. In an entry for several outages, it is the longest of them.
 	PauseMS int64 `json:"pause_ms,omitempty"`
 	// RunID is the run or the hold that was working on the node. Unplanned is true if there was none.
@@ -123,8 +125,8 @@ type Failover struct {
 	To   string    `json:"to"`
 }
 
-// AboutSetup reports whether a finding only accompanies the installation, the upgrade or the disabling of nodes. The history leaves
-// such findings out.
+// AboutSetup reports whether a finding is a warning that only accompanies the installation, the upgrade or the disabling of nodes. The
+// history leaves such findings out.
 func (c FindingCode) AboutSetup() bool {
-	return c == FindingAgentVersion || c == FindingAgentTooOld || c == FindingNodeWithoutHealth || c == FindingMemberWithoutAgent || c == FindingNodeDisabled
+	return c == FindingAgentVersion || c == FindingNodeWithoutHealth || c == FindingMemberWithoutAgent || c == FindingNodeDisabled
 }

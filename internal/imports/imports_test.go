@@ -100,7 +100,7 @@ var allowed = map[string][]string{
 	"internal/api/jsonbody": {"internal/api/problem", "internal/jsonkeys", "record", "internal/text"},
 	"internal/api/limit":    {},
 	"internal/api/problem":  {"internal/transport", "record", "store", "internal/text"},
-	"internal/api/recap":    {"internal/api/auth", "internal/api/limit", "record", "store", "internal/text"},
+	"internal/api/recap":    {"internal/condition", "internal/api/auth", "internal/api/limit", "record", "store", "internal/text"},
 	"internal/api/stream":   {"access", "agent/wire", "internal/api/auth", "internal/api/limit", "internal/api/problem", "internal/api/view", "internal/api/live", "election", "internal/retry", "playbook", "record", "store", "internal/text"},
 	"internal/api/upload":   {"access", "internal/api/auth", "internal/api/limit", "internal/api/problem", "internal/api/view", "controller/agenda", "internal/spelling", "playbook", "record", "store", "internal/text"},
 	"internal/api/view":     {"internal/release", "internal/text", "internal/outage", "internal/condition", "election", "access", "internal/api/auth", "internal/api/limit", "internal/api/problem", "controller/agenda", "controller/policy/choose", "playbook", "record", "store"},

@@ -13,6 +13,7 @@ import (
 var historyHeadlines = map[record.HistoryKind][]string{
 	record.HistoryJoined:       {"{nodes} joined"},
 	record.HistoryDisabled:     {"{nodes} {was} disabled"},
+	record.HistoryEnabled:      {"{nodes} {was} enabled by {by}", "{nodes} {was} enabled"},
 	record.HistoryDown:         {"{nodes} became {to}", "{nodes} stopped being healthy"},
 	record.HistorySilent:       {"{nodes} stopped reporting"},
 	record.HistoryUp:           {"{nodes} {was} healthy again"},
@@ -56,7 +57,7 @@ func ForHistory(e record.HistoryEntry) record.HistoryEntry {
 }
 
 func historyValues(e *record.HistoryEntry) values {
-	v := values{"nodes": "node " + List(e.Nodes), "was": "was", "from": e.From, "to": e.To, "shard": e.Shard, "reason": e.Reason,
+	v := values{"nodes": "node " + List(e.Nodes), "was": "was", "from": e.From, "to": e.To, "shard": e.Shard, "reason": e.Reason, "by": e.By,
 		"times": int64(e.Times), "last": Time(e.LastTS), "length": lengthOf(e.TS, e.LastTS)}
 	if e.NodeCount > 1 {
 		v["nodes"], v["was"], v["each"] = "nodes "+listOf(sortedNodesOf(e), e.NodeCount), "were", "each"

@@ -38,6 +38,9 @@ func changesOf(before, now *record.Node) (changes []change) {
 	add := func(kind record.HistoryKind, from, to, reason string) {
 		changes = append(changes, newChange(kind, from, to, reason))
 	}
+	if before.Disabled && !now.Disabled {
+		add(record.HistoryEnabled, "", "", "")
+	}
 	switch {
 	case now.Disabled && !before.Disabled:
 		add(record.HistoryDisabled, "", "", now.StatusReason)

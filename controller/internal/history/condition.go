@@ -9,8 +9,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// withOwnKind has the findings that get another kind of entry than HistoryFinding.
-var withOwnKind = []record.FindingCode{record.FindingWritesDown, record.FindingNodeUnreachable, record.FindingNodeUnhealthy, record.FindingServerDown}
+// withOwnKind has the findings that always get another kind of entry than HistoryFinding. A server that is down is not among them: it
+// has no HistoryDown if its agent has died with it, or if a run or a hold has left it down.
+var withOwnKind = []record.FindingCode{record.FindingWritesDown, record.FindingNodeUnreachable, record.FindingNodeUnhealthy}
 
 // RecentFailover returns a cluster's latest failover of the last 24 hours, or nil. The argument known is the previous result, which may
 // come from an earlier leader.

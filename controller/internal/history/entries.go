@@ -72,8 +72,8 @@ func (all *entries) add(c change) *entry {
 		e.rivalIn = &c.Shard
 	}
 	e.HistoryDetails = record.HistoryDetails{From: agreed(e.From, c.From), To: agreed(e.To, c.To), Shard: agreed(e.Shard, c.Shard),
-		Reason: agreed(e.Reason, c.Reason), RunID: agreed(e.RunID, c.RunID), Unplanned: e.Unplanned && c.Unplanned, Late: e.Late && c.Late,
-		PauseMS: max(e.PauseMS, c.PauseMS)}
+		Reason: agreed(e.Reason, c.Reason), By: agreed(e.By, c.By), RunID: agreed(e.RunID, c.RunID), Unplanned: e.Unplanned && c.Unplanned,
+		Late: e.Late && c.Late, PauseMS: max(e.PauseMS, c.PauseMS)}
 	all.unsaved[e.ID] = e
 	return e
 }

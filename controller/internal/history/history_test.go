@@ -97,7 +97,7 @@ func (w *world) snapshot(missed time.Duration) {
 	w.must(w.inventory.Deliver(update))
 }
 
-// report changes keys. Each line is "NODE ROLE VERSION START_ID", "NODE down REASON" or "NODE gone".
+// report changes keys. Each line is "NODE ROLE VERSION START_ID", "NODE down REASON", "NODE gone" or "NODE disabled".
 func (w *world) report(lines ...string) {
 	var update membership.Update
 	for _, line := range lines {
@@ -114,7 +114,7 @@ func (w *world) report(lines ...string) {
 		if f[1] == "gone" {
 			delete(w.keys, n.NodeID)
 		}
-		update.Changes = append(update.Changes, membership.Change{Node: n, Gone: f[1] == "gone"})
+		update.Changes = append(update.Changes, membership.Change{Node: n, Gone: f[1] == "gone", Disabled: map[string]string{"disabled": "it is disabled"}[f[1]]})
 	}
 	if w.inventory != nil {
 		w.must(w.inventory.Deliver(update))
@@ -343,5 +343,31 @@ func TestAFailoverIsRecentForADayButAHandOverIsNone(t *testing.T) {
 				w.Errorf("want %+v under the next leader; got %+v", want, got)
 			}
 		}
+	})
+}
+
+func TestAnEnabledNodeHasAnEntryWithWhoDidIt(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.report("b disabled", "c disabled")
+		w.want("nodes b, c were disabled")
+		w.recorder.ExpectAccessChange(record.NodeKey{Cluster: "shop", Node: "b"}, "alice")
+		w.recorder.ExpectAccessChange(record.NodeKey{Cluster: "shop", Node: "c"}, "bob")
+		w.report("b SECONDARY 7.0 s1")
+		w.want("node b was enabled by alice", "node b was healthy again")
+		time.Sleep(time.Hour)
+		w.report("c gone")
+		w.want("node c was enabled")
+	})
+}
+
+func TestErrorsThatNoOtherEntryCoversAreRecorded(t *testing.T) {
+	inWorld(t, func(w *world) {
+		well, ill := &record.Condition{Cluster: "shop"}, &record.Condition{Cluster: "shop", Findings: []record.ClusterFinding{
+			{Code: record.FindingServerDown, Severity: record.SeverityError, Nodes: []string{"a"}},
+			{Code: record.FindingAgentTooOld, Severity: record.SeverityError, Nodes: []string{"b"}}}}
+		w.recorder.ObserveCondition(well, ill)
+		w.want("found: the server of node a is down", "found: node b has an agent that is too old for new work")
+		w.recorder.ObserveCondition(ill, well)
+		w.want("no longer found: the server of node a is down", "no longer found: node b has an agent that is too old for new work")
 	})
 }

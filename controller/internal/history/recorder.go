@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -31,6 +32,8 @@ const (
 	minGap = 5 * time.Second
 	// maxUnsaved limits the changes that wait for the store. Any further changes become a gap.
 	maxUnsaved = 200_000
+	// enableTime is how long after a request the leader may still learn that the request has enabled a node.
+	enableTime = time.Minute
 	// saveMax limits the entries of one write.
 	saveMax = 1000
 )
@@ -63,12 +66,21 @@ type Recorder struct {
 	// Agents need some time to connect again after a gap. Until then, their silence is no change, and awaited has their last states.
 	reconnected time.Time
 	awaited     map[record.NodeKey]*record.Node
+
+	requests map[record.NodeKey]accessRequest // the latest request about each node, for enableTime
+}
+
+// accessRequest says who has asked to change the access of a node, and when.
+type accessRequest struct {
+	actor string
+	at    time.Time
 }
 
 // New returns a Recorder.
 func New(config Config) *Recorder {
 	return &Recorder{Config: config, saving: make(chan struct{}, 1), primaries: primaries{}, entries: newEntries(config.Term),
-		earlyRivals: map[record.NodeKey][]int{}, failed: map[record.NodeKey]bool{}, awaited: map[record.NodeKey]*record.Node{}}
+		earlyRivals: map[record.NodeKey][]int{}, failed: map[record.NodeKey]bool{}, awaited: map[record.NodeKey]*record.Node{},
+		requests: map[record.NodeKey]accessRequest{}}
 }
 
 // Know initializes the state of a node from the record that an earlier leader has stored.
@@ -80,6 +92,13 @@ func (r *Recorder) Know(n *record.Node) {
 	if n.Status != record.StatusHealthy && !n.NeverHealthy && !n.Disabled { // the earlier leader may have recorded the start of this outage
 		r.failed[n.Key()] = true
 	}
+}
+
+// ExpectAccessChange notes who is about to change the access of a node. If the node is enabled as a result, its entry names that actor.
+func (r *Recorder) ExpectAccessChange(node record.NodeKey, actor string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.requests[node] = accessRequest{record.CleanText(actor, maxDetail), r.Clock.Now()}
 }
 
 // Observe records the changes between two states of a node. The first state is the zero value for a new node. The argument late is
@@ -110,6 +129,9 @@ func (r *Recorder) Observe(before, now *record.Node, late bool) {
 func (r *Recorder) record(changes []change, before, now *record.Node, late bool) {
 	for _, c := range changes {
 		c.node, c.at, c.Late = now.Key(), r.Clock.Now(), (late || before.AgentSilent() && c.kind != record.HistoryUp) && c.kind != record.HistoryJoined
+		if c.kind == record.HistoryEnabled { // the leader sees this change even if the node's agent is silent
+			c.By, c.Late = r.requests[c.node].actor, late
+		}
 		switch {
 		case len(r.early)+len(r.entries.unsaved) >= maxUnsaved:
 			r.entries.addGap(c.at, c.at)
@@ -223,6 +245,7 @@ func (r *Recorder) beat() {
 	defer r.mu.Unlock()
 	now := r.advance()
 	r.entries.forget(now)
+	maps.DeleteFunc(r.requests, func(_ record.NodeKey, request accessRequest) bool { return now.Sub(request.at) > enableTime })
 	if now.After(r.reconnected) {
 		for _, known := range r.awaited {
 			r.record(changesOf(known, &record.Node{Status: record.StatusUnreachable}), known, known, true)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/condition"
 	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
@@ -35,6 +36,12 @@ type line struct {
 	merged  bool // true if another line tells this one
 }
 
+// placed is an entry with its line.
+type placed struct {
+	*record.HistoryEntry
+	in *line
+}
+
 // subject is what has a problem from one entry to another. The kind is that of the entry which ends the problem.
 type subject struct {
 	kind              record.HistoryKind
@@ -48,6 +55,7 @@ func (h *History) Lines() (lasting, past []record.HistoryLine) {
 	h.Entries = slices.CompactFunc(h.Entries, func(a, b record.HistoryEntry) bool { return a.ID == b.ID })
 	lines, open := h.pair()
 	mergePassingRoles(lines)
+	mergeServersDown(lines)
 	for _, l := range lines {
 		if l.First.IsFailover() && !l.First.Repeats() {
 			l.mergeFailover(lines)
@@ -227,16 +235,12 @@ func (l *line) names(node string) bool { return slices.Contains(l.First.Nodes, n
 // mergePassingRoles moves a change of role to the line that tells how that role ended. For example, a Redis replica is RECOVERING until
 // Sentinel confirms its promotion.
 func mergePassingRoles(lines []*line) {
-	type change struct {
-		*record.HistoryEntry
-		in *line
-	}
-	changes := map[string][]change{} // by node
+	changes := map[string][]placed{} // by node
 	for _, l := range lines {
 		for _, e := range l.entries {
 			if !e.Repeats() && (e.Kind == record.HistoryPrimary || e.Kind == record.HistoryRole && l.isAboutNodes()) {
 				for _, node := range e.Nodes {
-					changes[node] = append(changes[node], change{e, l})
+					changes[node] = append(changes[node], placed{e, l})
 				}
 			}
 		}
@@ -246,7 +250,7 @@ func mergePassingRoles(lines []*line) {
 		if e.Kind != record.HistoryRole || e.Repeats() {
 			continue
 		}
-		endsRole := func(c change) bool {
+		endsRole := func(c placed) bool {
 			if c.Kind == record.HistoryPrimary {
 				return e.From != record.RolePrimary && !c.LastTS.Before(e.TS) && c.TS.Sub(e.LastTS) < recovery
 			}
@@ -260,6 +264,38 @@ func mergePassingRoles(lines []*line) {
 		}
 		if len(ends) == max(1, e.NodeCount) {
 			ends[0].entries, l.merged = append(ends[0].entries, e), true
+		}
+	}
+}
+
+// mergeServersDown moves the finding that servers are down to the line in which their own agents have reported that.
+func mergeServersDown(lines []*line) {
+	reports := map[string][]placed{} // by node
+	for _, l := range lines {
+		for _, e := range l.entries {
+			if e.Kind == record.HistoryDown && e.To == string(record.StatusUnavailable) {
+				for _, node := range e.Nodes {
+					reports[node] = append(reports[node], placed{e, l})
+				}
+			}
+		}
+	}
+	for _, l := range lines {
+		e := l.First
+		if e.Kind != record.HistoryFinding || e.To != string(record.FindingServerDown) || e.Repeats() || e.NodeCount > len(e.Nodes) {
+			continue
+		}
+		var told []*line
+		for _, node := range e.Nodes {
+			for _, r := range slices.Backward(reports[node]) {
+				if r.TS.Sub(e.TS) < time.Second && e.TS.Sub(r.LastTS) < reportDelay {
+					told = append(told, r.in)
+					break
+				}
+			}
+		}
+		if len(told) == max(1, len(e.Nodes)) {
+			told[0].entries, l.merged = append(told[0].entries, l.entries...), true
 		}
 	}
 }
@@ -379,6 +415,7 @@ func beginning(lines []*line, from, until time.Time) []*line {
 // lastingProblem returns the line for a finding. It replaces the lines about the beginning of that problem.
 func (h *History) lastingProblem(f *record.ClusterFinding, open map[subject]*line) record.HistoryLine {
 	begin := record.HistoryEntry{Kind: record.HistoryFinding, Nodes: f.Nodes, HistoryDetails: record.HistoryDetails{To: string(f.Code), Shard: f.Shard}}
+	subjects := subjectsOf(&begin)
 	switch f.Code {
 	case record.FindingWritesDown:
 		begin.Kind = record.HistoryWritesDown
@@ -388,7 +425,7 @@ func (h *History) lastingProblem(f *record.ClusterFinding, open map[subject]*lin
 		begin.Kind = record.HistorySilent
 	}
 	shown := record.HistoryLine{Kind: begin.Kind, TS: f.Since, LastTS: h.Now, Lasts: true, Severity: f.Severity, Nodes: f.Nodes, Text: text.LastingProblem(f, h.Now)}
-	for _, s := range subjectsOf(&begin) {
+	for _, s := range append(subjectsOf(&begin), subjects...) {
 		l := open[s]
 		if l == nil {
 			continue
@@ -396,7 +433,10 @@ func (h *History) lastingProblem(f *record.ClusterFinding, open map[subject]*lin
 		delete(open, s)
 		l.open--
 		if l.open == 0 && len(l.Changes) == 0 && !l.merged { // a line that tells more than the beginning stays
-			shown.Entries, l.merged = append(shown.Entries, *l.First), true
+			for _, e := range l.entries {
+				shown.Entries = append(shown.Entries, *e)
+			}
+			l.merged = true
 		}
 	}
 	return shown
@@ -424,10 +464,14 @@ func answersForOutage(run *record.Run) bool {
 	return slices.ContainsFunc(run.Writes.DownDuringRun(), func(s record.ShardWrites) bool { return s.Alarm || run.EndTS != nil })
 }
 
+func isError(e *record.HistoryEntry) bool {
+	return e.Kind == record.HistoryFinding && condition.Severity(record.FindingCode(e.To)) == record.SeverityError
+}
+
 func (l *line) severity() record.Severity {
 	switch e, run := l.First, l.Run; {
-	case run != nil && (run.State == record.RunFailed || answersForOutage(run)),
-		isOneOf(e, record.HistoryWritesDown, record.HistoryWritesUp):
+	case run != nil && (run.State == record.RunFailed || answersForOutage(run) || e.State == string(record.ActivityOverdue)),
+		isOneOf(e, record.HistoryWritesDown, record.HistoryWritesUp), slices.ContainsFunc(l.entries, isError):
 		return record.SeverityError
 	case l.isAboutNodes(), e.Kind == record.HistoryFinding, e.Unplanned && isOneOf(e, record.HistoryPrimary, record.HistoryRestart, record.HistoryReboot):
 		return record.SeverityWarning

@@ -11,9 +11,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// told returns the lines of a history, the newest first. Each change is "TIME|KIND|NODES|FROM|TO|REASON|late", and may end early. TIME may be
+// pastLines returns the lines of a history, the newest first. Each change is "TIME|KIND|NODES|FROM|TO|REASON|late", and may end early. TIME may be
 // a period, such as 1s-9s. If there is a run, it has caused the changes of primary and the interruptions.
-func told(t *testing.T, run *record.Run, changes ...string) string {
+func pastLines(t *testing.T, run *record.Run, changes ...string) []record.HistoryLine {
 	h := History{Condition: &record.Condition{}, Now: noon.Add(time.Hour)}
 	if run != nil {
 		run.ID, run.Playbook.Name, run.State, run.CreatedTS, run.EndTS = "run", "restart", record.RunDone, noon, new(noon.Add(time.Minute))
@@ -39,15 +39,23 @@ func told(t *testing.T, run *record.Run, changes ...string) string {
 		h.Entries = append(h.Entries, text.ForHistory(e))
 	}
 	_, past := h.Lines()
-	lines, listed := []string{}, map[string]bool{}
+	listed := map[string]bool{}
 	for _, l := range past {
-		lines = append(lines, l.Text)
 		for _, e := range l.Entries {
 			listed[e.ID] = true
 		}
 	}
 	if len(listed) != len(h.Entries) {
 		t.Errorf("the lines have only %d of %d entries", len(listed), len(h.Entries))
+	}
+	return past
+}
+
+// told returns the texts of pastLines.
+func told(t *testing.T, run *record.Run, changes ...string) string {
+	var lines []string
+	for _, l := range pastLines(t, run, changes...) {
+		lines = append(lines, l.Text)
 	}
 	return strings.Join(lines, "\n")
 }
@@ -138,5 +146,37 @@ func TestARunDoesNotAnswerForAnOutageFromBeforeItsFirstAction(t *testing.T) {
 		h := History{Condition: &record.Condition{}, Entries: []record.HistoryEntry{text.RunInHistory(run, noon)}, Runs: map[string]*record.Run{run.ID: run}}
 		_, past := h.Lines()
 		wantLines(t, want, past[0].Text+" "+string(past[0].Severity))
+	}
+}
+
+func TestEachErrorFindingIsInALineThatIsAnError(t *testing.T) {
+	const found, ended = "1s|finding|a||server_down", "61s|finding_ended|a||server_down"
+	for want, changes := range map[string][]string{
+		"error: found for 1m0s: the server of node a is down\nwarning: node a was silent for 1m0s": {"0s|silent|a", found, "60s|up|a", ended},
+		"error: node a was UNAVAILABLE for 1m0s":                                                   {"0s|down|a||UNAVAILABLE", found, "60s|up|a", ended},
+		"error: failover: node b took over from a as primary; node a was UNAVAILABLE for 1m0s": {
+			"0s|down|a|PRIMARY|UNAVAILABLE", found, "9s|primary|b|a", "60s|up|a", ended},
+		"error: found: node a would not come back well from a restart": {"0s|finding|a||bad_start"},
+		"warning: found: node a might not start after a reboot":        {"0s|finding|a||bad_boot"},
+	} {
+		var got []string
+		for _, l := range pastLines(t, nil, changes...) {
+			got = append(got, string(l.Severity)+": "+l.Text)
+		}
+		wantLines(t, want, strings.Join(got, "\n"))
+	}
+}
+
+func TestAServerThatIsStillDownHasOneLine(t *testing.T) {
+	for _, begin := range []record.HistoryEntry{{Kind: record.HistorySilent}, {Kind: record.HistoryDown, HistoryDetails: record.HistoryDetails{To: "UNAVAILABLE"}}} {
+		down := record.ClusterFinding{Code: record.FindingServerDown, Severity: record.SeverityError, Nodes: []string{"a"}, Since: noon}
+		h := History{Condition: text.ForCondition(record.Condition{Findings: []record.ClusterFinding{down}}, noon), Now: noon}
+		for i, e := range []record.HistoryEntry{begin, {Kind: record.HistoryFinding, HistoryDetails: record.HistoryDetails{To: string(down.Code)}}} {
+			e.ID, e.TS, e.LastTS, e.Nodes, e.NodeCount, e.Times = fmt.Sprint(i), noon, noon, down.Nodes, 1, 1
+			h.Entries = append(h.Entries, text.ForHistory(e))
+		}
+		if lasting, past := h.Lines(); len(lasting) != 1 || len(lasting[0].Entries) != 2 || len(past) != 0 {
+			t.Errorf("after %s: want one lasting line with both entries; got %+v and %+v", begin.Kind, lasting, past)
+		}
 	}
 }
