@@ -47,11 +47,13 @@ func (s *server) registerCheckup(shared backend) {
 			EtcdVoters: s.EtcdVoters, StoreVoters: s.StoreVoters, StoreFCV: s.StoreFCV}}
 	register(s, huma.Operation{OperationID: "checkup", Method: http.MethodGet, Path: "/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
 		Summary: "Check the installation, as replictl doctor does"}, somewhere[struct{}](access.Read),
-		func(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) { return r.checkup(ctx, "") })
+		func(ctx context.Context, _ *struct{}) (*oneOutput[record.Checkup], error) {
+			return r.checkup(ctx, &r.examiner, "")
+		})
 	register(s, huma.Operation{OperationID: "checkup-cluster", Method: http.MethodGet, Path: "/clusters/{id}/checkup", Metadata: map[string]any{ownTimeout: checkupTimeout},
 		Summary: "Check the control plane and one cluster"}, onKnown(access.Read, (*clusterInput).target),
 		func(ctx context.Context, in *clusterInput) (*oneOutput[record.Checkup], error) {
-			out, err := r.checkup(ctx, in.Cluster)
+			out, err := r.checkup(ctx, &r.examiner, in.Cluster)
 			if err == nil && out.Body.Fleet != nil && out.Body.Fleet.Nodes == 0 {
 				err = shared.checkHasNodes(ctx, in.Cluster)
 			}
@@ -62,9 +64,10 @@ func (s *server) registerCheckup(shared backend) {
 		func(ctx context.Context, _ *struct{}) (*oneOutput[record.ReplicaState], error) {
 			return &oneOutput[record.ReplicaState]{Body: r.state(ctx)}, nil
 		})
+	r.registerPlaneFindings(s)
 }
 
-func (r *checkupRoutes) checkup(ctx context.Context, cluster string) (*oneOutput[record.Checkup], error) {
+func (r *checkupRoutes) checkup(ctx context.Context, examiner *checkup.Examiner, cluster string) (*oneOutput[record.Checkup], error) {
 	waiting, cancel := context.WithTimeout(ctx, limit.ReadTimeout)
 	defer cancel()
 	if !r.slots.Take(waiting) {
@@ -83,7 +86,7 @@ func (r *checkupRoutes) checkup(ctx context.Context, cluster string) (*oneOutput
 		}
 	}
 	leader, _ := r.leader.known()
-	return &oneOutput[record.Checkup]{Body: text.ForCheckup(r.examiner.Examine(ctx, replicas, leader.Name, cluster))}, nil
+	return &oneOutput[record.Checkup]{Body: text.ForCheckup(examiner.Examine(ctx, replicas, leader.Name, cluster))}, nil
 }
 
 // state returns what this replica knows about itself.

@@ -104,7 +104,7 @@ var needs = map[string]access.Permission{
 	"get-run-grid": access.Read, "get-stage-grid": access.Read, "plan-run": access.Read, "plan-restart": access.Read, "show-run-live": access.Read,
 	"pause-run": access.Control, "resume-run": access.Control, "cancel-run": access.Control, "retry-run": access.Control, "resolve-node": access.Control,
 	"approve-run": access.Approve, "reject-run": access.Reject, "confirm-run": access.Control, "list-run-commands": access.Read,
-	"checkup": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-behind": access.Read,
+	"checkup": access.Read, "checkup-control-plane": access.Read, "checkup-replica": access.Read, "find-nodes": access.Read, "get-behind": access.Read,
 	"list-findings": access.Read, "get-history": access.Read, "get-history-lines": access.Read, "get-cluster-condition": access.Read, "checkup-cluster": access.Read,
 	"get-cluster-history": access.Read, "get-cluster-history-lines": access.Read, "compare-nodes": access.Read, "get-cluster": access.Read, "delete-cluster": access.Describe,
 	"list-clusters": access.Read, "list-nodes": access.Read, "draw-cluster": access.Read, "get-node": access.Read, "forget-node": access.Forget, "disable-node": access.Forget, "enable-node": access.Forget, "replace-node": access.Forget,
