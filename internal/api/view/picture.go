@@ -170,7 +170,7 @@ func (n *PictureNode) needs() (needs []string) {
 		}
 	}
 	add("behind", n.Behind)
-	add("held", n.Hold != nil)
+	add("held", n.Hold != nil && !n.Hold.Is(record.HoldReleased))
 	add("overdue", n.Hold != nil && n.Hold.Overdue != "")
 	add("unsafe", n.UnsafeToStop != "")
 	add("silent", n.Silent != "")
