@@ -94,7 +94,7 @@ func TestThePageShowsThatAHealthyServerWouldNotStartAgain(t *testing.T) {
 
 	agents.report(1, expect(record.NextStart{}))
 	tab.move("/clusters/orders?view=history")
-	tab.awaitIn("[data-kind=finding].warn", "db-2 would not")
+	tab.awaitIn("[data-kind=finding].bad", "db-2 would not")
 	tab.awaitIn("[data-kind=finding]", "found for")
 	tab.await("the error is gone", "!document.querySelector('.condition .bad')")
 }

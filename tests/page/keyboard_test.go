@@ -59,6 +59,12 @@ func TestAFleetIsOperatedByKeyboard(t *testing.T) {
 		tab.enter("Differences")
 		tab.awaitIn(".compared mark", "2gb")
 	})
+	t.Run("the timeline has the hand-over", func(t *testing.T) {
+		tab := tab.within(t)
+		tab.move("/runs/" + in.begin("builtin.switchover", "--cluster", "sessions-staging", "--yes") + "?view=timeline")
+		tab.awaitPart("Hand-overs", `H1 .* node sessions-staging-\d handed over to sessions-staging-\d`)
+		tab.checkRunScreen("hand-over")
+	})
 	t.Run("a run says why it left a primary out", func(t *testing.T) {
 		tab := tab.within(t)
 		tab.move("/runs/" + plain)
@@ -111,7 +117,8 @@ func holdByKeyboard(in *installation, tab *tab) {
 	tab.await("the focus stays on the screen", "!document.querySelector('dialog') && document.activeElement.closest('main')")
 	tab.move("/runs")
 	tab.await("the right person has released it", "/released by \\S*dev/.test(document.querySelector('tbody').innerText)")
-	tab.lacks("of 3 nodes done", "of 6 nodes done", "builtin.hold")
+	tab.lacks("of 3 nodes done", "of 6 nodes done")
+	tab.await("no hold is called by its playbook", "!document.querySelector('tbody').innerText.includes('builtin.hold')")
 }
 
 func patchByKeyboard(in *installation, tab *tab) {

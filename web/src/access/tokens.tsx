@@ -3,6 +3,7 @@ import {useMemo, useState} from 'preact/hooks'
 import type {Binding, CreateTokenInputBody, Token} from '../api/types'
 import {useAll} from '../data/all'
 import {now} from '../data/clock'
+import {namesOf} from '../data/runs'
 import {query, setQuery} from '../router'
 import {Confirm} from '../ui/confirm'
 import {Foreseen} from '../ui/foreseen'
@@ -19,17 +20,21 @@ const shownAs: Record<State, string> = {valid: 'DONE', revoked: 'CANCELLED', use
 
 function stateOf(token: Token): State {
   if (token.revoked_ts) return 'revoked'
-  if (token.kind === 'enroll' && token.last_use_ts) return 'used'
+  if (token.kind === 'invite' ? token.guests?.length === token.uses : token.kind === 'enroll' && token.last_use_ts) return 'used'
   return Date.parse(token.expire_ts) > now.value ? 'valid' : 'expired'
 }
 
 /** bearerOf returns the node, user or program that owns a token. */
 function bearerOf(token: Token): string | undefined {
-  return token.kind === 'enroll' ? (token.node ?? 'any node') : (token.user ?? token.name)
+  return token.cluster ? (token.node ?? 'new nodes') : (token.user ?? token.name)
 }
 
 function purposeOf(token: Token): string {
   if (token.kind === 'enroll') return 'enrolling in ' + token.cluster
+  if (token.kind === 'invite') {
+    const guests = token.guests?.map(({node}) => node) ?? []
+    return `an invitation to ${token.cluster}, ${guests.length} of ${token.uses} used${guests.length ? ' by ' + namesOf(guests) : ''}`
+  }
   return token.kind === 'session' ? 'a browser' : 'the API' + (token.user && token.name ? `, as ${token.name}` : '')
 }
 

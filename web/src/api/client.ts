@@ -13,9 +13,10 @@ export const loggedOut = signal(false)
 
 export type Query = Record<string, string | number | undefined>
 
-export function pathWith(path: string, query: Query = {}): string {
+/** pathWith adds the parameters that have a value. A list repeats its parameter. */
+export function pathWith(path: string, query: Record<string, Query[string] | string[]> = {}): string {
   const given = Object.entries(query).filter(([, value]) => value !== undefined && value !== '')
-  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString()
+  const text = new URLSearchParams(given.flatMap(([name, value]) => [value].flat().map((one) => [name, String(one)]))).toString()
   return text ? `${path}?${text}` : path
 }
 

@@ -969,6 +969,10 @@ export interface Command {
   stage?: string
 }
 export interface Consequence {
+  /** Only for apply: the stored revisions of the first 100 documents by KIND/NAME, for its parameter base. */
+  base?: {
+    [k: string]: number
+  }
   consequence: string
 }
 export interface CreateTokenInputBody {
@@ -1406,6 +1410,7 @@ export interface Health {
   version?: string
 }
 export interface HistoryEntry {
+  by?: string
   cluster: string
   explanation?: Explanation
   from?: string
@@ -2379,6 +2384,12 @@ export interface PlanUndecided {
   node: string
   stage?: string
 }
+export interface PlaneFindings {
+  /** The most severe first. */
+  findings: Finding[]
+  /** When the checkup began. */
+  ts: string
+}
 export interface PlaybookStats {
   cancelled: number
   /** If set, the statistics cover only runs on this cluster. */
@@ -2445,6 +2456,7 @@ export interface Report {
   markdown: string
 }
 export interface Resolve {
+  /** It must not be blank. */
   reason: string
   state: 'DONE' | 'FAILED'
 }
@@ -2512,6 +2524,8 @@ export interface Timeline {
   commands: TimelineSpan[]
   /** Long periods without events, which the axis compresses. */
   cuts: TimelineSpan[]
+  /** The hand-overs of the listed lanes' nodes, the earliest first. */
+  hand_overs: TimelineSpan[]
   /** One lane per node. Failed and slow nodes come first, then the others by start time. */
   lanes: TimelineLane[]
   stages: TimelineSpan[]

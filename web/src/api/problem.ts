@@ -33,7 +33,9 @@ export class Problem extends Error {
 export async function problemOf(answer: Response): Promise<Problem> {
   try {
     const body: Partial<Failure> = await answer.json()
-    return new Problem(answer.status, body.code ?? '', body.detail ?? answer.statusText, body.problems ?? [], body.explanation)
+    const {headline, cause, advice} = body.explanation ?? {}
+    const message = headline && !cause && !advice ? headline : body.detail // only the detail has API paths, such as query.since
+    return new Problem(answer.status, body.code ?? '', message ?? answer.statusText, body.problems ?? [], body.explanation)
   } catch {
     if ([502, 503, 504].includes(answer.status)) return problemFrom(answer) // a proxy could not reach any replica
     return new Problem(answer.status, '', `the server answered ${answer.status} ${answer.statusText}`)

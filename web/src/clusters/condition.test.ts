@@ -6,7 +6,7 @@ const finding = (severity, code, more = {}) => ({severity, code, summary: code, 
 
 test('only the condition decides whether a cluster is green', () => {
   const verdict = (condition, more = {}) => verdictOf({nodes: 3, condition, ...more}).join(' ')
-  const held = {held: {holds: [{}]}}
+  const held = {held: {holds: [{state: 'GRANTED'}, {state: 'RELEASED'}]}}
   assert.equal(verdict({findings: [finding('note', 'n')]}), 'HEALTHY all healthy')
   assert.equal(verdict({findings: [finding('error', 'a'), finding('error', 'a'), finding('warning', 'b'), finding('note', 'n')]}), 'ERROR a (+1)')
   assert.equal(verdict({findings: [finding('warning', 'b')]}, held), 'WARNING b')
@@ -35,6 +35,7 @@ test('a finding is folded only under a cause that is shown with it', () => {
   assert.deepEqual(besideStatus({status: 'UNREACHABLE', findings: [down, outage]}), [down])
 })
 
-test('a warning about a lost copy is worse than an error about an agent', () => {
-  assert.ok(harmOf(finding('warning', 'a', {rank: 'redundancy'})) < harmOf(finding('error', 'b', {rank: 'visibility'})))
+test('among errors, a lost copy is worse than a silent agent, and any error makes the verdict red', () => {
+  assert.ok(harmOf([finding('error', 'a', {rank: 'redundancy'})]) < harmOf([finding('error', 'b', {rank: 'visibility'})]))
+  assert.deepEqual(verdictOf({nodes: 3, condition: {findings: [finding('warning', 'a'), finding('error', 'b')]}}), ['ERROR', 'a (+1)'])
 })

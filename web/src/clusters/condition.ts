@@ -1,5 +1,6 @@
 import type {Cluster, ClusterFinding, Condition, Node} from '../api/types'
 import {count} from '../data/runs'
+import {holdsIn, statusOf} from './statuses'
 
 // Puts the condition of a cluster into words. Only the server judges a cluster, and it sends the worst finding first.
 
@@ -11,11 +12,15 @@ export const problemsOf = (of: Pick<Condition, 'findings'> | undefined): Cluster
 
 const ranks = ['writes', 'redundancy', 'restart', 'visibility']
 
-/** harmOf returns 0 for the most harmful findings. */
-export const harmOf = ({rank}: ClusterFinding): number => ranks.indexOf(rank!)
+/** gravest returns the problem that gives a list of problems its colour: the first error, or else the first warning. */
+export const gravest = (problems: ClusterFinding[]): ClusterFinding | undefined => problems.find(({severity}) => severity === 'error') ?? problems[0]
 
-/** harmless sorts after the harm of every finding. */
-export const harmless = ranks.length
+/** harmless is the harm of no problem. It sorts last. */
+export const harmless = 2 * ranks.length
+
+/** harmOf returns 0 for the most harmful problems. Errors come before warnings, unless a warning explains why writes are down. */
+export const harmOf = (problems: ClusterFinding[]): number =>
+  Math.min(harmless, ...problems.map(({rank, severity}) => ranks.indexOf(rank!) + (severity === 'error' || rank === ranks[0] ? 0 : ranks.length)))
 
 /** lookOf returns the state whose icon and colour a finding has. */
 export const lookOf = ({severity}: ClusterFinding): string => severity.toUpperCase()
@@ -29,7 +34,7 @@ const statusCodes = ['node_unhealthy', 'node_unreachable', 'node_disabled', 'hol
 
 /** besideStatus returns the problems of a node, without those that would repeat the status next to them. */
 export const besideStatus = (node: Node): ClusterFinding[] =>
-  problemsOf({findings: node.findings?.filter(({code}) => !statusCodes.includes(code) && (code !== 'server_down' || node.status !== 'UNAVAILABLE'))})
+  problemsOf({findings: node.findings?.filter(({code}) => !statusCodes.includes(code) && (code !== 'server_down' || statusOf(node) !== 'UNAVAILABLE'))})
 
 /** summaryOf returns the summary of the worst problem, and counts the other kinds. The list must not be empty. */
 export function summaryOf(problems: ClusterFinding[]): string {
@@ -38,13 +43,15 @@ export function summaryOf(problems: ClusterFinding[]): string {
 }
 
 /** verdictOf returns a few words for a cluster, and the state whose icon and colour they have. */
-export function verdictOf({nodes, condition, held}: Cluster): [like: string, words: string] {
+export function verdictOf(cluster: Cluster): [like: string, words: string] {
+  const {nodes, condition} = cluster
+  const held = holdsIn(cluster).length
   const problems = problemsOf(condition)
   if (nodes === 0) return ['SKIPPED', 'no nodes']
   if (!condition) return ['UNKNOWN', 'unknown']
-  if (problems[0]) return [lookOf(problems[0]), summaryOf(problems)]
+  if (problems[0]) return [lookOf(gravest(problems)!), summaryOf(problems)]
   if (condition.writes_excused) return ['WAITING', 'writes paused for now']
-  if (held) return ['HELD', held.holds.length.toLocaleString('en') + ' held']
+  if (held) return ['HELD', held.toLocaleString('en') + ' held']
   return condition.excused ? ['WAITING', condition.excused.length.toLocaleString('en') + ' not healthy for now'] : ['HEALTHY', 'all healthy']
 }
 

@@ -6,11 +6,11 @@ import {Banner} from '../ui/banner'
 import {Mark} from '../ui/mark'
 import {Message} from '../ui/message'
 import {Time} from '../ui/time'
-import {lookOf, problemsOf, summaryOf} from './condition'
+import {gravest, lookOf, problemsOf, summaryOf} from './condition'
 
 /** Worst shows the summary of the worst problem, if there is any. */
 export function Worst({of}: {of: ClusterFinding[]}): JSX.Element | null {
-  return of[0] ? <Mark like={lookOf(of[0])}>{summaryOf(of)}</Mark> : null
+  return of[0] ? <Mark like={lookOf(gravest(of)!)}>{summaryOf(of)}</Mark> : null
 }
 
 const shownProblems = 4

@@ -15,7 +15,7 @@ const periods = [['', 'Any time'], ['12h', 'Last 12 hours'], ['24h', '24 hours']
 
 /** looks maps the kinds of lines without a severity to the states whose icons and colours they have. */
 const looks: Record<string, string> = {
-  joined: 'ADDED', disabled: 'DISABLED', up: 'HEALTHY', primary: 'NEW_ROLE', role: 'NEW_ROLE', restart: 'RETRIED', reboot: 'RETRIED', version: 'NEW_VERSION',
+  joined: 'ADDED', disabled: 'DISABLED', enabled: 'ADDED', up: 'HEALTHY', primary: 'NEW_ROLE', role: 'NEW_ROLE', restart: 'RETRIED', reboot: 'RETRIED', version: 'NEW_VERSION',
   interrupted: 'RETRIED', finding_ended: 'NO_LONGER_FOUND',
 }
 

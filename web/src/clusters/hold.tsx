@@ -12,16 +12,16 @@ import {Banner} from '../ui/banner'
 import {Confirm} from '../ui/confirm'
 import {causedBy, Message} from '../ui/message'
 import {pathOfNode} from './links'
-import {holdState} from './statuses'
+import {holdState, isGranted} from './statuses'
 
 /** NodeHold says who holds a node, and lets an operator hold or release it. */
 export function NodeHold({node, again}: {node: Node; again: () => void}): JSX.Element {
   const [requested, setRequested] = useState<HoldStatus>()
   const {hold} = node
-  const isGranted = hold !== undefined && hold.run_id === requested?.run_id
+  const isFulfilled = hold !== undefined && hold.run_id === requested?.run_id
   useEffect(() => {
-    if (isGranted) setRequested(undefined)
-  }, [isGranted])
+    if (isFulfilled) setRequested(undefined)
+  }, [isFulfilled])
   return (
     <>
       {hold && (
@@ -33,7 +33,7 @@ export function NodeHold({node, again}: {node: Node; again: () => void}): JSX.El
           </div>
         </Banner>
       )}
-      {requested ? <Requested first={requested} again={again} dismiss={() => setRequested(undefined)} /> : !hold && !node.disabled && <HoldButton node={node} onRequest={setRequested} />}
+      {requested ? <Requested first={requested} again={again} dismiss={() => setRequested(undefined)} /> : !isGranted(hold) && !node.disabled && <HoldButton node={node} onRequest={setRequested} />}
     </>
   )
 }

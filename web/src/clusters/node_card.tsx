@@ -3,7 +3,7 @@ import type {PictureCopy, PictureNode} from '../api/types'
 import {count} from '../data/runs'
 import {styleOf, Sign, wordsOf} from '../ui/state'
 import {Ago} from '../ui/time'
-import {besideStatus, lookOf} from './condition'
+import {besideStatus, gravest, lookOf} from './condition'
 import {Worst} from './findings'
 import {lagOf, objectionOf, statusOf, whyOf} from './statuses'
 
@@ -56,7 +56,7 @@ export function NodeCard({name, cards, linked}: Props): JSX.Element {
   const work = upkeep?.other_work?.[0]
   const chip = (need: string, why: string | undefined) => why && <span class={'chip ' + needs[need]![0]} title={why}>{needs[need]![1]}</span>
   const problems = besideStatus(node)
-  const tone = mark?.state === 'RUNNING' ? 'busy' : status !== 'HEALTHY' ? styleOf(status).tone : problems[0] ? styleOf(lookOf(problems[0])).tone : ''
+  const tone = mark?.state === 'RUNNING' ? 'busy' : status !== 'HEALTHY' ? styleOf(status).tone : problems[0] ? styleOf(lookOf(gravest(problems)!)).tone : ''
   const next = mark?.state === 'PENDING' && cards.next.includes(name)
   return (
     <button type="button" class={`node-card ${tone}${node.stale ? ' stale' : ''}`} aria-current={cards.selected === name || undefined} onClick={() => cards.open(name)}>

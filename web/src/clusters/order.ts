@@ -19,10 +19,7 @@ export function byName(nodes: Node[]): Node[] {
 /** worstFirst orders nodes by the harm of their worst problem. Otherwise it keeps their order. */
 export function worstFirst(nodes: Node[]): Node[] {
   const ranks: Node[][] = Array.from({length: harmless + 1}, () => [])
-  for (const node of nodes) {
-    const [worst] = problemsOf(node)
-    ranks[worst ? harmOf(worst) : harmless]!.push(node)
-  }
+  for (const node of nodes) ranks[harmOf(problemsOf(node))]!.push(node)
   return ranks.flat()
 }
 

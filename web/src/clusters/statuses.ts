@@ -1,7 +1,13 @@
-import type {Hold, Node, NodeReason, Shard} from '../api/types'
+import type {Cluster, Hold, Node, NodeReason, Shard} from '../api/types'
 
 /** holdState returns the state to display for a hold that has its node. */
 export const holdState = (hold: Hold): string => (hold.overdue ? 'OVERDUE' : hold.state === 'RELEASED' ? 'RELEASED' : 'HELD')
+
+/** isGranted reports whether a hold still has its node out of service. A released hold only waits for the node to become healthy. */
+export const isGranted = (hold: Hold | undefined): boolean => hold?.state === 'GRANTED'
+
+/** holdsIn returns the holds of a cluster's held nodes. */
+export const holdsIn = ({held}: Cluster): Hold[] => held?.holds.filter(isGranted) ?? []
 
 /** statusOf says that a node is held or disabled. For any other node, it returns the status that the agent reports. */
 export function statusOf(node: Node): string {

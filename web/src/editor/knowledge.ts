@@ -1,6 +1,7 @@
 import {read} from '../api/client'
-import type {Cluster, KnownAction, List, Playbook} from '../api/types'
+import type {Cluster, KnownAction, List} from '../api/types'
 import {count} from '../data/runs'
+import {readStartable} from '../playbooks/all'
 import type {Knowledge, Schema, Suggestion} from './suggestions'
 
 /** Playbooks omit this prefix when they name an agent's command. */
@@ -13,7 +14,7 @@ const readers: Record<Parameters<Knowledge['names']>[0], () => Promise<Suggestio
       detail: count(nodes, 'node') + (clusters > 1 ? ` in ${clusters} clusters` : ''),
       boost: action.startsWith(commandPrefix) ? 1 : 0,
     })),
-  playbook: async () => (await read<List<Playbook>>('/playbooks', {limit: 1000})).items.map(({name, spec}) => ({label: name, info: spec.description})),
+  playbook: async () => (await readStartable()).map(({name, spec}) => ({label: name, info: spec.description})),
   cluster: async () => (await read<List<Cluster>>('/clusters')).items.map(({cluster_id, nodes}) => ({label: cluster_id, detail: count(nodes, 'node')})),
 }
 

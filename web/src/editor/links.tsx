@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useMay, useMaySomewhere} from '../data/rights'
 import {kept} from './kept'
-import {newPath, pathOf, type Kind} from './subject'
+import {newPath, pathOf, type Kind} from './paths'
 
 function Unapplied({what}: {what: string}): JSX.Element | null {
   return kept(what) ? <span class="tag">draft</span> : null

@@ -1,10 +1,8 @@
-import {problemFrom, problemOf} from '../api/client'
+import {pathWith, problemFrom, problemOf} from '../api/client'
 import type {Playbook} from '../api/types'
 import {textOf} from '../playbooks/text'
 import {exactly, lines} from '../playbooks/yaml'
-
-/** The kinds of stored documents that can be edited, spelled as in URLs. */
-export type Kind = 'playbook' | 'schedule' | 'freeze'
+import {pathOf, type Kind} from './paths'
 
 /** Stored is the latest revision of a document. */
 export interface Stored {
@@ -22,10 +20,8 @@ export interface Draft {
   ts: number
 }
 
-export const pathOf = (kind: Kind, name: string): string => `/${kind}s/${encodeURIComponent(name)}`
-
-/** The path of the editor for new documents. */
-export const newPath = '/playbooks/-/new'
+/** applyPath returns the path of an apply that fails unless the stored documents have these revisions. The keys are KIND/NAME. */
+export const applyPath = (base: Record<string, number>): string => pathWith('/apply', {base: Object.entries(base).map((pair) => pair.join('@'))})
 
 export function manifest(kind: string, metadata: object, spec: object): string {
   return lines({apiVersion: 'replicante.io/v1', kind, metadata, spec}).join('\n') + '\n'

@@ -1,7 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useMemo, useRef, useState} from 'preact/hooks'
-import {pathWith} from '../api/client'
-import type {Applied, AppliedOutputBody} from '../api/types'
+import {ask, pathWith} from '../api/client'
+import type {Applied, AppliedOutputBody, Consequence} from '../api/types'
 import {linesOf} from '../playbooks/text'
 import {go} from '../router'
 import {Confirm} from '../ui/confirm'
@@ -13,7 +13,8 @@ import type {Editor} from './codemirror'
 import {Comparison} from './comparison'
 import {Findings, notesOf, Verdict} from './findings'
 import {useKept} from './kept'
-import {firstPlaybook, pathOf, type Draft, type Stored} from './subject'
+import {pathOf} from './paths'
+import {applyPath, firstPlaybook, type Draft, type Stored} from './subject'
 import {Trial, type TrialInput} from './trial'
 
 /** The largest file that the server accepts, in bytes. */
@@ -23,7 +24,7 @@ type Pane = 'Check' | 'Compare' | 'Plan'
 
 interface Props {
   heading: ComponentChildren
-  /** The name under which the draft is kept. */
+  /** The name under which the draft is kept. For a stored document, it is KIND/NAME. */
   what: string
   /** undefined for new documents. */
   stored?: Stored
@@ -48,6 +49,7 @@ export function Workbench({heading, what, stored, readAgain, hasPlan}: Props): J
   const [plans, setPlans] = useState(0)
   const [input, setInput] = useState<TrialInput>({})
   const [applying, setApplying] = useState(false)
+  const foreseen = useRef<Consequence | undefined>(undefined)
   const [notice, setNotice] = useState('')
   const [discarded, setDiscarded] = useState<Draft>()
 
@@ -158,17 +160,20 @@ export function Workbench({heading, what, stored, readAgain, hasPlan}: Props): J
         <Confirm
           title="Apply your text?"
           facts={[]}
-          consequence={<Foreseen path="/apply" body={text} />}
+          consequence={<Foreseen path="/apply" body={text} seen={foreseen} />}
           action={isOutdated ? 'Apply anyway' : 'Apply'}
           danger={isOutdated}
           reason="none"
           line={() => ['apply', '-f', 'FILE']}
           send={async ({write}) => {
-            const {items} = await write<AppliedOutputBody>('POST', '/apply', text)
+            // The request names the revisions that the user has seen: that of the editor, and otherwise those in this dialog.
+            const seen = {...(foreseen.current ?? (await ask<Consequence>('/apply/consequence', text))).base}
+            if (stored && seen[what]) seen[what] = stored.revision
+            const {items} = await write<AppliedOutputBody>('POST', applyPath(seen), text)
             setDraft(undefined)
             go(screenOf(items[0]!, items.length))
           }}
-          close={() => setApplying(false)}
+          close={() => (setApplying(false), readAgain?.())}
         >
           {outdated}
           {hasPlan && <p class="soft">Runs that have started keep their revision.</p>}

@@ -2,10 +2,11 @@ import {computed} from '@preact/signals'
 import type {JSX} from 'preact'
 import {useEffect, useRef, useState} from 'preact/hooks'
 import {read} from '../api/client'
-import type {Cluster, List, Playbook, RunSuggestions} from '../api/types'
+import type {Cluster, List, RunSuggestions} from '../api/types'
 import {now, utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
 import {runStates} from '../data/runs'
+import {readPlaybooks} from '../playbooks/all'
 import {query, setQuery} from '../router'
 import {FilterToggle} from '../ui/filter_toggle'
 import {Moment} from '../ui/moment'
@@ -41,7 +42,7 @@ const periods = [
 /** RunFilter is the search form for runs. It keeps its values in the URL. */
 export function RunFilter({filter}: {filter: Filter}): JSX.Element {
   const clusters = useLoaded('names of clusters', () => read<List<Cluster>>('/clusters'), 0).value.value?.items.map((one) => one.cluster_id) ?? []
-  const playbooks = useLoaded('names of playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0).value.value?.items.map((one) => one.name) ?? []
+  const playbooks = useLoaded('names of playbooks', readPlaybooks, 0).value.value?.map((one) => one.name) ?? []
   const {cluster, playbook} = filter
   const suggested = useLast(useLoaded(`suggestions ${cluster} ${playbook}`, () => read<RunSuggestions>('/run-suggestions', {cluster, playbook}), 0).value.value)
   const [opened, setOpened] = useState(false)

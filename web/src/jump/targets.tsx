@@ -5,15 +5,16 @@ import type {Behind, FoundNodes, List, Offer, Playbook, Run} from '../api/types'
 import {readClusters, Verdict} from '../clusters/health'
 import {pathOf} from '../clusters/links'
 import {selectorText} from '../clusters/selector'
-import {holdState} from '../clusters/statuses'
+import {holdsIn, holdState} from '../clusters/statuses'
 import {useAll} from '../data/all'
 import {utc} from '../data/clock'
 import {useLast, useLoaded} from '../data/load'
 import {maySomewhere} from '../data/rights'
 import {capital, count, isFinal, needsApproval, openStates, placeOf, titleOf} from '../data/runs'
 import {theme, themes} from '../data/theme'
-import {newPath} from '../editor/subject'
+import {newPath} from '../editor/paths'
 import {nameOf} from '../fleet/behind'
+import {isStartable, useBuiltins} from '../playbooks/all'
 import {match, path} from '../router'
 import {listedState} from '../run/figures'
 import {screens} from '../screens'
@@ -64,6 +65,7 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
 
   const clusters = useLoaded('clusters', readClusters, 0)
   const playbooks = useAll<Playbook>('/playbooks', {}, 60_000)
+  const builtins = useBuiltins()
   const open = useLoaded('open', () => read<List<Run>>('/runs', {state: openStates.join(), children: 'true', limit: 500}), 0)
   const recent = useLoaded('recent', () => read<List<Run>>('/runs', {limit: 100}), 0)
   const nodes = useLoaded('nodes ' + settled, async () => (settled ? read<FoundNodes>('/nodes', {find: settled.replace(/^hold /, ''), limit: most}) : {items: [], more: false}), 0)
@@ -88,17 +90,17 @@ export function useTargets(words: string[], help: () => void): {groups: Group[];
   const rights = useLoaded('rights', readRights, 0)
   const may = rights.value.value ?? {}
 
-  const books = playbooks.value.value ?? []
-  const holds = typed ? (clusters.value.value?.items.flatMap((one) => one.held?.holds ?? []) ?? []) : []
+  const books = [...(playbooks.value.value ?? []), ...builtins]
+  const holds = typed ? (clusters.value.value?.items.flatMap(holdsIn) ?? []) : []
   const unheld = (foundNodes?.items ?? []).filter((one) => !holds.some(({cluster, node}) => cluster === one.cluster_id && node === one.node_id))
   const onNode = (command: string, cluster: string, node: string) => ({name: `${capital(command)} ${node} in ${cluster}…`, to: pathWith(pathOf(cluster), {node}), command})
   const commands: Omit<Target, 'rank' | 'id'>[] = [
     ...(offers.value.value?.flat() ?? []),
-    ...(may.control ? holds.filter(({state}) => state === 'GRANTED').map(({cluster, node}) => onNode('release', cluster, node)) : []),
+    ...(may.control ? holds.map(({cluster, node}) => onNode('release', cluster, node)) : []),
     ...(may.start && words[0] === 'hold' ? unheld.map((one) => onNode('hold', one.cluster_id, one.node_id)) : []),
     ...screens.filter((screen) => screen.listed && (!screen.needs || may[screen.needs])).map((screen) => ({name: 'Go to ' + screen.title, to: screen.path})),
-    ...(may.start && typed ? books.map(({name}) => ({name: `Start ${name}…`, to: pathWith('/start', {playbook: name})})) : []),
-    ...(may.write && typed ? books.map(({name}) => ({name: 'Edit ' + name, to: `/playbooks/${encodeURIComponent(name)}/edit`})) : []),
+    ...(may.start && typed ? books.filter(isStartable).map(({name}) => ({name: `Start ${name}…`, to: pathWith('/start', {playbook: name})})) : []),
+    ...(may.write && typed ? (playbooks.value.value ?? []).map(({name}) => ({name: 'Edit ' + name, to: `/playbooks/${encodeURIComponent(name)}/edit`})) : []),
     ...(may.write ? [{name: 'New playbook', to: newPath}, {name: 'New freeze…', to: '/schedules', command: 'freeze'}] : []),
     ...(may.write && may.start ? [{name: 'New schedule…', to: '/schedules', command: 'schedule'}] : []),
     ...(may.grant ? [{name: 'Give a role…', to: '/access', command: 'bind'}] : []),

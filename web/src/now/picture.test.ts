@@ -36,6 +36,13 @@ test('tiles come by urgency, with the freezes that hold there', () => {
   assert.deepEqual(tiles.map((tile) => [tile.cluster.cluster_id, tile.freezes.length, ids(tile.runs)]), [['z', 0, ''], ['y', 0, ''], ['a', 0, '2 1'], ['shop-1', 1, ''], ['shop-0', 0, ''], ['n', 0, '']])
 })
 
+test('an error comes before a warning of any rank, unless that warning means an outage', () => {
+  const cluster = (cluster_id, ...findings) => ({cluster_id, condition: {findings: findings.map(([severity, rank]) => ({severity, rank}))}})
+  const [lagging, unseen] = [['warning', 'redundancy'], ['error', 'visibility']]
+  const tiles = tilesOf([cluster('a', lagging), cluster('b', lagging, unseen), cluster('c', ['error', 'redundancy']), cluster('d', ['warning', 'writes'])], [])
+  assert.deepEqual(tiles.map((tile) => tile.cluster.cluster_id + ' ' + tile.worst.severity), ['d warning', 'c error', 'b error', 'a warning'])
+})
+
 test('routine work does not hide an earlier outage', () => {
   const lines = [{id: 'run'}, {id: 'failover', severity: 'warning'}, {id: 'other run'}, {id: 'outage', severity: 'error'}]
   assert.equal(ids(mostSevere(lines, 3)), 'run failover outage')

@@ -1,5 +1,5 @@
 import type {Cluster, ClusterFinding, ClusterFreeze, HistoryLine, Run} from '../api/types'
-import {harmless, harmOf, problemsOf, verdictOf} from '../clusters/condition'
+import {gravest, harmless, harmOf, problemsOf, verdictOf} from '../clusters/condition'
 import {hasAlarm} from '../run/figures'
 
 // Selects and sorts the runs, clusters and history of the Now screen.
@@ -35,7 +35,7 @@ export function sorted(open: Run[], ended: Run[], since: number): Sorted {
 /** Tile is a cluster with its active freezes and open runs. */
 export interface Tile {
   cluster: Cluster
-  /** The cluster's worst error or warning. */
+  /** The cluster's first error, or else its first warning. */
   worst: ClusterFinding | undefined
   /** The freezes in effect now. */
   freezes: ClusterFreeze[]
@@ -60,9 +60,9 @@ export function tilesOf(clusters: Cluster[], open: Run[]): Tile[] {
     if (!run.campaign) runs.get(run.cluster)?.push(run) ?? runs.set(run.cluster, [run])
   }
   const rank = (tile: Tile): number =>
-    tile.worst ? harmOf(tile.worst) : harmless + [tile.runs.some(needsPerson), failoverOf(tile), kinds.busy(tile), tile.cluster.condition?.excused, kinds.frozen(tile), true].findIndex(Boolean)
+    tile.worst ? harmOf(problemsOf(tile.cluster.condition)) : harmless + [tile.runs.some(needsPerson), failoverOf(tile), kinds.busy(tile), tile.cluster.condition?.excused, kinds.frozen(tile), true].findIndex(Boolean)
   return clusters
-    .map((cluster) => ({cluster, worst: problemsOf(cluster.condition)[0], freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
+    .map((cluster) => ({cluster, worst: gravest(problemsOf(cluster.condition)), freezes: cluster.freezes ?? [], runs: runs.get(cluster.cluster_id) ?? []}))
     .sort((a, b) => rank(a) - rank(b))
 }
 

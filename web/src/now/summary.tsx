@@ -1,11 +1,11 @@
 import type {JSX} from 'preact'
-import {lookOf} from '../clusters/condition'
+import {gravest, lookOf} from '../clusters/condition'
 import {styleOf, Sign} from '../ui/state'
 import {failoverOf, kinds, type Sorted, type Tile} from './picture'
 
 /** Summary shows a count for each list on the screen, as a link to that list. Only counts of problems are coloured. */
 export function Summary({lists, tiles}: {lists: Sorted; tiles: Tile[]}): JSX.Element {
-  const worst = tiles[0]?.worst
+  const worst = gravest(tiles.flatMap(({worst}) => worst ?? []))
   const numbers: [id: string, like: string, n: number, one: string, many?: string][] = [
     ['wrong', worst ? lookOf(worst) : 'HEALTHY', tiles.filter(kinds.unhealthy).length, 'cluster with problems', 'clusters with problems'],
     ['person', 'NEEDS_APPROVAL', lists.person.length, 'run needs a person', 'runs need a person'],

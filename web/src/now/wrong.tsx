@@ -1,7 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import type {FleetFindings} from '../api/types'
-import {lookOf} from '../clusters/condition'
+import {harmOf, lookOf} from '../clusters/condition'
 import {pathOf} from '../clusters/links'
 import {count} from '../data/runs'
 import {Banner} from '../ui/banner'
@@ -12,9 +12,10 @@ import {More} from './part'
 /** shown is how many findings there are until the user asks for all, so that the runs stay within reach. */
 const shown = 5
 
-/** Wrong lists the errors and warnings of all clusters. The server has sorted and explained them. */
+/** Wrong lists the errors and warnings of all clusters, in the order of the tiles. The server has explained them. */
 export function Wrong({of: {items, errors, warnings}}: {of: FleetFindings}): JSX.Element {
   const [all, setAll] = useState(false)
+  const sorted = items.toSorted((a, b) => harmOf([a]) - harmOf([b]))
   const unlisted = errors + warnings - items.length
   return (
     <section id="wrong">
@@ -24,7 +25,7 @@ export function Wrong({of: {items, errors, warnings}}: {of: FleetFindings}): JSX
       {items.length === 0 && <p class="card empty">No cluster has an error or a warning.</p>}
       {items.length > 0 && (
         <div class="cluster-findings">
-          {(all ? items : items.slice(0, shown)).map((finding, i) => (
+          {(all ? sorted : sorted.slice(0, shown)).map((finding, i) => (
             <Banner key={finding.cluster + ' ' + (finding.id ?? i)} like={lookOf(finding)}>
               <span class="since soft" title={finding.code}>
                 {finding.severity} for <Lasting from={finding.since} to={undefined} rough />

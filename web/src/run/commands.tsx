@@ -33,7 +33,7 @@ function nameOf(offer: Offer): string {
   return offer.kill ? 'Stop and cancel' : (titles[offer.verb] ?? offer.verb)
 }
 
-/** endsSomething reports whether a command ends the run, which cannot be undone. */
+/** endsSomething reports whether a command ends the run. */
 const endsSomething = (offer: Offer): boolean => offer.verb === 'cancel' || offer.verb === 'reject'
 
 /** answers reports whether a command gives an approval or a confirmation. */
@@ -139,7 +139,7 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
         ['state', <State of={shownState(run)} />],
         ...(given.stage ? ([['stage', given.stage]] as [string, string][]) : []),
         ...(offer.override ? ([['blocked by', <Message of={messageOf(run)} />]] as [string, JSX.Element][]) : []),
-        ['concerns', !answers(offer) && offer.verb !== 'retry' ? undefined : nodes ? `${concerned}: ${nodes.slice(0, shownNames).join(', ')}${nodes.length > shownNames ? ' …' : ''}` : plannedFor(given, run, fresh.plan ? fresh : ahead) ?? concerned],
+        ['concerns', offer.stage ? plannedFor(offer, run, fresh.plan ? fresh : ahead) : !answers(offer) && offer.verb !== 'retry' ? undefined : nodes ? `${concerned}: ${nodes.slice(0, shownNames).join(', ')}${nodes.length > shownNames ? ' …' : ''}` : concerned],
       ]}
       consequence={some && given.latest ? withLatest(run, concerned) : given.consequence}
       action={given.kill || given.verb !== 'cancel' ? nameOf(given) : `Cancel the ${run.campaign ? 'campaign' : 'run'}`}
@@ -185,9 +185,9 @@ function Command({offer, nodes, offers, run, live, ahead, sent, close}: CommandP
 const withLatest = (run: Run, concerned: string): string =>
   run.campaign ? `the campaign continues with the latest revisions. New runs cover the unfinished nodes in ${concerned}` : `a new run of the latest revision takes ${concerned}, each from its first step`
 
-/** plannedFor counts the nodes of the stage to approve, if the plan has them. The offer's own count includes all remaining nodes. */
+/** plannedFor counts the nodes of the stage to approve or reject, if the plan has them. The offer's own count includes all remaining nodes. */
 function plannedFor(offer: Offer, run: Run, {plan}: Ahead): string | undefined {
-  const stage = answers(offer) && run.stages.findLast(({name}) => name === offer.stage)
+  const stage = run.stages.findLast(({name}) => name === offer.stage)
   const nodes = stage ? plannedNodes(plan, stage) : 0
   return nodes ? count(nodes, unitOf(run)) : undefined
 }

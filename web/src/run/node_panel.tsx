@@ -11,6 +11,7 @@ import {useLast, useLoaded} from '../data/load'
 import {capital, isFinal, unitOf} from '../data/runs'
 import {AttemptOutput} from '../output/attempt'
 import {showBatchOf} from '../output/batch'
+import {go} from '../router'
 import {StartReportView} from '../start/settings'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
@@ -24,8 +25,10 @@ import {Lasting, Time} from '../ui/time'
 export function NodePanel({live, run, node, close}: {live: Live; run: Run; node: string; close: () => void}): JSX.Element {
   const path = `/runs/${run.id}/nodes/${encodeURIComponent(node)}`
   const record = useLoaded(path + isFinal(run), () => read<RunNode>(path), isFinal(run) ? 0 : 2000)
-  const offers = useLoaded(path + run.state + record.value.value?.state + record.value.value?.children?.at(-1)?.state, () => read<List<Offer>>(`/runs/${run.id}/commands`, {node}), 0)
   const [chosen, setChosen] = useState<Offer>()
+  // The offers are read again when a dialog opens, because the playbook may have been corrected meanwhile.
+  const loaded = useLoaded(path + run.state + Boolean(chosen) + record.value.value?.state + record.value.value?.children?.at(-1)?.state, () => read<List<Offer>>(`/runs/${run.id}/commands`, {node}), 0)
+  const offers = useLast(loaded.value.value)?.items ?? []
   const n = record.value.value
   const stage = n?.stages?.findLast((stage) => stage.batch > 0)
   const report = n?.actions?.findLast(({start_report, error}) => start_report && error?.code !== 'bad_start')?.start_report // bad_start means that nothing was restarted
@@ -48,7 +51,7 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
           )}
           {!run.campaign && (n.error?.message ?? stage?.waiting?.message) && <p class={n.error ? 'problem' : undefined}><Message of={n.error ?? stage?.waiting} /></p>}
           <div class="commands">
-            {offers.value.value?.items.filter((offer) => !offer.latest).map((offer) => (
+            {offers.filter((offer) => !offer.latest).map((offer) => (
               <button key={offer.verb} type="button" class={offer.state ? undefined : 'main'} onClick={() => setChosen(offer)}>
                 {offer.state ? 'Accept as done…' : offer.verb === 'resolve' ? 'Decide how it ended…' : `Retry this ${unitOf(run)}…`}
               </button>
@@ -67,7 +70,7 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
         </>
       )}
       {chosen?.verb === 'resolve' && <Resolve run={run} live={live} node={node} offer={chosen} again={record.again} close={() => setChosen(undefined)} />}
-      {chosen?.verb === 'retry' && <Retry run={run} live={live} node={node} offer={chosen} latest={offers.value.value?.items.find((offer) => offer.latest)} again={record.again} close={() => setChosen(undefined)} />}
+      {chosen?.verb === 'retry' && <Retry run={run} live={live} node={node} offer={offers.find((offer) => offer.verb === 'retry') ?? chosen} latest={offers.find((offer) => offer.latest)} again={record.again} close={() => setChosen(undefined)} />}
     </Panel>
   )
 }
@@ -177,7 +180,8 @@ function Retry({run, live, node, offer, latest: offered, again, close}: CommandP
       line={(reason) => ['run', 'retry', run.id, '--node', node, ...flagsOf(given), ...(reason ? ['--reason', reason] : [])]}
       send={async ({reason, write}) => {
         try {
-          await write('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined} satisfies Retry)
+          const answer = await write<Run>('POST', `/runs/${run.id}/retry`, {nodes: [node], latest: given.latest, reason: reason || undefined} satisfies Retry)
+          if (answer.id !== run.id) go('/runs/' + answer.id)
         } finally {
           void live.refresh()
           again()

@@ -1,7 +1,7 @@
 import type {ComponentChildren, JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import {Problem, read} from '../api/client'
-import type {Cluster, Finding, List, Param, Playbook} from '../api/types'
+import type {Cluster, Finding, List, Param} from '../api/types'
 import {matches} from '../clusters/selector'
 import {utc} from '../data/clock'
 import {useLoaded} from '../data/load'
@@ -9,7 +9,9 @@ import {capital, count} from '../data/runs'
 import {useCheck, type Check} from '../editor/check'
 import {NextTimes} from '../editor/findings'
 import {keep, kept, useKept} from '../editor/kept'
-import {manifest, newPath, type Draft} from '../editor/subject'
+import {newPath} from '../editor/paths'
+import {applyPath, manifest, type Draft} from '../editor/subject'
+import {readStartable} from '../playbooks/all'
 import {Field} from '../playbooks/field'
 import {atField, givenParams, ParamFields} from '../playbooks/params'
 import {go} from '../router'
@@ -55,6 +57,7 @@ export function FreezeForm({taken, applied, close}: Props): JSX.Element {
     <DocumentForm
       title="Freeze clusters"
       action="Freeze"
+      creates={'freeze/' + name}
       form={form}
       fields={['spec.clusters', 'spec.to', 'spec.reason', 'spec.from', 'metadata.name']}
       consequence={
@@ -98,7 +101,7 @@ const usualTimes: [string, string][] = [
 export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
   const [input = {}, setInput] = useKept<ScheduleInput>('form/schedule')
   const known = useClusters()
-  const playbooks = useLoaded('playbooks', () => read<List<Playbook>>('/playbooks', {limit: 1000}), 0).value.value?.items ?? []
+  const playbooks = useLoaded('playbooks', readStartable, 0).value.value ?? []
   const {playbook = '', cron = usualTimes[0]![0], zone = shownZone(), cluster = known.length === 1 ? known[0]!.cluster_id : ''} = input
   const declared: Param[] = playbooks.find((one) => one.name === playbook)?.spec.params ?? []
   const params = givenParams(declared, input.params ?? {})
@@ -119,6 +122,7 @@ export function ScheduleForm({taken, applied, close}: Props): JSX.Element {
     <DocumentForm
       title="Schedule a playbook"
       action="Schedule"
+      creates={'schedule/' + name}
       form={form}
       fields={['spec.playbook', 'spec.cluster', 'spec.cron', 'spec.time_zone', 'metadata.name', ...declared.map(({name}) => 'spec.params.' + name)]}
       consequence={
@@ -188,6 +192,8 @@ function useForm(text: string, own: Record<string, string | false>): Form {
 interface FormProps {
   title: string
   action: string
+  /** The new document, as KIND/NAME. */
+  creates: string
   form: Form
   /** The paths that have a field. */
   fields: string[]
@@ -197,7 +203,7 @@ interface FormProps {
   children: ComponentChildren
 }
 
-function DocumentForm({title, action, form, fields, consequence, done, close, children}: FormProps): JSX.Element {
+function DocumentForm({title, action, creates, form, fields, consequence, done, close, children}: FormProps): JSX.Element {
   const {text, check, problems} = form
   const edit = (): void => {
     const earlier = kept<Draft>('new')?.text
@@ -216,7 +222,7 @@ function DocumentForm({title, action, form, fields, consequence, done, close, ch
       send={async ({write}) => {
         form.setTried()
         if (form.isRefused || (check.isCurrent && problems.length > 0)) throw new Problem(400, '', 'Nothing was stored. Correct what is marked above.')
-        await write('POST', '/apply', text)
+        await write('POST', applyPath({[creates]: 0}), text)
         done()
       }}
       close={close}

@@ -75,9 +75,9 @@ export function Audit(): JSX.Element {
           columns={[
             {name: 'Result', cell: (entry) => <ResultOf {...entry} />, width: 100},
             {name: 'Time', cell: (entry) => <Time ts={entry.ts} />, width: 160},
-            {name: 'Caller', cell: (entry) => nameOf(entry.caller), width: 180},
-            {name: 'Operation', cell: (entry) => entry.operation, width: 160},
-            {name: 'About', cell: (entry) => <About {...entry.target} />, grows: true},
+            {name: 'Caller', cell: (entry) => nameOf(entry.caller) || <span class="soft">not logged in</span>, width: 180},
+            {name: 'Operation', cell: (entry) => entry.operation || <span class="soft">{wordsOfCode(entry)}</span>, width: 160},
+            {name: 'About', cell: (entry) => (entry.result !== 'done' && Object.keys(entry.target).length === 0 ? <code>{entry.call}</code> : <About {...entry.target} />), grows: true},
             {name: 'From', cell: (entry) => entry.caller.address, wide: true},
           ]}
         />
@@ -91,6 +91,8 @@ export function Audit(): JSX.Element {
     </WithPanel>
   )
 }
+
+const wordsOfCode = ({code}: AuditEntry): string | undefined => code?.replaceAll('_', ' ')
 
 function ResultOf({result, code}: AuditEntry): JSX.Element {
   return (
@@ -123,15 +125,16 @@ function About({run_id, playbook, cluster, node, stage, objects = [], reason}: A
 
 function Entry({of, close}: {of: AuditEntry; close: () => void}): JSX.Element {
   const {caller, target} = of
+  const name = caller.on_behalf_of ?? caller.name
   return (
-    <Panel kind="Entry" name={of.operation} close={close}>
+    <Panel kind="Entry" name={of.operation || of.call!} close={close}>
       <p>
-        <ResultOf {...of} /> {of.code?.replaceAll('_', ' ')} {of.status ? <span class="soft">({of.status})</span> : null}
+        <ResultOf {...of} /> {wordsOfCode(of)} {of.status ? <span class="soft">({of.status})</span> : null}
       </p>
       <Facts
         of={[
           ['time', <Time ts={of.ts} />],
-          ['caller', <a href={'/audit?caller=' + encodeURIComponent(caller.on_behalf_of ?? caller.name)}>{nameOf(caller)}</a>],
+          ['caller', name ? <a href={'/audit?caller=' + encodeURIComponent(name)}>{nameOf(caller)}</a> : 'not logged in'],
           ['login method', caller.how],
           ['token', caller.token_id && <code>{caller.token_id}</code>],
           ['groups', caller.groups?.join(', ')],
@@ -147,7 +150,7 @@ function Entry({of, close}: {of: AuditEntry; close: () => void}): JSX.Element {
           ['request id', of.request_id && <code>{of.request_id}</code>],
         ]}
       />
-      <CommandLine args={['audit', '--caller', caller.on_behalf_of ?? caller.name, '--operation', of.operation]} />
+      <CommandLine args={['audit', ...(name ? ['--caller', name] : []), ...(of.operation ? ['--operation', of.operation] : ['--result', of.result])]} />
     </Panel>
   )
 }

@@ -6,7 +6,7 @@ import {isOutage} from '../clusters/condition'
 import {ClusterDifferences} from '../clusters/differences'
 import {ClusterCondition} from '../clusters/findings'
 import {ClusterHistory} from '../clusters/history'
-import {LabelLinks, pathOf} from '../clusters/links'
+import {LabelLinks, pathOf, pathOfNode} from '../clusters/links'
 import {NodePanel} from '../clusters/node_panel'
 import {NodeTable} from '../clusters/node_table'
 import {Drawing, usePicture} from '../clusters/picture'
@@ -19,6 +19,7 @@ import {StartLink} from '../playbooks/start_link'
 import {query, setQuery} from '../router'
 import {OpenOutages} from '../run/writes'
 import {Banner} from '../ui/banner'
+import {Missed} from '../ui/missed'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {isLong} from '../ui/table'
@@ -64,6 +65,7 @@ function ClusterScreen({named}: {named: Record<string, string>}): JSX.Element {
           <InviteButton cluster={cluster} />
         </div>
       </div>
+      {open && nodes && !shown && <Missed path={pathOfNode(cluster, open)} />}
       {!condition.value.value?.findings?.some(isOutage) && <OpenOutages of={{cluster}} />}
       {(labels || spec.description) && (
         <p>

@@ -10,6 +10,7 @@ import {useLast, useLoaded} from '../data/load'
 import {count, openStates} from '../data/runs'
 import {NewLink} from '../editor/links'
 import {needs, Nodes, Overview, Versions} from '../fleet/behind'
+import {findingsWith, FoundFindings} from '../fleet/found'
 import {awaitsFirstNode, FirstNode, InviteButton} from '../fleet/invite'
 import {go, query, setQuery} from '../router'
 import {listedState} from '../run/figures'
@@ -30,10 +31,12 @@ function Clusters(): JSX.Element {
   const text = query.value.get('find') ?? ''
   const labels = query.value.get('selector') ?? ''
   const selector = termsOf(labels)
-  const rows = useMemo(() => {
+  const [rows, found] = useMemo(() => {
     const wanted = text.toLowerCase()
-    return all?.filter((one) => selects(selector ?? [], one.labels) && `${one.cluster_id} ${one.description ?? ''}`.toLowerCase().includes(wanted))
+    const selected = all?.filter((one) => selects(selector ?? [], one.labels))
+    return [selected?.filter((one) => `${one.cluster_id} ${one.description ?? ''}`.toLowerCase().includes(wanted)), findingsWith(text, selected ?? [])] as const
   }, [all, text, labels])
+  const onlyFindings = found.length > 0 && rows?.length === 0
   const asked = Object.fromEntries(['need', 'datastore', 'version'].map((name) => [name, query.value.get(name) ?? undefined]))
   const listsNodes = Boolean(asked.need || asked.version)
   const question = {...asked, find: text, selector: selector?.length ? labels.replace(/,[\s,]*$/, '') : '', limit: listsNodes ? 1000 : 1}
@@ -60,7 +63,7 @@ function Clusters(): JSX.Element {
         <FilterToggle names={['find', 'selector']} />
         <label>
           find
-          <input type="search" data-find value={text} placeholder="name or description" onInput={(event) => setQuery({find: event.currentTarget.value})} />
+          <input type="search" data-find value={text} size={26} placeholder="name, description or finding" onInput={(event) => setQuery({find: event.currentTarget.value})} />
         </label>
         <label>
           labels
@@ -68,11 +71,11 @@ function Clusters(): JSX.Element {
         </label>
       </form>
       {!selector && <p class="soft" role="status">Write labels as name=value or name!=value, separated by commas. The filter is ignored until it is valid.</p>}
-      {empty ? <FirstNode /> : behind && <Overview of={behind} asked={asked} />}
+      {empty ? <FirstNode /> : behind && !onlyFindings && <Overview of={behind} asked={asked} />}
       <Problems of={[clusters, runs, ...(listsNodes || answer.problem.value ? [answer] : [])]} />
       {listsNodes
         ? answer.value.value && <Nodes of={answer.value.value} asked={asked} />
-        : rows && all!.length > 0 && (
+        : rows && all!.length > 0 && !onlyFindings && (
             <div class="fleet">
               <Table
                 label="Clusters"
@@ -102,6 +105,7 @@ function Clusters(): JSX.Element {
               />
             </div>
           )}
+      {found.length > 0 && !listsNodes && <FoundFindings of={found} />}
     </>
   )
 }

@@ -1,6 +1,6 @@
 import type {JSX} from 'preact'
 import {useLoaded} from '../data/load'
-import {newPath} from '../editor/subject'
+import {newPath} from '../editor/paths'
 import {path} from '../router'
 import type {Screen} from './screen'
 

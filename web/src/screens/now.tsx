@@ -10,6 +10,7 @@ import {useLoaded} from '../data/load'
 import {openStates} from '../data/runs'
 import {awaitsFirstNode, FirstNode} from '../fleet/invite'
 import {NextHours} from '../now/coming'
+import {ControlPlane} from '../now/control_plane'
 import {SinceYesterday} from '../now/happened'
 import {sorted, tilesOf} from '../now/picture'
 import {Runs} from '../now/runs'
@@ -37,10 +38,11 @@ function Now(): JSX.Element {
   useMemo(() => knowRuns(open ?? []), [open])
   const tiles = useMemo(() => clusters.value.value && tilesOf(clusters.value.value, open ?? []), [clusters.value.value, open])
   const lists = sorted(open ?? [], [...new Map([...(unknown.value.value ?? []), ...past].map((run) => [run.id, run])).values()], Date.now() - day) // past comes last and wins, because it is polled more often
-  if (awaitsFirstNode(clusters.value.value) && !open?.length && !past.length) return <><h1>Now</h1><FirstNode /></>
+  if (awaitsFirstNode(clusters.value.value) && !open?.length && !past.length) return <><h1>Now</h1><ControlPlane /><FirstNode /></>
   return (
     <>
       <h1>Now</h1>
+      <ControlPlane />
       <ListedOutages runs={open?.filter((run) => !wrong?.items.some((one) => one.cluster === run.cluster && meansOutage(one)))} />
       {open && tiles && ended.value.value && <Summary lists={lists} tiles={tiles} />}
       {open ? <Problems of={[current, ended, unknown, clusters, findings].filter((one) => one.problem.value)} /> : <Problems of={[current]} />}

@@ -9,6 +9,7 @@ import {usePages} from '../data/pages'
 import {isCampaign} from '../data/runs'
 import {PlaybookHistory} from '../history/playbook'
 import {EditPlaybook} from '../editor/links'
+import {isBuiltin, isStartable} from '../playbooks/all'
 import {SourceLink} from '../playbooks/source'
 import {RevisionText} from '../playbooks/text'
 import {StartLink} from '../playbooks/start_link'
@@ -32,7 +33,7 @@ export function PlaybookScreen({named}: {named: Record<string, string>}): JSX.El
   if (!newest) return revisions.newest.problem.value ? <Problems of={[revisions.newest]} /> : <p class="soft">Reading the playbook…</p>
 
   const choose = (revision: number, against: number): void => setQuery({revision: String(revision), against: against > 0 && against !== revision ? String(against) : undefined})
-  const builtin = name.startsWith('builtin.')
+  const builtin = isBuiltin(newest)
   const all = Array.from({length: newest.revision}, (_, i) => newest.revision - i)
   const history = <PlaybookHistory name={name} campaign={isCampaign(newest)} />
   return (
@@ -43,7 +44,7 @@ export function PlaybookScreen({named}: {named: Record<string, string>}): JSX.El
         </h1>
         <div class="commands">
           {!builtin && <EditPlaybook name={name} />}
-          <StartLink playbook={name} />
+          {isStartable(newest) && <StartLink playbook={name} />}
         </div>
       </div>
       {newest.spec.description && <p class="lead">{newest.spec.description}</p>}

@@ -7,6 +7,7 @@ import {useAll} from '../data/all'
 import {useMaySomewhere} from '../data/rights'
 import {caller} from '../data/status'
 import {NewLink} from '../editor/links'
+import {pathOf} from '../editor/paths'
 import {useAsked} from '../jump/asked'
 import {query, setQuery} from '../router'
 import {OpenOutages} from '../run/writes'
@@ -19,6 +20,7 @@ import {Collisions, Cron, collisionState} from '../schedules/times'
 import {Fold} from '../ui/fold'
 import {Mark} from '../ui/mark'
 import {Message} from '../ui/message'
+import {Missed} from '../ui/missed'
 import {WithPanel} from '../ui/panel'
 import {Problems} from '../ui/problems'
 import {isLong, Table} from '../ui/table'
@@ -68,6 +70,7 @@ export function Schedules(): JSX.Element {
           <NewLink />
         </div>
       </div>
+      {!panel && applied !== undefined && (['schedule', 'freeze'] as const).map((kind) => query.value.get(kind) && <Missed key={kind} path={pathOf(kind, query.value.get(kind)!)} />)}
       <Missing to="change schedules and freezes" permission="write" />
       {form && (
         <Form

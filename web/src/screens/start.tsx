@@ -9,6 +9,8 @@ import {isPattern, scopeOf} from '../clusters/selector'
 import {switchoverFacts, switchoverPlaybook} from '../clusters/switchover'
 import {useLoaded} from '../data/load'
 import {count, isCampaign} from '../data/runs'
+import {pathOf} from '../editor/paths'
+import {isBuiltin, readStartable} from '../playbooks/all'
 import {atField, givenParams, paramArgs, Refused, type Refusal} from '../playbooks/params'
 import {Field, useFocusOnProblem} from '../playbooks/field'
 import {go, query, setQuery} from '../router'
@@ -17,6 +19,7 @@ import {isRefused, PlanView, touched} from '../start/plan'
 import {CommandLine} from '../ui/command_line'
 import {Confirm} from '../ui/confirm'
 import {Message} from '../ui/message'
+import {Missed} from '../ui/missed'
 import {Problems} from '../ui/problems'
 import {LinkedText} from '../ui/linked_text'
 import {Sign} from '../ui/state'
@@ -30,12 +33,6 @@ interface Request extends RunRequest {
   params: Record<string, string>
 }
 
-/** startable reads the stored playbooks, and after them the built-in ones. */
-async function startable(): Promise<{items: Playbook[]}> {
-  const lists = await Promise.all([read<List<Playbook>>('/playbooks', {limit: 1000}), read<List<Playbook>>('/playbooks', {builtin: 'true'})])
-  return {items: lists.flatMap((list) => list.items)}
-}
-
 /** Planning queries every node's agent. For at most this many nodes, the page plans automatically once the form is complete. */
 const fewNodes = 200
 const typingPause = 400
@@ -47,9 +44,10 @@ interface Lifted {
 }
 
 function Start(): JSX.Element {
-  const playbooks = useLoaded('playbooks to start', startable, 0)
+  const playbooks = useLoaded('playbooks to start', readStartable, 0)
   const clusters = useLoaded('clusters', () => read<List<Cluster>>('/clusters'), 0)
   const [planned, setPlanned] = useState<{of: string; plan: Plan; changed?: boolean}>()
+  const [revised, setRevised] = useState<Playbook>() // a revision that was applied after the playbooks were read
   const [refusal, setRefusal] = useState<Refusal>()
   const [tries, setTries] = useState(0) // counts the clicks on Plan that produced no plan
   const [planning, setPlanning] = useState(false)
@@ -57,7 +55,7 @@ function Start(): JSX.Element {
 
   const given = new URLSearchParams(query.value)
   const only = clusters.value.value?.items
-  const playbook = playbooks.value.value?.items.find((one) => one.name === given.get('playbook'))
+  const playbook = [revised, ...(playbooks.value.value ?? [])].find((one) => one?.name === given.get('playbook'))
   const campaign = playbook !== undefined && isCampaign(playbook)
   if (!campaign && !given.get('cluster') && only?.length === 1) given.set('cluster', only[0]!.cluster_id)
   const several = campaign || isPattern(given.get('cluster') ?? '')
@@ -72,24 +70,28 @@ function Start(): JSX.Element {
   const form = useFocusOnProblem(tries)
   const asks = useRef(0)
 
-  /** makePlan returns nothing if the request is refused, or if a later plan was asked for meanwhile. */
+  /** makePlan plans the latest revision. It returns nothing if the request is refused, or if a later plan was asked for meanwhile. */
   const makePlan = async (before?: Plan): Promise<typeof planned> => {
     const own = ++asks.current
     setPlanning(true)
-    const answer = await ask<Plan>('/plan', request).catch(problemFrom)
+    const latest = await readLatest(playbook!)
+    const asked = requestOf(latest, given)
+    const answer = await ask<Plan>('/plan', asked).catch(problemFrom)
     if (own !== asks.current) return undefined
     setPlanning(false)
-    if (answer instanceof Problem) return void setRefusal({of: what, params: request!.params, problem: answer})
-    const made = {of: what, plan: answer, changed: before && workOf(answer) !== workOf(before)}
+    if (latest !== playbook) setRevised(latest)
+    const of = JSON.stringify(asked)
+    if (answer instanceof Problem) return void setRefusal({of, params: asked.params, problem: answer})
+    const made = {of, plan: answer, changed: before && latest === playbook && workOf(answer) !== workOf(before)}
     setPlanned(made)
     setRefusal(undefined)
     return made
   }
 
-  /** begin plans again, and opens the confirmation dialog only if the plan has not changed. */
+  /** begin plans again, and opens the confirmation dialog only if neither the plan nor the revision has changed. */
   const begin = async (lifted: Lifted): Promise<void> => {
     const made = await makePlan(plan)
-    if (made && !made.changed) setStarting({plan: made.plan, lifted})
+    if (made?.of === what && !made.changed) setStarting({plan: made.plan, lifted})
   }
 
   const submit = async (event: Event): Promise<void> => {
@@ -109,7 +111,7 @@ function Start(): JSX.Element {
   }, [what, isDue])
 
   const choose = (name: string): void => {
-    const next = playbooks.value.value?.items.find((one) => one.name === name)
+    const next = playbooks.value.value?.find((one) => one.name === name)
     const otherKind = playbook && next && isCampaign(next) !== campaign // the filters mean different things for a playbook and a campaign
     setRefusal(undefined)
     setQuery({playbook: name, ...(otherKind ? {nodes: undefined, where: undefined, cluster: isPattern(given.get('cluster') ?? '') ? undefined : query.value.get('cluster') ?? undefined} : {})})
@@ -140,18 +142,19 @@ function Start(): JSX.Element {
     <>
       <h1>Start a run</h1>
       <Problems of={[playbooks, clusters]} />
+      {playbooks.value.value && !playbook && given.get('playbook') && <Missed path={pathOf('playbook', given.get('playbook')!)} />}
       <div class="starting">
         <form class="start card" noValidate ref={form} onSubmit={submit}>
           <Field
             label="Playbook"
             value={playbook?.name ?? ''}
             set={choose}
-            choices={[['', ''], ...(playbooks.value.value?.items ?? []).map((one): [string, string] => [one.name, one.name + (isCampaign(one) ? ' (campaign)' : '')])]}
+            choices={[['', ''], ...(playbooks.value.value ?? []).map((one): [string, string] => [one.name, one.name + (isCampaign(one) ? ' (campaign)' : '')])]}
             problem={tries && !playbook ? 'Choose a playbook.' : undefined}
             hint={
               playbook && (
                 <>
-                  {playbook.spec.description} {playbook.name.startsWith('builtin.') || <>Revision {playbook.revision}, stored <Time ts={playbook.created_ts} />.</>}
+                  {playbook.spec.description} {isBuiltin(playbook) || <>Revision {playbook.revision}, stored <Time ts={playbook.created_ts} />.</>}
                 </>
               )
             }
@@ -188,6 +191,11 @@ function Start(): JSX.Element {
           </button>
         </form>
         <section class={plan || refused ? 'card' : 'card unplanned'}>
+          {revised && revised === playbook && (
+            <p class="warning" role="status">
+              Revision {revised.revision} was applied after you opened this screen. The form and the plan now use it.
+            </p>
+          )}
           {refused && !plan && (
             <h2 class="verdict">
               <Sign state="ERROR" /> {request!.playbook}: {refused.isTransient || refused.status >= 500 ? 'no plan' : 'refused'}
@@ -212,6 +220,12 @@ function Start(): JSX.Element {
  */
 function workOf({stages, campaign, freeze, override, forecast}: Plan): string {
   return JSON.stringify([freeze?.name, override?.rule, forecast?.changes, campaign?.stages.map((stage) => ({...stage, clusters: stage.clusters.map((one) => [one.cluster, one.params, one.nodes, one.selected])})) ?? stages])
+}
+
+/** readLatest returns a later revision of the playbook, or the playbook itself if the server knows of none. */
+async function readLatest(playbook: Playbook): Promise<Playbook> {
+  const latest = await read<Playbook>(pathOf('playbook', playbook.name)).catch(() => playbook) // the plan reports a server that does not answer
+  return latest.revision > playbook.revision ? latest : playbook
 }
 
 function requestOf(playbook: Playbook, given: URLSearchParams): Request {

@@ -32,7 +32,8 @@ export function Timeline({run, open}: {run: Run; open: (node: string) => void}):
         <Track spans={spans} cuts={laid.cuts} />
       </div>
     )
-  const commands = laid.commands.map((command, i) => ({...command, label: `${i + 1}`}))
+  const numbered = (spans: TimelineSpan[], prefix: string): TimelineSpan[] => spans.map((one, i) => ({...one, label: prefix + (i + 1)}))
+  const [commands, handOvers] = [numbered(laid.commands, ''), numbered(laid.hand_overs, 'H')]
   return (
     <>
       <section>
@@ -51,6 +52,7 @@ export function Timeline({run, open}: {run: Run; open: (node: string) => void}):
           {own('Stages', laid.stages)}
           {own('Waits', laid.waits)}
           {own('Commands', commands)}
+          {own('Hand-overs', handOvers)}
           {laid.lanes.map((lane) => (
             <button key={lane.node} type="button" class="lane" data-row title={wordsOf(lane.state)} onClick={() => open(lane.node)}>
               <span>
@@ -63,6 +65,12 @@ export function Timeline({run, open}: {run: Run; open: (node: string) => void}):
           {laid.cuts.length > 0 && <p class="soft">Hatched periods are not drawn to scale: {laid.cuts.map((cut) => span(cut.ms)).join(', ')}.</p>}
         </div>
       </section>
+      {handOvers.length > 0 && (
+        <section>
+          <h2>Hand-overs {laid.total > laid.lanes.length && <span class="soft">of the listed nodes</span>}</h2>
+          <Lines label="Hand-overs" rows={handOvers} />
+        </section>
+      )}
       <section>
         <h2>Commands</h2>
         <Lines label="Commands" rows={commands} />
