@@ -235,7 +235,7 @@ func (p *wideRun) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"/nodes/" + names[0]: failed,
 		"/nodes/" + names[1]: object{"node": names[1], "state": "DONE"},
 		"/commands":          object{"items": []object{{"verb": "approve", "stage": second, "nodes": 1000, "consequence": "stage " + second + " begins"}}},
-		"/plan": object{"playbook": run["playbook"], "observed_ts": now, "changes": object{"total": 1, "items": []object{{"kind": "status", "now": "UNHEALTHY", "message": names[9] + " is unhealthy now"}}},
+		"/plan": object{"playbook": run["playbook"], "summary": object{}, "observed_ts": now, "changes": object{"total": 1, "items": []object{{"kind": "status", "now": "UNHEALTHY", "message": names[9] + " is unhealthy now"}}},
 			"stages": []object{{"name": second, "pass": "main", "steps": []object{{"name": numbered("step", 1), "action": numbered("action", 1)}},
 				"batches": []object{{"batch": 1, "group": numbered("zone", 1), "nodes": planned[2:502]}, {"batch": 2, "nodes": planned[502:]}}}}},
 	}[strings.TrimPrefix(r.URL.Path, "/api/v1/runs/"+largeRun)]
