@@ -120,7 +120,8 @@ const (
 	EventHoldReleased EventType = "hold.released"
 
 	// A shard has [taken no writes](../tasks/write-outages.md) for 15 seconds, and this downtime was not announced. The run goes on.
-	// Data: shard, since, cause, advice.
+	// Data: shard, since, cause, advice, presumed (true if
+	// the primary's machine seems to be lost).
 	EventWritesDown EventType = "writes.down"
 	// The outage that `writes.down` reported is over.
 	// Data: shard, writes (`up`, or `unknown` if no node can tell), pause_ms.
