@@ -3,6 +3,7 @@ package testenv
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"sync"
 	"syscall"
@@ -74,7 +75,19 @@ func hasSpareTime(t testing.TB) bool {
 	}
 	before := spareSeconds()
 	time.Sleep(watchFor)
-	return spareSeconds()-before >= spareCores*watchFor.Seconds()
+	return spareSeconds()-before >= spareCores*watchFor.Seconds() && !isCrowded()
+}
+
+// isCrowded reports whether many threads wait for a processor. Work of low priority in another session does not yield to the tests if the
+// kernel groups processes by session, so its time only looks spare.
+func isCrowded() bool {
+	const perProcessor = 4
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return false
+	}
+	stat, _ := proc.Stat()
+	return stat.ProcessesRunning > uint64(perProcessor*runtime.NumCPU())
 }
 
 // spareSeconds returns the time that all processors have spent idle, or on work of low priority such as compiling. It is 0 without /proc.
