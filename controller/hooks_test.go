@@ -86,6 +86,10 @@ func TestOnlyAHookThatAsksIsToldOfAnOutageAlsoByTheNextLeader(t *testing.T) {
 	defer func() { h.kill() }()
 	h.report(record.WritesReport{State: record.WritesDown, ForMS: time.Minute.Milliseconds()})
 	wait.Until(t, "the events are stored", func() bool { return unheard(h.storedCondition()) == 2 })
+	wait.Until(t, "the metrics show the wait", func() bool {
+		stats, _ := h.current.Stats()
+		return stats.Hooks["pager"].Lag > 0 && stats.Hooks["other"].Lag == 0
+	})
 	h.kill()
 	h.lead()
 	h.takes.Store(true)

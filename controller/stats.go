@@ -41,6 +41,11 @@ func (c *Controller) Stats() (Stats, bool) {
 	}
 	stats := Stats{Runs: map[record.RunState]int{}, Waiting: map[record.WaitReason]time.Time{}, DispatcherQueue: t.shared.Limiter.Len(),
 		Campaigns: map[record.RunState]int{}, WritesDown: map[string]time.Time{}, Hooks: t.notifier.Stats()}
+	for hook, lag := range t.conditions.Lags() {
+		if own, known := stats.Hooks[hook]; known {
+			stats.Hooks[hook] = notify.Stats{Lag: max(own.Lag, lag), Undelivered: own.Undelivered}
+		}
+	}
 	for _, r := range t.runners.All() {
 		state, waiting, unsettled := r.Counted()
 		if !state.Final() {

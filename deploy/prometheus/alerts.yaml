@@ -90,7 +90,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "Hook {{ $labels.hook }} is not told what happens to runs."
+          summary: "Hook {{ $labels.hook }} does not take its messages."
           description: "`replictl notify list {{ $labels.hook }}` says why. What was given up is sent again by `replictl notify retry {{ $labels.hook }}`."
       - alert: ReplicanteCertificateExpires
         expr: min by (instance, certificate) (replicante_cert_expiry_seconds) < 172800

@@ -96,3 +96,21 @@ func (k *Keeper) announced(hook string) (items []announce.Item) {
 	}
 	return items
 }
+
+// Lags returns, by hook, the longest current wait of a message about a finding or an outage.
+func (k *Keeper) Lags() map[string]time.Duration {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	lags, now := map[string]time.Duration{}, k.Clock.Now()
+	for id, c := range k.clusters {
+		if c.latest == nil {
+			continue
+		}
+		for i := range c.latest.Announcements {
+			for _, d := range c.latest.Announcements[i].Unheard(id) {
+				lags[d.Hook] = max(lags[d.Hook], now.Sub(d.SinceTS))
+			}
+		}
+	}
+	return lags
+}

@@ -61,7 +61,7 @@ func TestTheLossOfAPrimarysMachinePagesEvenIfTheHookIsMendedOnlyLater(t *testing
 	defer f.ShowIfFailed()
 	prints := func(command, text string) {
 		t.Helper()
-		wait.ForText(f, text, func() string {
+		wait.ForText(t, text, func() string {
 			return strings.Join(strings.Fields(f.Try("", nil, strings.Fields(command)...).Stdout), " ")
 		})
 	}
@@ -78,14 +78,14 @@ func TestTheLossOfAPrimarysMachinePagesEvenIfTheHookIsMendedOnlyLater(t *testing
 	}
 
 	l.WriteFile("pager.key", "right-key")
-	wait.ForText(f, "This is not proven", receiver.incidents)
+	wait.ForText(t, "This is not proven", receiver.incidents)
 	if got := f.Do("notify", "test", "pager"); !strings.Contains(got, "202 Accepted") ||
 		!strings.HasPrefix(receiver.incidents(), "1 open: map[replicante/cluster/test/writes/data:") {
 		t.Errorf("want one incident, for the outage; got %s after %s", receiver.incidents(), got)
 	}
 	thaw()
-	wait.ForText(f, "0 open", receiver.incidents)
-	wait.Until(f, "the history has the outage", func() bool {
+	wait.ForText(t, "0 open", receiver.incidents)
+	wait.Until(t, "the history has the outage", func() bool {
 		entries, _ := f.Client.ClusterHistory(t.Context(), drivertest.ClusterID, time.Time{}, time.Time{}, 0)
 		return slices.ContainsFunc(entries, func(e record.HistoryEntry) bool { return e.Kind == record.HistoryWritesUp })
 	})
