@@ -19,7 +19,7 @@ const (
 	CodeUnreachable  = "unreachable"   // The agent does not answer, or belongs to another node. Nothing was sent.
 	CodeUnknown      = "unknown"       // The action's outcome is unknown, and it may still be running.
 
-	// The command was not started, because its arguments name a secret that the agent does not have or cannot read.
+	// The command was not started, because its arguments name a secret that the agent does not give to the action, or cannot read.
 	// Data: feature (if the agent is too old to support secrets).
 	CodeSecret = "secret_unavailable"
 	// The agent did not answer for the time set in `lost_after`, or stopped answering during a maintenance step. The action's
@@ -297,6 +297,7 @@ const (
 	CodeNoneSelected = "none_selected"
 	CodeFrozen       = "frozen"       // The cluster is frozen. Data: cluster, freeze, why, until.
 	CodeClusterBusy  = "cluster_busy" // Another run is using the cluster, and the request has `if_busy: fail`. Data: cluster, run.
+	CodeQueueFull    = "queue_full"   // The cluster's [queue](starts.md#the-queue) is full. Data: cluster, run (the one that is in the way), count.
 	// The state of the run or node does not allow the command. Data: verb (the refused command), state, allowed.
 	CodeWrongState     = "wrong_state"
 	CodeNothingToRetry = "nothing_to_retry" // No node of the run can be retried. Data: run, state, unsettled, failed (if the retry was limited to failed nodes).
@@ -352,6 +353,9 @@ const (
 	// A step passes an argument that an agent's config file does not allow. No run was created.
 	// Data: node, stage, step, error.
 	CodeArgumentRefused = "argument_refused"
+	// A step passes a secret that an agent's config file does not [give to the step's action](actions.md#which-action-gets-a-secret).
+	// No run was created. Data: node, stage, step, action, secret, line (what the action needs in that file).
+	CodeSecretNotGiven = "secret_not_given"
 	// The primary's role [cannot move](../tasks/switchover.md) as requested. No run was created.
 	// Data: from, to, why.
 	CodeNoSwitchover = "no_switchover"

@@ -74,6 +74,10 @@ var rejectionExplainers = map[string]explainer{
 	record.CodeNodePresent:  parts("node {node} of cluster {cluster} is present", "Its agent is still registered.", "Stop the agent first."),
 	record.CodeClusterBusy: parts("cluster {cluster} is busy with run {run}", nothingStarted,
 		"Try again later, or leave out if_busy: fail to wait in the cluster's queue."),
+	record.CodeQueueFull: func(v values) draft {
+		return v.headline("the queue of cluster {cluster} is full").cause("{count} runs are waiting, and run {run} is in the way.", nothingStarted).
+			advice("Let that run end, or cancel runs that are no longer needed.")
+	},
 	record.CodeKeepsRevision: parts("run {run} keeps revision {revision} until it has ended", "The run is {state}.", "End the run first, then repeat this command."),
 	record.CodeBadValue: func(v values) draft {
 		return v.with("Allowed", v.list("allowed", "or")).headline("the {field} must be {Allowed}")
@@ -130,6 +134,11 @@ var rejectionExplainers = map[string]explainer{
 	record.CodeArgumentRefused: func(v values) draft {
 		return v.headline("the agent of node {node} would refuse step {step} of stage {stage}").cause("Reason: {error}.").
 			advice(nothingStarted, "Correct the params"+v.forAuthor(" or the step's args")+", or allow the value in the agent's configuration.")
+	},
+	record.CodeSecretNotGiven: func(v values) draft {
+		return v.headline("the agent of node {node} does not give the secret {secret} to the action {action}").
+			cause("Step {step} of stage {stage} passes that secret.", nothingStarted).
+			advice("If the action may have it, write this line into the action on each node, and reload the agents: {line}")
 	},
 	record.CodeAgentTooOld: func(v values) draft { return explainAgentTooOld(v).cause(nothingStarted) },
 	record.CodeWouldFail: func(v values) draft {

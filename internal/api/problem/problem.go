@@ -184,7 +184,7 @@ func rejectionStatus(code string) int {
 	case record.CodeNoSuchNode, record.CodePlaybookNotFound:
 		return http.StatusNotFound
 	case record.CodeBadParams, record.CodeNoNodes, record.CodeBadWhere, record.CodeUnknownNodes, record.CodeNodesDisabled, record.CodeAgentTooOld,
-		record.CodeBadStart, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported, record.CodeArgumentRefused, record.CodeNoHandOver, record.CodeKeepsRole, record.CodeNoHolder,
+		record.CodeBadStart, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported, record.CodeArgumentRefused, record.CodeSecretNotGiven, record.CodeNoHandOver, record.CodeKeepsRole, record.CodeNoHolder,
 		record.CodeNoSwitchover, record.CodeNoUpgrade, record.CodeWouldFail, record.CodeNoneSelected, record.CodeNodesUndecided, record.CodeUnknownAction, record.CodeNoClusters, record.CodeNotForCampaign, record.CodeExpression:
 		return http.StatusUnprocessableEntity
 	case record.CodeNotLeading:
