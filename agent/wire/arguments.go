@@ -1,6 +1,9 @@
 package wire
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // FeatureArgsPrefix marks the commands that declare arguments. For each such command, the agent lists this prefix plus the command's
 // name among its kinds. When a run starts, the control plane fetches declarations only for these commands.
@@ -18,4 +21,9 @@ func KindWithArgs(feature string) (string, bool) {
 type Argument struct {
 	Choices []string `json:"choices,omitempty"`
 	Pattern string   `json:"pattern,omitempty"`
+}
+
+// SecretsLine returns the line of an agent's config file that gives an action the secrets that it has, and those that it needs.
+func SecretsLine(given, needed []string) string {
+	return "secrets: [" + strings.Join(slices.Compact(slices.Sorted(slices.Values(slices.Concat(given, needed)))), ", ") + "]"
 }

@@ -121,7 +121,7 @@ const (
 	CodeCancelled    = "cancelled"
 	CodeExit         = "exit" // the command exited with a non-zero status
 	CodeFailed       = "failed"
-	// CodeSecret means that the action was not started because one of its secrets is missing or unreadable.
+	// CodeSecret means that the action was not started because one of its secrets is not given to it, or is unreadable.
 	CodeSecret = "secret_unavailable"
 )
 
@@ -329,6 +329,8 @@ type ActionsInfo struct {
 	Kinds []string `json:"kinds"` // the supported action kinds and features, sorted
 	// Args are the arguments that commands declare, by kind and name.
 	Args map[string]map[string]Argument `json:"args,omitempty"`
+	// Secrets are the names of the secrets that each action may get, by kind. The control plane does not check a kind that is missing.
+	Secrets map[string][]string `json:"secrets,omitempty"`
 }
 
 // StoreInfo is the response to GET /info/store.

@@ -219,6 +219,7 @@ func TestNodesAreTreatedAsTheirAgentsSay(t *testing.T) {
 		{"ActionsAreReloadedAndTheirDifferencesShown", actionsAreReloaded},
 		{"PathsAreNoDifference", pathsAreNoDifference},
 		{"ArgumentsAreCheckedBeforeAStart", argumentsAreCheckedBeforeAStart},
+		{"SecretsReachOnlyTheirActions", secretsReachOnlyTheirActions},
 		{"AnExecWorksDuringARun", execWorksDuringARun},
 		{"AProbeBesideADriverIsReloaded", probeBesideADriverIsReloaded},
 		{"ReadingsAreReloadedAndBlockAStop", readingsBlockAStop},

@@ -19,13 +19,14 @@ func (v *Inventory) AskActions(ctx context.Context, nodes []record.Node) map[str
 	})
 }
 
-// AskArguments asks agents which arguments the given actions declare. The result is indexed by node, action and argument name. It
-// omits nodes that do not respond.
-func (v *Inventory) AskArguments(ctx context.Context, nodes []record.Node, kinds []string) map[string]map[string]map[string]wire.Argument {
-	return askEach(ctx, v, nodes, func(agent wire.Agent) (map[string]map[string]wire.Argument, bool) {
+// AskArguments asks agents which arguments the given actions declare, and which secrets they may get. The result is indexed by node,
+// and omits nodes that do not respond.
+func (v *Inventory) AskArguments(ctx context.Context, nodes []record.Node, kinds []string) map[string]wire.ActionsInfo {
+	return askEach(ctx, v, nodes, func(agent wire.Agent) (wire.ActionsInfo, bool) {
 		info, err := v.Agents.ActionsInfo(ctx, agent)
 		maps.DeleteFunc(info.Args, func(kind string, _ map[string]wire.Argument) bool { return !slices.Contains(kinds, kind) })
-		return info.Args, err == nil
+		maps.DeleteFunc(info.Secrets, func(kind string, _ []string) bool { return !slices.Contains(kinds, kind) })
+		return wire.ActionsInfo{Args: info.Args, Secrets: info.Secrets}, err == nil
 	})
 }
 

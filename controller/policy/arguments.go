@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
@@ -22,15 +23,30 @@ type Foreseen struct {
 // includes rollback and maintenance steps. It skips a step if wanted() returns false, or if a needed fact is missing. The cluster
 // may be nil.
 func ForeseeArgs(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node,
-	wanted func(node, action string) bool) func(yield func(Foreseen) bool) {
+	wanted func(node, action string) bool) iter.Seq[Foreseen] {
 	return func(yield func(Foreseen) bool) {
+		var budget playbook.Steps
+		for f, vars := range ForeseeSteps(create, spec, cluster, known, wanted) {
+			template, later := f.Step.Args.Known()
+			args, secrets, err := budget.Resolve(template, vars())
+			if err == nil && !yield(Foreseen{f.Node, f.Stage, f.Step, args, secrets, later}) {
+				return
+			}
+		}
+	}
+}
+
+// ForeseeSteps is like ForeseeArgs, but leaves the arguments out, and so needs no fact for them. The second value returns the variables
+// of the node.
+func ForeseeSteps(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, known []record.Node,
+	wanted func(node, action string) bool) iter.Seq2[Foreseen, func() playbook.Vars] {
+	return func(yield func(Foreseen, func() playbook.Vars) bool) {
 		l, err := ledger.Load(create.Run, spec, create.Nodes, known)
 		if err != nil {
 			return // the runner reports this error later
 		}
 		v, seen, nodes := choose.NewView(&l.Records), choose.NewFacts(0, known), l.Filter(l.TakesPart)
 		v.SetCluster(cluster)
-		var budget playbook.Steps
 		may := func(condition *playbook.Expr, n *ledger.Node) bool {
 			if condition.KnownAtRunTime() {
 				return true
@@ -43,13 +59,9 @@ func ForeseeArgs(create *record.Commit, spec *playbook.Spec, cluster *playbook.C
 			if at := slices.IndexFunc(spec.Stages, func(s playbook.Stage) bool { return s.Name == stage }); at >= 0 {
 				targets = spec.Stages[at].Targets
 			}
-			template, later := step.Args.Known()
 			for _, n := range nodes {
-				if !wanted(n.ID(), step.Action) || !may(targets, n) || !may(step.When, n) {
-					continue
-				}
-				args, secrets, err := budget.Resolve(template, v.Vars(n, seen))
-				if err == nil && !yield(Foreseen{n.ID(), stage, step, args, secrets, later}) {
+				if wanted(n.ID(), step.Action) && may(targets, n) && may(step.When, n) &&
+					!yield(Foreseen{Node: n.ID(), Stage: stage, Step: step}, func() playbook.Vars { return v.Vars(n, seen) }) {
 					return
 				}
 			}

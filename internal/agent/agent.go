@@ -118,6 +118,8 @@ type Command struct {
 	Daemon bool
 	// Args declares the arguments whose values replace ${args.NAME} in Command. If Args is empty, nothing is replaced.
 	Args Arguments
+	// Secrets are the names of the secrets that the args of an action may refer to.
+	Secrets []string
 	// ReadOnly is true if the command changes nothing. It may then run at any time, even while an action is running.
 	ReadOnly bool
 	// Check, if set, is called before each start of the command. If it returns an error, the command does not start.

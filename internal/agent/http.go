@@ -199,7 +199,7 @@ func (a *Agent) getFinished(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (a *Agent) getKinds(w http.ResponseWriter, _ *http.Request) error {
-	return answer(w, http.StatusOK, wire.ActionsInfo{Kinds: a.Kinds(), Args: a.arguments()})
+	return answer(w, http.StatusOK, wire.ActionsInfo{Kinds: a.Kinds(), Args: a.arguments(), Secrets: a.givenSecrets()})
 }
 
 func (a *Agent) getDigests(w http.ResponseWriter, r *http.Request) error {

@@ -72,6 +72,9 @@ func (a *Agent) prepare(setup *Setup, request wire.ActionRequest) (execution, er
 		limit = command.Timeout
 	}
 	return func(ctx context.Context, t *task) wire.State {
+		if err := command.checkGiven(request.Kind, refs); err != nil {
+			return wire.State{Phase: wire.PhaseFailed, Error: failureOf(wire.CodeSecret, err)}
+		}
 		return withTimeout(ctx, limit, func(ctx context.Context) wire.State {
 			return a.runCommand(ctx, t, command, refs)
 		})

@@ -137,12 +137,35 @@ func readSecretRefs(request wire.ActionRequest) ([]wire.SecretRef, error) {
 	return refs, nil
 }
 
+// givenSecrets returns the names of the secrets that each command may get, by kind.
+func (a *Agent) givenSecrets() map[string][]string {
+	all := map[string][]string{}
+	for name, command := range a.Setup().Actions {
+		all[wire.KindExternalPrefix+name] = append([]string{}, command.Secrets...) // never null
+	}
+	return all
+}
+
+// checkGiven refuses references to secrets that the agent's config file does not give to the command.
+func (c Command) checkGiven(kind string, refs []wire.SecretRef) error {
+	var needed []string
+	for _, ref := range refs {
+		if !slices.Contains(c.Secrets, ref.Name) {
+			needed = append(needed, ref.Name)
+		}
+	}
+	if needed == nil {
+		return nil
+	}
+	return reason.Errorf("the agent does not give the secret %q to the action %s", needed[0], strings.TrimPrefix(kind, wire.KindExternalPrefix)).
+		Advise("if the action may have it, write this line into the action in the agent's configuration, reload the agent, and retry: %s", wire.SecretsLine(c.Secrets, needed))
+}
+
 // value returns the secret that an action refers to.
 func (s secrets) value(name string) (string, error) {
 	found, known := s[name]
 	if !known {
-		return "", reason.Errorf("this agent has no secret %q", name).
-			Advise("add it to secrets in the agent's configuration, and reload the agent")
+		return "", fmt.Errorf("this agent has no secret %q", name)
 	}
 	if found.err != nil {
 		return "", fmt.Errorf("the agent's secret %q cannot be used: %w", name, found.err)
@@ -153,7 +176,7 @@ func (s secrets) value(name string) (string, error) {
 // fill inserts secret values into args at the positions listed in refs.
 //
 // fill never searches args for references. If it did, a user who starts a run could set a param to ${secret('admin')}, and read the
-// secret wherever the command writes that param. The alternatives are worse: an allowlist of names would still let a secret move to
+// secret wherever the command writes that param. The action's list of secrets does not prevent that, because a secret could still move to
 // another argument, and escaping would be visible to third-party agents.
 func fill(args json.RawMessage, refs []wire.SecretRef, value func(name string) (string, error)) (json.RawMessage, error) {
 	if len(refs) == 0 {

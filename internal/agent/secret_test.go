@@ -2,6 +2,7 @@ package agent_test
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"os"
@@ -25,6 +26,12 @@ func values(of map[string]string) map[string]func() (string, error) {
 	return secrets
 }
 
+// given returns a command that may get the named secrets.
+func given(command agent.Command, secrets ...string) agent.Command {
+	command.Secrets = secrets
+	return command
+}
+
 func refs(t *testing.T, refs ...wire.SecretRef) map[string]string {
 	t.Helper()
 	raw, err := json.Marshal(refs)
@@ -39,9 +46,9 @@ func TestOnlyTheCommandGetsASecret(t *testing.T) {
 	dir, seen := t.TempDir(), t.TempDir()
 	var log bytes.Buffer
 	s := serve(t, agent.Config{DataDir: dir, Secrets: values(map[string]string{"pw": value, "other": "another value"}),
-		Log: hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Trace}), Actions: map[string]agent.Command{"use": sh(
-			`cd ` + seen + `; cat >stdin; printf %s "$REPLICANTE_ARG_DSN" >dsn; printf %s "$REPLICANTE_ARG_NOTE" >note
-			cat dsn; cat stdin >&2; printf '{"%s": 1}' "$REPLICANTE_ARG_PLAIN" >"$REPLICANTE_OUTPUT"; cat dsn note >&2; exit 3`)}})
+		Log: hclog.New(&hclog.LoggerOptions{Output: &log, Level: hclog.Trace}), Actions: map[string]agent.Command{"use": given(sh(
+			`cd `+seen+`; cat >stdin; printf %s "$REPLICANTE_ARG_DSN" >dsn; printf %s "$REPLICANTE_ARG_NOTE" >note
+			cat dsn; cat stdin >&2; printf '{"%s": 1}' "$REPLICANTE_ARG_PLAIN" >"$REPLICANTE_OUTPUT"; cat dsn note >&2; exit 3`), "pw", "other")}})
 	args := `{"dsn": "é${secret('pw')}:${ secret(\"other\") }/${secret('pw')}", "note": "${secret('pw')}", "plain": "${secret('other')}", "list": [{"a/b": "${secret('pw')}"}], "n": 1.50}`
 	id := s.post(external+"use", args, refs(t, wire.SecretRef{Name: "pw", Path: "/dsn", At: 2}, wire.SecretRef{Name: "other", Path: "/dsn", At: 18},
 		wire.SecretRef{Name: "pw", Path: "/dsn", At: 39}, wire.SecretRef{Name: "pw", Path: "/list/0/a~1b"}, wire.SecretRef{Name: "other", Path: "/plain"}))
@@ -51,14 +58,14 @@ func TestOnlyTheCommandGetsASecret(t *testing.T) {
 			t.Errorf("%s: %q, %v", file, got, err)
 		}
 	}
-	var given struct {
+	var stdin struct {
 		Args struct {
 			N    json.Number
 			List []map[string]string
 		}
 	}
-	if raw, err := os.ReadFile(filepath.Join(seen, "stdin")); err != nil || json.Unmarshal(raw, &given) != nil ||
-		given.Args.List[0]["a/b"] != value || given.Args.N != "1.50" {
+	if raw, err := os.ReadFile(filepath.Join(seen, "stdin")); err != nil || json.Unmarshal(raw, &stdin) != nil ||
+		stdin.Args.List[0]["a/b"] != value || stdin.Args.N != "1.50" {
 		t.Errorf("stdin: %s, %v", raw, err)
 	}
 	if string(state.Payload) != `{"***":1}` || state.StdoutTail != "é***:***/***" || !strings.HasSuffix(state.StderrTail, "é***:***/***${secret('pw')}") {
@@ -93,7 +100,8 @@ func TestWithoutASecretTheCommandIsNotStarted(t *testing.T) {
 	secrets["unreadable"] = func() (string, error) { return "half a value", errors.New("permission denied") }
 	started := filepath.Join(t.TempDir(), "started")
 	var log bytes.Buffer
-	s := serve(t, agent.Config{Secrets: secrets, Log: hclog.New(&hclog.LoggerOptions{Output: &log}), Actions: map[string]agent.Command{"use": sh("touch " + started)}})
+	s := serve(t, agent.Config{Secrets: secrets, Log: hclog.New(&hclog.LoggerOptions{Output: &log}), Actions: map[string]agent.Command{
+		"use": given(sh("touch "+started), "missing", "unreadable", "empty", "short", "long", "binary", "latin")}})
 	for name, reason := range map[string]string{
 		"missing": `has no secret "missing"`, "unreadable": "permission denied", "empty": "is empty", "short": "shorter than 4", "long": "larger than 32768",
 		"binary": "UTF-8", "latin": "UTF-8",
@@ -114,6 +122,27 @@ func TestWithoutASecretTheCommandIsNotStarted(t *testing.T) {
 	}
 	if strings.Count(log.String(), "a secret cannot be used now") != len(secrets) {
 		t.Error(log.String())
+	}
+}
+
+func TestAnActionGetsOnlyTheSecretsThatItLists(t *testing.T) {
+	log := filepath.Join(t.TempDir(), "log")
+	write := sh(`echo "$REPLICANTE_ARG_A" >>` + log)
+	s := serve(t, agent.Config{Secrets: values(map[string]string{"admin": "hunter2", "chat": "swordfish"}),
+		Actions:  map[string]agent.Command{"plain": write, "announce": given(write, "chat"), "login": given(write, "admin")},
+		Builtins: map[string]agent.Builtin{"x/builtin": {Run: func(ctx context.Context, call *agent.Call) error { return call.Command(ctx, "login") }}}})
+	pass := func(kind, name string) wire.State {
+		return s.end(s.post(kind, `{"a": "${secret('`+name+`')}"}`, refs(t, wire.SecretRef{Name: name, Path: "/a"})))
+	}
+	for action, line := range map[string]string{"plain": "secrets: [admin]", "announce": "secrets: [admin, chat]"} {
+		if state := pass(external+action, "admin"); code(state) != wire.CodeSecret || !strings.Contains(message(state), line) {
+			t.Errorf("%s: want a failure that shows %s; got %s %s", action, line, state.Phase, state.Error)
+		}
+	}
+	pass("x/builtin", "admin")
+	pass(external+"announce", "chat")
+	if got, _ := os.ReadFile(log); strings.Contains(string(got), "hunter2") || !strings.Contains(string(got), "swordfish") {
+		t.Errorf("want only the secret that the action lists in its log; got %q", got)
 	}
 }
 
@@ -189,7 +218,7 @@ func TestTheBoundsHoldWithSecretsToo(t *testing.T) {
 	if err := os.WriteFile(file, []byte(numbers), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := serve(t, agent.Config{Secrets: values(map[string]string{"pin": "1234"}), Actions: map[string]agent.Command{"use": sh(`cat ` + file + ` >"$REPLICANTE_OUTPUT"`)}})
+	s := serve(t, agent.Config{Secrets: values(map[string]string{"pin": "1234"}), Actions: map[string]agent.Command{"use": given(sh(`cat `+file+` >"$REPLICANTE_OUTPUT"`), "pin")}})
 	state := s.end(s.post(external+"use", "", nil))
 	if len(numbers) > wire.MaxPayload || state.Phase != wire.PhaseFailed || string(state.Payload) != "null" || !strings.Contains(message(state), "bytes with *** substituted for secrets") {
 		t.Errorf("a payload that grows from %d bytes: %s %s with %d bytes", len(numbers), state.Phase, state.Error, len(state.Payload))
@@ -212,7 +241,7 @@ func TestTheBoundsHoldWithSecretsToo(t *testing.T) {
 func TestALongLogThatIsCutShowsNoPartOfASecret(t *testing.T) {
 	long := strings.Repeat("0123456789abcdef", agent.MaxSecret/16)
 	s := serve(t, agent.Config{Secrets: values(map[string]string{"long": long}), Actions: map[string]agent.Command{
-		"use": sh(`yes line | head -c 3000000; sleep 0.6; printf %s "$REPLICANTE_ARG_A"; head -c 4000 /dev/zero | tr '\0' z`)}})
+		"use": given(sh(`yes line | head -c 3000000; sleep 0.6; printf %s "$REPLICANTE_ARG_A"; head -c 4000 /dev/zero | tr '\0' z`), "long")}})
 	started := time.Now()
 	state := s.end(s.post(external+"use", `{"a": "${secret('long')}"}`, refs(t, wire.SecretRef{Name: "long", Path: "/a"})))
 	if state.StdoutTail != "***"+strings.Repeat("z", 4000) {

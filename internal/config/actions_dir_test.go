@@ -79,6 +79,7 @@ func TestAWrongFolderIsRefusedWithPlaceAndCure(t *testing.T) {
 		{files: files{"a.sh": "echo", "a.yaml": "effect: none"}, want: "run chmod +x"},
 		{files: files{"a": "#!", "a.yaml": "efect: none"}, want: "DIR/a.yaml:1:1: "},
 		{files: files{"a": "#!", "a.yaml": "user: a\neffect: bounce"}, want: "DIR/a.yaml:2:1: effect: must be one of"},
+		{more: "secrets: {admin: {env: A}}", files: files{"a": "#!", "a.yaml": "secrets: [admin, hunter2]"}, want: "actions.a.secrets: item 2 must name an entry in the secrets section"},
 		{files: files{"a.yaml": "command: []"}, want: "command: is empty"},
 		{files: files{"a": "#!", "a.yaml": strings.Repeat("# long\n", 10_000)}, want: "DIR/a.yaml"},
 		{files: files{"a": "#!", "a.yaml.txt": "effect: stop"}, want: "rename it to a.yaml"},

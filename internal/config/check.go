@@ -89,6 +89,11 @@ func (a *Agent) check(s *source) {
 		}
 		checkCommand(s, key, command.Command)
 		command.checkSettings(s, key+".")
+		for i, secret := range command.Secrets {
+			if _, known := a.Secrets[secret]; !known { // do not quote the item, which may be a password
+				s.invalid(key+".secrets", "item %d must name an entry in the secrets section; add that entry, or correct the name", i+1)
+			}
+		}
 		if record.Effect(command.Effect).Valid() {
 			effects++
 		}

@@ -74,7 +74,7 @@ type CA struct {
 
 // Metrics configures an additional listen address for metrics.
 type Metrics struct {
-	Listen string `key:"listen" usage:"second address, which serves only /metrics, /healthz and /readyz, without TLS"`
+	Listen string `key:"listen" usage:"second address, which serves only /metrics, /healthz and /readyz, without TLS and without a login"`
 }
 
 // Etcd configures the connection to etcd.
@@ -131,7 +131,7 @@ type Agent struct {
 	DataDir    string             `key:"data_dir" usage:"directory of the agent's journal; never copy or restore it"`
 	Actions    map[string]Command `key:"actions" only:"file" pattern:"action" usage:"the commands that the agent may run, by name, in addition to the commands in actions_dir. A step refers to a command by this name"`
 	ActionsDir string             `key:"actions_dir" only:"file" usage:"folder with more actions, one for each executable file or NAME.yaml (default: actions.d in the folder of the config file)"`
-	Secrets    map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks can refer to as ${secret('NAME')}. Only commands on this node get their values"`
+	Secrets    map[string]Secret  `key:"secrets" only:"file" pattern:"action" usage:"the secrets that playbooks can refer to as ${secret('NAME')}. An action gets only those that it lists in its own key secrets"`
 	Output     Output             `key:"output" usage:"how much command output is kept in data_dir"`
 	Probe      *Probe             `key:"probe" only:"file" usage:"the command that prints the facts of the node"`                                                      // nil if not configured
 	Datastore  *Datastore         `key:"datastore" only:"file" usage:"the datastore of the node: its driver, and the actions that the agent may run on the datastore"` // nil if not configured
@@ -157,6 +157,7 @@ type Command struct {
 	Daemon  bool          `key:"daemon" usage:"set this if the command starts a server in the background. The action ends when the command exits, and the server keeps running"`
 
 	Args     cmdline.Arguments `key:"args" pattern:"argument" usage:"declares the arguments that the command uses as ${args.NAME}, and their allowed values"`
+	Secrets  []string          `key:"secrets" usage:"the names of the secrets that a step may pass to this action (default: none)"`
 	ReadOnly bool              `key:"read_only" usage:"declares that the command changes nothing, so that replictl exec may run it"`
 	// Check fails if the command's files have become writable by other users. It is set only for commands from actions_dir.
 	Check func() error

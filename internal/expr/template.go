@@ -25,8 +25,8 @@ import (
 type Template struct {
 	root    part
 	exprs   []*Expr
-	secrets int  // the number of references to secrets
-	kind    Kind // the kind of the template's expressions
+	secrets []string // the name in each reference to a secret
+	kind    Kind     // the kind of the template's expressions
 	written any
 }
 
@@ -41,7 +41,15 @@ func (t *Template) NeedsAllNodes() bool {
 }
 
 // NamesSecrets reports whether the agent has to resolve secrets.
-func (t *Template) NamesSecrets() bool { return t != nil && t.secrets > 0 }
+func (t *Template) NamesSecrets() bool { return t != nil && len(t.secrets) > 0 }
+
+// Secrets returns the sorted names of the secrets that the template refers to. No expression can compute a name.
+func (t *Template) Secrets() []string {
+	if t == nil {
+		return nil
+	}
+	return slices.Compact(slices.Sorted(slices.Values(t.secrets)))
+}
 
 // SameTemplate reports whether two templates were written identically. Either may be nil.
 func SameTemplate(a, b *Template) bool {

@@ -23,7 +23,7 @@ func (r *Reader) Template(v yamltree.Value, stage int) *Template {
 
 // part compiles one value of a template. pointer is the value's JSON Pointer (RFC 6901) within the args.
 func (r *Reader) part(v yamltree.Value, stage int, pointer string, t *Template) part {
-	before := len(t.exprs) + t.secrets
+	before := len(t.exprs) + len(t.secrets)
 	var built part
 	switch {
 	case v.IsMapping():
@@ -49,7 +49,7 @@ func (r *Reader) part(v yamltree.Value, stage int, pointer string, t *Template) 
 	if built == nil {
 		return literal{v.Decode()}
 	}
-	if len(t.exprs)+t.secrets == before {
+	if len(t.exprs)+len(t.secrets) == before {
 		// The template has no expressions, but resolving it still unescapes $${ to ${.
 		plain, _ := built.resolve(nil, &resolution{})
 		return literal{plain}
@@ -203,8 +203,8 @@ func (r *Reader) secret(v yamltree.Value, source string, at int, pointer string,
 	if !secretName.MatchString(name) {
 		r.YAML.AddInside(v, at, CodeBadExpression, "%s is not a valid name of a secret; use letters, digits, '.', '_' and '-'", yamltree.Quote(name))
 	}
-	t.secrets++
-	if t.secrets == maxSecrets+1 {
+	t.secrets = append(t.secrets, name)
+	if len(t.secrets) == maxSecrets+1 {
 		r.YAML.AddInside(v, at, yamltree.CodeTooLarge, "the args of a step cannot name more than %d secrets", maxSecrets)
 	}
 	return &secret{"${" + source + "}", record.SecretRef{Name: name, Path: pointer}}

@@ -55,7 +55,7 @@ func startUpgradeAgent(t *testing.T, in *installation, node, dir string) (stop f
 	}
 	config := fmt.Sprintf("node: {id: %s, cluster: demo}\napi: {listen: none}\nreplicas: ['%s']\ndata_dir: %[3]s/data\n"+
 		"tls: {cert_file: %[3]s/demo-%[1]s.crt, key_file: %[3]s/demo-%[1]s.key, ca_file: %[3]s/ca.crt}\n"+
-		"actions: {upgrade: {command: [sh, %[3]s/upgrade.sh]}}\nsecrets: {admin: {file: %[3]s/admin}}\n", node, in.url(""), dir)
+		"actions: {upgrade: {command: [sh, %[3]s/upgrade.sh], secrets: [admin]}}\nsecrets: {admin: {file: %[3]s/admin}}\n", node, in.url(""), dir)
 	for name, text := range map[string]string{"agent.yaml": config, "upgrade.sh": upgradeScript, "admin": "swordfish"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
 actions:
-  change-password: {command: [/usr/local/sbin/change-password], user: postgres}
+  change-password: {command: [/usr/local/sbin/change-password], user: postgres, secrets: [app]}
 secrets:
   app: {file: /etc/replicante/app.pw}

@@ -6,7 +6,7 @@ etcd: {endpoints: ["https://etcd-1:2379"], prefix: /replicante, lease_ttl: 10s, 
 data_dir: /var/lib/replicante-agent
 actions:
   restart-redis: {command: [/usr/local/sbin/restart-redis, --fast], effect: restart, timeout: 60s, user: redis}
-  other: {command: [/bin/true], daemon: true}
+  other: {command: [/bin/true], daemon: true, secrets: [admin]}
   set: {command: [/bin/echo, "${args.key}", "${args.size}"], args: {key: {choices: [a, b]}, size: {pattern: '[0-9]+'}}}
   inspect: {command: [/bin/true], read_only: true}
 actions_dir: actions.d

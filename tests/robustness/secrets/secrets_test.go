@@ -125,7 +125,7 @@ func TestOnlyCommandsSeeSecrets(t *testing.T) {
 	}
 
 	failed := replictl(3, "run", "start", "unknown", "--wait")
-	if !strings.Contains(failed, `this agent has no secret "root"`) {
+	if !strings.Contains(failed, `secret "root" cannot be used`) {
 		t.Errorf("the run fails without a reason:\n%s", failed)
 	}
 	if nodes := replictl(0, "run", "nodes", "last", "-o", "json"); !strings.Contains(nodes, `"secret_unavailable"`) {
@@ -160,8 +160,8 @@ func start(t *testing.T) (in *cluster.Installation, commands string) {
 	}
 	config.Env = []string{"OTHER_SECRET=" + other, "CREDENTIALS_DIRECTORY=" + credentials}
 	config.AgentYAML = func(string) string {
-		return fmt.Sprintf("actions: {use: {command: [/bin/sh, %q]}}\nlog: {level: trace}\n"+
-			"secrets: {admin: {file: %q}, other: {env: OTHER_SECRET}, key: {credential: key}}\n", script, filepath.Join(credentials, "admin.pw"))
+		return fmt.Sprintf("actions: {use: {command: [/bin/sh, %q], secrets: [admin, other, key, root]}}\nlog: {level: trace}\n"+
+			"secrets: {admin: {file: %q}, other: {env: OTHER_SECRET}, key: {credential: key}, root: {credential: missing}}\n", script, filepath.Join(credentials, "admin.pw"))
 	}
 	return testenv.Start(t, config).Installation, commands
 }
