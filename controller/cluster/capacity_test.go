@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -126,7 +127,9 @@ func TestANewRunIsQueuedLastWhateverTheClockSays(t *testing.T) {
 	c.Restore(first)
 	for _, id := range []string{"b", "a"} {
 		r := newRun(id, record.RunPending, record.Exclusive)
-		c.Enter(r, false)
+		if err := c.Enter(r, false); err != nil {
+			t.Fatal(err)
+		}
 		if !r.QueuedTS.After(future) {
 			t.Fatalf("%s is queued at %s, not after %s", id, r.QueuedTS, future)
 		}
@@ -137,8 +140,9 @@ func TestANewRunIsQueuedLastWhateverTheClockSays(t *testing.T) {
 	if a.behind != "first" {
 		t.Errorf("the last run is behind %q", a.behind)
 	}
-	if by := c.Enter(newRun("d", record.RunPending, record.Shared), true); by != "first" {
-		t.Errorf("in the way of a run that would have to wait is %q", by)
+	err := c.Enter(newRun("d", record.RunPending, record.Shared), true)
+	if busy, _ := errors.AsType[*record.RejectedError](err); busy == nil || busy.Code != record.CodeClusterBusy || busy.Data["run"] != "first" {
+		t.Errorf("want a run that would have to wait refused because of the first; got %v", err)
 	}
 	if len(c.clusters["c"].places) != 3 {
 		t.Errorf("a refused run has a place: %v", c.clusters["c"].places)
@@ -247,4 +251,28 @@ func TestNodesThatOnlyUnsettledActionsHoldAreNamed(t *testing.T) {
 // lockNodes locks nodes of cluster c for a run, without a limit.
 func lockNodes(c *Capacity, runID string, nodes []string, by run) map[string]reservation.Holder {
 	return c.Lock("c", runID, reservation.Request{Nodes: nodes}, by).Holders
+}
+
+func TestAFullQueueRefusesOnlyRunsThatWouldWaitInIt(t *testing.T) {
+	c := NewCapacity(record.StartClock())
+	c.Restore(newRun("running", record.RunRunning, record.Exclusive))
+	enter := func(id string, change func(*record.Run)) error {
+		r := newRun(id, record.RunPending, record.Exclusive)
+		change(r)
+		return c.Enter(r, false)
+	}
+	usual := func(*record.Run) {}
+	for i := range MaxQueued {
+		if err := enter(fmt.Sprint(i), usual); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if refusal, _ := errors.AsType[*record.RejectedError](enter("more", usual)); refusal == nil || refusal.Code != record.CodeQueueFull {
+		t.Errorf("want queue_full; got %v", refusal)
+	}
+	c.Leave("c", "0")
+	if err := errors.Join(enter("next", usual), enter("hold", func(r *record.Run) { r.Hold = &record.Hold{} }),
+		enter("elsewhere", func(r *record.Run) { r.Cluster = "d" })); err != nil {
+		t.Errorf("want a free place, a hold and another cluster accepted; got %v", err)
+	}
 }

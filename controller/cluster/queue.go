@@ -62,23 +62,39 @@ func (p *place) conflicts(other *place) bool {
 	return p.hold == nil && other.hold == nil && (p.concurrency != record.Shared || other.concurrency != record.Shared)
 }
 
+// MaxQueued is the number of runs that may wait in the queue of one cluster.
+const MaxQueued = 100
+
 // Enter appends a new run to the queue of its cluster, and sets its QueuedTS. These timestamps always increase, even if the clock
-// goes back. If ifFree is set and the run would have to wait, Enter returns the blocking run instead.
+// goes back. It refuses a run that would have to wait if ifFree is set, or if the queue is full.
 //
 // The queue cannot be ordered by CreatedTS or by ID. The clocks of replicas differ, and two requests can be admitted in a
 // different order than they arrived. A new leader could then find the waiting run ahead of the running one, and admit both.
-func (c *Capacity) Enter(r *record.Run, ifFree bool) (blockingRun string) {
+func (c *Capacity) Enter(r *record.Run, ifFree bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state := c.stateOf(r.Cluster)
 	p := newPlace(r, c.nextPlace())
-	state.places = append(state.places, p)
-	if by := state.blocking(p); by != nil && ifFree {
-		state.places = state.places[:len(state.places)-1]
-		return by.id
+	switch by := state.blocking(p); {
+	case by == nil:
+	case ifFree:
+		return &record.RejectedError{Code: record.CodeClusterBusy, Data: record.Document{"cluster": r.Cluster, "run": by.id}}
+	case state.queued() >= MaxQueued:
+		return &record.RejectedError{Code: record.CodeQueueFull, Data: record.Document{"cluster": r.Cluster, "run": by.id, "count": int64(state.queued())}}
 	}
+	state.places = append(state.places, p)
 	r.QueuedTS = &p.queued
-	return ""
+	return nil
+}
+
+// queued returns the number of runs that have not been admitted.
+func (state *clusterState) queued() (count int) {
+	for _, p := range state.places {
+		if !p.admitted {
+			count++
+		}
+	}
+	return count
 }
 
 // Admit admits a run that has entered the queue, if nothing is in its way, and reports whether it did.

@@ -22,8 +22,8 @@ type CreateOptions struct {
 
 // Create queues and stores a new run, and starts its runner. If the cluster is free, the commit that creates the run also admits it.
 func (p *Pool) Create(ctx context.Context, create *record.Commit, spec *playbook.Spec, options CreateOptions) (record.Run, error) {
-	if by := p.enter(&create.Run, options.FailIfBusy); by != "" {
-		return record.Run{}, &record.RejectedError{Code: record.CodeClusterBusy, Data: record.Document{"cluster": create.Run.Cluster, "run": by}}
+	if err := p.enter(&create.Run, options.FailIfBusy); err != nil {
+		return record.Run{}, err
 	}
 	if p.admit(&create.Run) {
 		policy.StartAtCreation(create, spec, p.shared.Clock.Now())
@@ -62,18 +62,18 @@ func (p *Pool) ownAndAwaitDecision(ctx context.Context, r *run.Runner) record.Ru
 }
 
 // enter adds a new run to the queue, unless the run needs an approval first. If ifFree is set and another run is in the way,
-// enter returns that run's ID instead.
-func (p *Pool) enter(r *record.Run, ifFree bool) (blockingRun string) {
+// enter refuses the run instead.
+func (p *Pool) enter(r *record.Run, ifFree bool) error {
 	if r.Campaign != nil { // a campaign is never queued, only its children are
-		return ""
+		return nil
 	}
 	if r.State != record.RunPendingApprove {
 		return p.shared.Capacity.Enter(r, ifFree)
 	}
-	if ifFree {
-		return p.shared.Capacity.InTheWay(r)
+	if by := p.shared.Capacity.InTheWay(r); ifFree && by != "" {
+		return &record.RejectedError{Code: record.CodeClusterBusy, Data: record.Document{"cluster": r.Cluster, "run": by}}
 	}
-	return ""
+	return nil
 }
 
 // admit reports whether a new run may start at once, which saves it a commit. A freeze may have begun since the request was checked.

@@ -51,7 +51,7 @@ func AfterError(code, path string, args []string, cluster string) []Suggestion {
 		return []Suggestion{Suggest("see the freezes", "freeze list")}
 	case code == record.CodeNodesDisabled:
 		return []Suggestion{Suggest("enable a node again", "node enable NODE --cluster "+escape.Shell(cluster))}
-	case code == record.CodeClusterBusy:
+	case code == record.CodeClusterBusy || code == record.CodeQueueFull:
 		return []Suggestion{Suggest("see the runs of the cluster", "run list --cluster "+escape.Shell(cluster))}
 	case code == record.CodeKeepsRevision:
 		return []Suggestion{Suggest("end it", "run cancel "+subject)}
