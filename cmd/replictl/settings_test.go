@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -42,4 +43,14 @@ func TestConfusableCharactersInParamsAndExpressionsAreRejected(t *testing.T) {
 		d.fails(exit.Usage, "--param grace: the value: begins with “", append(args, "-p", "grace=“10s”")...)
 		d.fails(exit.Usage, "--where: character 22 is a zero-width space (U+200B)", append(args, "--where", "node.role == \"PRIMARY\u200b\"")...)
 	}
+}
+
+func TestAHugeFileIsRefusedWithoutBeingRead(t *testing.T) {
+	d := newOperator(t)
+	huge := t.TempDir() + "/huge"
+	d.write(huge, "")
+	if err := os.Truncate(huge, 10<<30); err != nil {
+		t.Fatal(err)
+	}
+	d.fails(exit.Usage, "it is too large", "node", "list", "--config", huge)
 }
