@@ -98,6 +98,12 @@ groups:
         annotations:
           summary: "{{ $labels.certificate }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           description: Certificates of the built-in authority are renewed long before, unless the replicore process logs why not. Replace your own; the replicore process reads the files again by itself.
+      - alert: ReplicanteAuthorityExpires
+        expr: max by (certificate) (replicante_ca_expires_soon) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The certificate authority {{ $labels.certificate }} is due for replacement."
+          description: "`replictl doctor` says when it expires. No certificate outlives it. See \"Renew the CA\" in security/certificates.md."
       - alert: ReplicanteEtcdCertificateExpires
         expr: min by (certificate) (replicante_cert_expiry_seconds{certificate=~"https://.*"}) < 2592000
         labels: {severity: ticket}

@@ -70,6 +70,18 @@ tests:
               summary: The certificate of etcd at https://etcd-1.example:2379 expires in 29d 23h 0m 0s.
               description: Nobody renews it by itself. When the certificates of etcd expire, nobody can lead. See "Renew the certificates of etcd" in security/certificates.md.
 
+  - name: the issuing certificate is due on all replicore processes, and the root is not
+    interval: 1m
+    input_series:
+      - {series: 'replicante_ca_expires_soon{instance="core-1",certificate="issuer"}', values: '0x5 1x5'}
+      - {series: 'replicante_ca_expires_soon{instance="core-2",certificate="issuer"}', values: '0x5 1x5'}
+      - {series: 'replicante_ca_expires_soon{instance="core-1",certificate="root"}', values: '0x11'}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="ReplicanteAuthorityExpires"})', eval_time: 4m}
+      - expr: 'count by (certificate) (ALERTS{alertname="ReplicanteAuthorityExpires", alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{certificate="issuer"}', value: 1}]
+
   - name: a hook does not take messages, and one gave some up
     interval: 1m
     input_series:

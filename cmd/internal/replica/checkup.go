@@ -74,7 +74,16 @@ func (r *Replica) etcdVoters(ctx context.Context) (state record.EtcdState, voter
 
 // certificates lists the certificates that the replica uses or trusts, without duplicates. If the built-in CA cannot be read, it
 // returns that error together with the other certificates.
-func (r *Replica) certificates() (list []record.Certificate, err error) {
+func (r *Replica) certificates() ([]record.Certificate, error) {
+	list, err := r.certificatesInFiles()
+	if served := r.mongodCertificate(); served != nil {
+		list = append(list, record.Certificate{Name: "MongoDB", NotBefore: served.NotBefore, NotAfter: served.NotAfter})
+	}
+	return list, err
+}
+
+// certificatesInFiles is the part of certificates() that needs no connection.
+func (r *Replica) certificatesInFiles() (list []record.Certificate, err error) {
 	// A file with more root certificates than maxRoots is a public CA bundle, in which some root is always about to expire.
 	const maxRoots = 4
 	var seen []*x509.Certificate
@@ -102,9 +111,6 @@ func (r *Replica) certificates() (list []record.Certificate, err error) {
 			add(files.CAFile, roots...)
 		}
 		add(files.CertFile, chain...)
-	}
-	if served := r.mongodCertificate(); served != nil {
-		add("MongoDB", served)
 	}
 	return list, err
 }

@@ -125,7 +125,7 @@ func New(config Config) *Replica {
 		schema: new(store.Config).Schema(), schemaSettled: func() <-chan time.Time { return time.After(schemaSettled) },
 		raisedTerm: map[record.NodeKey]bool{}, readiness: readiness{token: make(chan struct{}, 1)},
 	}
-	r.metrics = newMetrics(r.storeUnavailable, r.stats, certificates{config.Credentials,
+	r.metrics = newMetrics(r.storeUnavailable, r.stats, certificates{config.Credentials, r.certificatesInFiles,
 		&etcd.MemberCertificates{Endpoints: config.Etcd.Endpoints, TLS: config.Credentials.Etcd.ByName}},
 		&playbookMetrics{source: r.leadingStore, unavailable: r.storeUnavailable})
 	r.metrics.registry.MustRegister(hubCollector{func() *tunnel.Hub { return r.hub }})
