@@ -124,7 +124,7 @@ type Config struct {
 	Certificates func() ([]record.Certificate, error)
 	// Name and Instance identify this replica. Version is the version of the program.
 	Name, Instance, Version string
-	// Metrics serves /metrics, if it is not nil.
+	// Metrics serves /metrics to the callers who may read everything, if it is not nil.
 	Metrics http.Handler
 	// Hub accepts long-lived connections from agents and other replicas. If Hub is nil, such connections are refused.
 	Hub hub
@@ -240,7 +240,7 @@ func New[C controller](config Config, leading func() (C, bool)) http.Handler {
 	mux.Handle("GET "+election.PresencePath, election.Presence(s.Instance))
 	mux.HandleFunc("GET "+membership.RelayPath, s.relay)
 	if config.Metrics != nil {
-		mux.Handle("GET /metrics", config.Metrics)
+		mux.HandleFunc("GET /metrics", s.metrics)
 	}
 	return s.middleware(mux)
 }

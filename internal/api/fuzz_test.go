@@ -21,7 +21,7 @@ import (
 )
 
 // openToStrangers are the paths that a caller without a login may use.
-var openToStrangers = []string{"/healthz", "/readyz", "/metrics", "/login", "/login/callback", "/login/replictl", "/login/accepted", "/login/state", "/login/token", "/logout"}
+var openToStrangers = []string{"/healthz", "/readyz", "/login", "/login/callback", "/login/replictl", "/login/accepted", "/login/state", "/login/token", "/logout"}
 
 // FuzzRequests checks that no request causes an internal error, and that a caller without a token gets only the open paths and the static files
 // of the web page.

@@ -21,7 +21,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// Three machines on loopback addresses are set up by replicore apply. Prometheus has the configuration in the manual, and no certificate.
+// Three machines on loopback addresses are set up by replicore apply. Prometheus has the token and the configuration of the manual, and no
+// certificate.
 func TestPrometheusScrapesTheEtcdOfApply(t *testing.T) {
 	prometheus, replicore := testenv.Program(t, "prometheus", "prometheus"), filepath.Join(testenv.Programs(t), "replicore")
 	etcd, dir, port := testenv.Program(t, "etcd", "etcd"), t.TempDir(), testenv.FreePort(t)
@@ -55,8 +56,19 @@ func TestPrometheusScrapesTheEtcdOfApply(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := blocks[slices.IndexFunc(blocks, func(b walkthrough.Block) bool { return b.Section == "Alerts" })].Text
-	config = "global: {scrape_interval: 3s}\n" + strings.NewReplacer(replacements...).Replace(config)
+	block := func(section string) string {
+		return blocks[slices.IndexFunc(blocks, func(b walkthrough.Block) bool { return b.Section == section })].Text
+	}
+	wait.Within(3*time.Minute).For(t, "a token for Prometheus", func() error {
+		login := exec.CommandContext(t.Context(), "sh", "-ec", block("A login for Prometheus"))
+		login.Dir, login.Env = dir, append(os.Environ(), "HOME="+dir, "XDG_CONFIG_HOME="+dir, "PATH="+filepath.Dir(replicore)+":"+os.Getenv("PATH"))
+		if out, err := login.CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	replacements = append(replacements, "/etc/prometheus/replicante.token", dir+"/replicante.token")
+	config := "global: {scrape_interval: 3s}\n" + strings.NewReplacer(replacements...).Replace(block("Alerts"))
 	address := testenv.FreeAddress(t)
 	testenv.NewProgram(t, dir+"/prometheus.log", prometheus, "--config.file", fileWith(t, dir, "prometheus.yml", config),
 		"--storage.tsdb.path", dir+"/series", "--web.listen-address", address)
@@ -77,6 +89,7 @@ func TestPrometheusScrapesTheEtcdOfApply(t *testing.T) {
 	await(`count(etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes) == 3`) // what ReplicanteEtcdFillsUp reads
 	await(`count(count by (server_id) (etcd_server_id)) == 3`)
 	await(`sum(replicante_leading) == 1`)
+	await(`count(replicante_ca_expires_soon == 0) >= 6 unless count(replicante_ca_expires_soon > 0)`)
 	stopLastEtcd()
 	await(`sum(up{job="replicante-etcd"}) == 2 and sum(up{job="replicante"}) == 3`)
 }

@@ -33,6 +33,7 @@ const drainTimeout = 3 * time.Second
 // connections. It fails if the port can no longer be used.
 func (r *Replica) serve(ctx context.Context) error {
 	callers, _ := connections(transport.MaxDescriptors())
+	metrics := withEtcdMetrics(r.metrics.handler(), &r.config.Core, r.config.Credentials.Etcd)
 	config := transport.ServerConfig{
 		Handler: api.New(api.Config{
 			Store: r.store, Leader: r.leader, LeaderChanged: r.candidate.Changed, Replicas: r.candidate.All, NotReady: r.NotReady, StoreUnavailable: r.monitor.Unavailable,
@@ -41,7 +42,7 @@ func (r *Replica) serve(ctx context.Context) error {
 			StoreKind: r.storeKind(), Etcd: r.etcdState, EtcdVoters: r.etcdVoters, StoreVoters: r.storeVoters, Certificates: r.certificates,
 			StoreFCV: r.storeFCV, Mongod: r.mongod,
 			Hub: r.hub, Agents: r.agents.Refusing(r.refuseDisabled),
-			Metrics: withEtcdMetrics(r.metrics.handler(), &r.config.Core, r.config.Credentials.Etcd),
+			Metrics: metrics,
 			TLS:     r.config.Credentials.Peers, Log: r.config.Log.Named("api"),
 		}, r.controller),
 		Guard:          api.Guard(append(r.config.API.Names(), r.url)),
@@ -54,7 +55,7 @@ func (r *Replica) serve(ctx context.Context) error {
 	serving.Go(func() error { return transport.NewServer(config).Serve(ctx, r.listener) })
 	serving.Go(func() error {
 		return transport.NewServer(transport.ServerConfig{
-			Handler: forMonitoring(config.Handler), Guard: config.Guard, DrainTimeout: drainTimeout, Log: r.log,
+			Handler: forMonitoring(config.Handler, metrics), Guard: config.Guard, DrainTimeout: drainTimeout, Log: r.log,
 		}).Serve(ctx, r.metricsListener)
 	})
 	return serving.Wait()
@@ -122,11 +123,11 @@ func (r *Replica) reportNoToken(ctx context.Context) {
 	}
 }
 
-// forMonitoring forwards only the requests for /metrics, /healthz and /readyz.
-func forMonitoring(handler http.Handler) http.Handler {
+// forMonitoring serves only /metrics, /healthz and /readyz. It asks for no login, because its port has no TLS to protect a token.
+func forMonitoring(all, metrics http.Handler) http.Handler {
 	mux := http.NewServeMux()
-	for _, path := range []string{"/metrics", "/healthz", "/readyz"} {
-		mux.Handle("GET "+path, handler)
-	}
+	mux.Handle("GET /metrics", metrics)
+	mux.Handle("GET /healthz", all)
+	mux.Handle("GET /readyz", all)
 	return mux
 }

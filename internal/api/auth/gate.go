@@ -58,7 +58,7 @@ var (
 )
 
 // OpenPaths are the paths that need no login.
-var OpenPaths = map[string]bool{"/healthz": true, "/readyz": true, "/metrics": true,
+var OpenPaths = map[string]bool{"/healthz": true, "/readyz": true,
 	loginPath: true, loginStatePath: true, loginTokenPath: true, CallbackPath: true, logoutPath: true, ConfirmPath: true, acceptedPath: true}
 
 // Login says whether callers have to log in.

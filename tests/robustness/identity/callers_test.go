@@ -53,7 +53,8 @@ func TestCallersDoWhatTheirRolesAllow(t *testing.T) {
 			method, path       string
 			want               int
 		}{
-			{"", "", "GET", "/healthz", 200}, {"", "", "GET", "/readyz", 200}, {"", "", "GET", "/metrics", 200},
+			{"", "", "GET", "/healthz", 200}, {"", "", "GET", "/readyz", 200},
+			{"", "", "GET", "/metrics", 401}, {"test/node-01", "", "GET", "/metrics", 403}, {"", bob, "GET", "/metrics", 403}, {"", dashboard, "GET", "/metrics", 200},
 			{"", "", "GET", "/", 200}, {"", "", "GET", "/openapi.json", 401}, {"", "", "GET", "/presence", 401},
 			{"", "", "GET", "/api/v1/runs", 401}, {"", "", "GET", "/api/v1/leader", 401}, {"", "", "POST", "/api/v1/runs", 401},
 			{"", "rpl_guessed", "GET", "/api/v1/runs", 401},

@@ -214,7 +214,7 @@ func (in dialling) holder() *cluster.Member {
 	var holder *cluster.Member
 	leader, most := in.leader(), -1.0
 	for _, m := range in.Replicas {
-		held, err := metric(m, "replicante_agent_connections")
+		held, err := in.metric(m, "replicante_agent_connections")
 		in.Must(err)
 		if m != leader && held > most {
 			holder, most = m, held

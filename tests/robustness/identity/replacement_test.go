@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"fmt"
+	"net/http"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -34,7 +35,7 @@ func TestCertificatesAndRootsAreReplacedDuringARun(t *testing.T) {
 	certificate, _ := in.ForEtcd.Pair(cluster.Tester)
 	wait.For(in.T, "the replicas tell how long their new certificate for etcd is valid", func() error {
 		for _, m := range in.Replicas {
-			if left, err := expiry(m, certificate); err != nil || left > 48*time.Hour || left < 47*time.Hour {
+			if left, err := in.expiry(m, certificate); err != nil || left > 48*time.Hour || left < 47*time.Hour {
 				return fmt.Errorf("%s: %s, %w", m.Name, left, err)
 			}
 		}
@@ -141,14 +142,17 @@ func (in installation) replaced(before map[string]string) error {
 }
 
 // expiry reads the remaining lifetime of a certificate from a replica's metrics.
-func expiry(m *cluster.Member, certificate string) (time.Duration, error) {
-	seconds, err := metric(m, fmt.Sprintf("replicante_cert_expiry_seconds{certificate=%q}", certificate))
+func (in installation) expiry(m *cluster.Member, certificate string) (time.Duration, error) {
+	seconds, err := in.metric(m, fmt.Sprintf("replicante_cert_expiry_seconds{certificate=%q}", certificate))
 	return time.Duration(seconds * float64(time.Second)), err
 }
 
 // metric returns the value of one series of a replica.
-func metric(m *cluster.Member, series string) (float64, error) {
-	response, err := m.Client.Get(m.URL + "/metrics")
+func (in installation) metric(m *cluster.Member, series string) (float64, error) {
+	request, err := http.NewRequestWithContext(in.T.Context(), http.MethodGet, m.URL+"/metrics", nil)
+	in.Must(err)
+	request.Header.Set("Authorization", "Bearer "+in.Token)
+	response, err := in.Peers.Client("").Do(request)
 	if err != nil {
 		return 0, err
 	}
