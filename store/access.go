@@ -68,6 +68,7 @@ func SaveToken(ctx context.Context, s Store, term int64, token record.Token, req
 
 // UseToken consumes a node's enrolment token, records the enrolment, enables the node, and returns the token. Only one call can succeed
 // for a token. It returns ErrConflict if the token is not valid for this node and time, or was created before the node was disabled.
+// It returns ErrNameTaken if the name is in use, unless the token names the node.
 func UseToken(ctx context.Context, s Store, term int64, id string, node record.NodeKey, at time.Time, request *record.RequestRecord) (record.Token, error) {
 	at = record.Time(at)
 	var token record.Token
@@ -85,6 +86,9 @@ func UseToken(ctx context.Context, s Store, term int64, id string, node record.N
 		}
 		if a.distrusts(&token) {
 			return fmt.Errorf("the token was created before the node was disabled: %w", ErrConflict)
+		}
+		if token.Node == "" && a.taken() {
+			return ErrNameTaken
 		}
 		if err := a.enrol(tx, &token, at); err != nil {
 			return err

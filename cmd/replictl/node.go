@@ -209,7 +209,7 @@ func (t *tool) nodeEnrollToken() *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{Use: "enroll-token [--cluster C]", Short: "Create a token that enrols a node, and print it once", Args: usage.Needs(),
 		Long: `Create a token that enrols one node, and print it once. On the node, give it to repliagent enroll to get a certificate.
-The token works once. Without --node, it can enrol any node of the cluster, even an existing one.`,
+The token works once. Without --node, it admits only a new name. With --node, it replaces any existing node of that name.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cluster, err := t.find.ClusterFor(cmd.Context(), "")
 			if err != nil {

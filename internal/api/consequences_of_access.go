@@ -21,7 +21,7 @@ type ifEnrolsInput struct {
 
 func (r *accessRoutes) ifNodeEnrols(ctx context.Context, in *ifEnrolsInput) (string, error) {
 	if in.Body.Node == "" {
-		return "whoever has the token gets the certificate of any node of the cluster, once, even of an existing node: name the node if you know it", nil
+		return "whoever has the token can add one new node to the cluster", nil
 	}
 	message := "whoever has the token gets the certificate of node " + in.Body.Node + ", once"
 	node, err := r.Store.Node(ctx, record.NodeKey{Cluster: in.Cluster, Node: in.Body.Node})

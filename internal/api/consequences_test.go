@@ -94,7 +94,7 @@ func TestDryRunsDescribeTheAccessThatRolesAndTokensGive(t *testing.T) {
 	expects(t, ask("/tokens/unknown", ""), "nothing changes")
 	expects(t, ask("/clusters/orders/enroll-tokens", `{"node":"a"}`), "node a, once", "its agent is present")
 	expects(t, ask("/clusters/orders/enroll-tokens", `{"node":"new"}`), "no node of this name yet")
-	expects(t, ask("/clusters/orders/enroll-tokens", `{}`), "any node")
+	expects(t, ask("/clusters/orders/enroll-tokens", `{}`), "one new node")
 	rejected(t, s.as(t, "admin", "POST", "/api/v1/bindings/consequence", `{"user":"alice","role":"viewer"}`), 403, "forbidden")
 }
 

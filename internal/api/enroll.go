@@ -57,7 +57,7 @@ type enrollTokenInput struct {
 
 // EnrollTokenBody describes a token for nodes. It is exported so that huma reads its fields.
 type EnrollTokenBody struct {
-	Node     string    `json:"node,omitempty" maxLength:"253" doc:"Default: any node of the cluster."`
+	Node     string    `json:"node,omitempty" maxLength:"253" doc:"The only node that may use the token, which then replaces an existing node of that name. By default, the token admits only new names."`
 	Hash     string    `json:"hash" pattern:"^[0-9a-f]{64}$" doc:"The SHA-256 of the token, in hex."`
 	ExpireTS time.Time `json:"expire_ts" doc:"When the token expires, at most 7 days from now."`
 }
@@ -146,6 +146,11 @@ func (r *accessRoutes) enroll(ctx context.Context, in *enrollInput) (*oneOutput[
 			_, err := store.UseToken(ctx, r.Store, term, id, node, record.Now(), written)
 			return err
 		})
+	if errors.Is(err, store.ErrNameTaken) {
+		return nil, problem.New(http.StatusConflict, problem.CodeExists, fmt.Sprintf(
+			"cluster %s has a node %s already, and the token admits only new names; to replace that node, make a token for it: replictl node enroll-token -c %[1]s --node %[2]s",
+			node.Cluster, node.Node))
+	}
 	if errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrConflict) {
 		r.gate.CountRefusal(ctx)
 		return nil, errNotEnrolled

@@ -180,6 +180,28 @@ func singleUseTokenIsUsedOnce(t *testing.T, backend Backend) {
 	wantError(t, "a token that is not there", err, store.ErrNotFound)
 }
 
+func tokenWithoutNodeAdmitsOnlyNewNames(t *testing.T, backend Backend) {
+	s := open(t, backend)
+	ctx := t.Context()
+	term := beginTerm(t, s)
+	for id, node := range map[string]string{"first": "", "second": "", "named": "running"} {
+		given := token(id, record.TokenEnroll)
+		given.Cluster, given.Node = "orders", node
+		must(t, store.SaveToken(ctx, s, term, given, nil))
+	}
+	use := func(id, node string) error {
+		_, err := store.UseToken(ctx, s, term, id, record.NodeKey{Cluster: "orders", Node: node}, start, nil)
+		return err
+	}
+	must(t, s.SaveNodes(ctx, term, []record.Node{{ClusterID: "orders", NodeID: "running"}}))
+	wantError(t, "enrol as a known node", use("first", "running"), store.ErrNameTaken)
+	must(t, use("first", "new"))
+	wantError(t, "enrol as a node whose agent has never started", use("second", "new"), store.ErrNameTaken)
+	must(t, use("named", "running"))
+	must(t, store.ForgetNode(ctx, s, term, record.NodeKey{Cluster: "orders", Node: "running"}, nil, nil))
+	must(t, use("second", "running"))
+}
+
 func disabledNodeComesBack(t *testing.T, backend Backend) {
 	s := open(t, backend)
 	ctx := t.Context()

@@ -134,6 +134,7 @@ var tests = []struct {
 	{"the latest use of a token is kept", touchedTokensKeepTheLatestUse},
 	{"an invitation admits each name once, and no more than its uses", invitationAdmitsItsUses},
 	{"a token that enrols is used once", singleUseTokenIsUsedOnce},
+	{"a token without a node admits only new names", tokenWithoutNodeAdmitsOnlyNewNames},
 	{"a disabled node is enabled, or enrols with a newer token", disabledNodeComesBack},
 	{"a node that has joined has its name until it is forgotten", joinedNameIsTaken},
 	{"conditions are replaced, deleted and fenced", conditionsAreSaved},

@@ -78,6 +78,9 @@ func TestANodeEnrolsAndItsCertificateIsRenewedUntilItIsDisabled(t *testing.T) {
 	})
 
 	unused := in.token("node", "enroll-token")
+	if got := enroll(unused); !strings.Contains(got, "enroll-token -c test --node late") {
+		t.Errorf("want a token without a node refused for a name that is in use; got %s", got)
+	}
 	wait.For(in.T, "the node is healthy", func() error { return in.healthy("late") })
 	in.replictl("node", "disable", "late", "--reason", "stolen")
 	in.refused("test/late")

@@ -102,7 +102,7 @@ func TokenFor(token *record.Token) string {
 		return "up to " + text.Plural(token.Uses, "node") + " of " + token.Cluster
 	}
 	if token.Node == "" {
-		return "nodes of " + token.Cluster
+		return "a new node of " + token.Cluster
 	}
 	return "node " + token.Node + " of " + token.Cluster
 }
