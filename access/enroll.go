@@ -12,3 +12,7 @@ func SplitPin(text string) (token, pin string, ok bool) {
 	token, pin, ok = strings.Cut(text, ".")
 	return token, pin, ok && strings.HasPrefix(token, TokenPrefix) && pin != ""
 }
+
+// InvitationVariable is the environment variable from which repliagent join takes the token of an invitation. Other users of the machine
+// can read the arguments of a process, but not its environment.
+const InvitationVariable = "REPLIAGENT_TOKEN"

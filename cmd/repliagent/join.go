@@ -13,10 +13,12 @@ import (
 func joinCommand() *cobra.Command {
 	o := join.Options{Secret: new(readers).of}
 	var showLog bool
-	cmd := &cobra.Command{Use: "join URL[,URL…] --token TOKEN", Short: "Make this machine a node: configure the agent and start it",
+	cmd := &cobra.Command{Use: "join URL[,URL…]", Short: "Make this machine a node: configure the agent and start it",
 		Long: `Make this machine a node, using the command line that replictl node invite prints. The command detects the datastore, prompts
 for missing settings, and tests the credentials. If they work, it gets a certificate, writes the agent's config file, and starts
 the service.
+
+The token comes from the variable REPLIAGENT_TOKEN, or from --token-file. On a terminal, join prompts for a missing token.
 
 Without a terminal there are no prompts, so pass the settings as flags. Built-in actions stay disabled unless you allow them at
 the prompt or with --allow.
@@ -28,7 +30,7 @@ Repeating the command is safe, and does not count as another use of the invitati
 file and gets a certificate for the node that the file names.
 
 Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is not HEALTHY, join warns and exits with 0.`,
-		Example: `  repliagent join https://core.example:16016 --token rpl_…
+		Example: `  REPLIAGENT_TOKEN=rpl_… repliagent join https://core.example:16016
   repliagent join https://core.example:16016 --token-file token --user replicante --password-file pw --allow restart,patch`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,7 +41,7 @@ Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is 
 		}}
 	flags := cmd.Flags()
 	flags.SortFlags = false
-	flags.StringVar(&o.Token, "token", "", "the `token` of the invitation; - reads it from the standard input")
+	flags.StringVar(&o.Token, "token", "", "the `token` of the invitation, which the process list then shows; - reads it from the standard input")
 	flags.StringVar(&o.TokenFile, "token-file", "", "the `file` that contains the invitation's token")
 	flags.StringVar(&o.Node, "node", "", "the `name` of the node (default: the host name)")
 	flags.StringSliceVar(&o.Allow, "allow", nil, "the built-in `actions` to allow: restart, upgrade, upgrade_series, patch, reboot; or none")

@@ -88,7 +88,7 @@ func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err erro
 		return nil
 	}, log)
 	if errors.Is(err, fs.ErrNotExist) && len(c.Replicas) > 0 {
-		return read, fmt.Errorf("tls: %w; to get this node's certificate, run replictl node invite -c %s --node %s, then run the command that it prints (or: repliagent enroll --config FILE --token TOKEN)",
+		return read, fmt.Errorf("tls: %w; to get this node's certificate, run replictl node invite -c %s --node %s, then run the command that it prints (or: repliagent enroll --config FILE --token -)",
 			err, c.Node.Cluster, c.Node.ID)
 	}
 	if err != nil {

@@ -27,7 +27,8 @@ func nodeInvite(t *tool) *cobra.Command {
 By default, an invitation admits only new nodes. With --node, it works once, and replaces any existing node of that name.
 Use --node to move a node to a new machine, or when its certificate has expired.
 
-The token is shown only once. With -o json, it is also in a separate field.
+The token is shown only once. It is passed in a variable, so that the process list does not show it.
+With -o json, the token is also in a separate field.
 
 replictl auth token list shows the invitations and their ids.`,
 		Example: `  replictl node invite -c orders
@@ -86,7 +87,7 @@ func invite(ctx context.Context, t *tool, c *client.Client, cluster, node string
 		return err
 	}
 	text = access.JoinPin(text, token.Pin)
-	line := escape.Shell("repliagent", "join", strings.Join(slices.Compact(urls), ","), "--token", text)
+	line := access.InvitationVariable + "=" + escape.Shell(text) + " " + escape.Shell("repliagent", "join", strings.Join(slices.Compact(urls), ","))
 	if !t.ForPeople() {
 		return t.Print(struct {
 			client.EnrollToken
@@ -95,7 +96,7 @@ func invite(ctx context.Context, t *tool, c *client.Client, cluster, node string
 			Command  string   `json:"command"`
 		}{token, text, urls, line})
 	}
-	t.Note("invitation %s for %s expires at %s. Run this on the node, as root:", token.ID, render.TokenFor(&token.Token), layout.When(&token.ExpireTS))
+	t.Note("invitation %s for %s expires at %s. Run this on the node, in a root shell:", token.ID, render.TokenFor(&token.Token), layout.When(&token.ExpireTS))
 	t.Printf("%s", line)
 	return nil
 }

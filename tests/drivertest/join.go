@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +20,8 @@ import (
 type Invitation struct {
 	lab            *Lab
 	programs, home string
-	join           []string // the command that replictl node invite has printed
+	token          string   // the variable that replictl node invite has printed, as NAME=VALUE
+	join           []string // the command after that variable
 }
 
 // Invite sets up a control plane with replicore init, starts it, and creates an invitation.
@@ -33,8 +35,9 @@ func (l *Lab) Invite() *Invitation {
 	testenv.NewProgram(l, core+".log", filepath.Join(i.programs, "replicore"), "server", "--config", filepath.Join(core, "replicore.yaml"))
 	wait.ForText(l, "repliagent join", func() string {
 		printed, _ := i.run(nil, "replictl", "node", "invite", "-c", ClusterID)
-		_, line, _ := strings.Cut(printed, "repliagent join")
-		i.join = strings.Fields("repliagent join" + line)
+		if words := strings.Fields(regexp.MustCompile(`(?m)^\S+ repliagent join .*`).FindString(printed)); len(words) > 0 {
+			i.token, i.join = words[0], words[1:]
+		}
 		return printed
 	})
 	return i
@@ -46,7 +49,7 @@ func (i *Invitation) run(terminal *os.File, args ...string) (printed string, ok 
 	command := exec.CommandContext(ctx, filepath.Join(i.programs, args[0]), args[1:]...)
 	command.Env = []string{"HOME=" + i.home, "PATH=" + os.Getenv("PATH")}
 	if terminal != nil {
-		command.Stdin = terminal
+		command.Stdin, command.Env = terminal, append(command.Env, i.token)
 	}
 	out, err := command.CombinedOutput()
 	return string(out), err == nil

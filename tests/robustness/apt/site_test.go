@@ -124,7 +124,7 @@ func install(t *testing.T, s *site) *site {
 			s.publish(t, "main", "redis_again $(redis_version) $(redis_version)")
 		}
 	}
-	join := regexp.MustCompile(`(?m)^repliagent join .*`).FindString(run(t, s.core, "replictl node invite -c orders"))
+	join := regexp.MustCompile(`(?m)^\S+ repliagent join .*`).FindString(run(t, s.core, "replictl node invite -c orders"))
 	for _, m := range s.nodes {
 		// Sentinel looks for new replicas every ten seconds. Until then, join sees plain replication.
 		wait.Until(t, "Sentinel watches "+m.Name, func() bool { return strings.Contains(run(t, m, "redis-cli pubsub channels"), "__sentinel__:hello") })

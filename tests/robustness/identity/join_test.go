@@ -79,7 +79,7 @@ func TestAnInvitationAdmitsOnlyWhatItIsFor(t *testing.T) {
 	u := newUser(t)
 	u.controlPlane()
 	line := u.invites("") + " --driver none"
-	url, token := strings.Fields(line)[2], strings.Fields(line)[4]
+	url, token := strings.Fields(line)[3], strings.TrimPrefix(strings.Fields(line)[0], "REPLIAGENT_TOKEN=")
 	u.fails(strings.Replace(line, url, "https://"+testenv.FreeAddress(t), 1), "connection refused", "no firewall blocks port")
 	u.fails(strings.Replace(line, "127.0.0.1", "localhost", 1), "certificate is not for localhost", "Use one of the certificate's names")
 	u.fails(strings.Replace(line, token, token[:80], 1), "the token is incomplete")
@@ -109,6 +109,24 @@ func TestAnInvitationAdmitsOnlyWhatItIsFor(t *testing.T) {
 	u.fails(revoked+" --node db-2 --driver none", "was revoked")
 	short := u.invites("--ttl 2s")
 	u.awaits(short+" --node db-1 --dir other", "expired at")
+}
+
+func TestThePrintedCommandKeepsItsTokenOutOfTheProcessList(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.controlPlane()
+	line := u.invites("")
+	// The script has the name of the program, and so gets the arguments that the process list would show.
+	u.does(`mkdir spy; printf '#!/bin/sh\necho "$@" >arguments; exec %s "$@"' "$(command -v repliagent)" >spy/repliagent; chmod +x spy/repliagent`)
+	u.does("PATH=$HOME/spy:$PATH; "+line+" --driver none --node db-1", "has joined cluster orders")
+	if shown := u.does("cat arguments", "join https://"); strings.Contains(shown, "rpl_") {
+		t.Errorf("want no token among the arguments; got %s", shown)
+	}
+
+	token, bare, _ := strings.Cut(strings.TrimPrefix(line, "REPLIAGENT_TOKEN="), " ")
+	u.fails(bare+" --driver none --node db-2", "the token is missing")
+	u.check(bare, u.answers(bare+" --driver none --node db-2", "Token:", token), []string{"has joined cluster orders"})
+	u.does(bare+" --token "+token+" --driver none --node db-3", "has joined cluster orders")
 }
 
 func TestANodeOfAnotherDatastoreJoinsDisabled(t *testing.T) {

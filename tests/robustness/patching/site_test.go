@@ -81,7 +81,7 @@ func install(t *testing.T, config lab.Config) *site {
 		run(t, m, "./node.sh "+s.Shared())
 		s.nodes = append(s.nodes, m)
 	}
-	join := regexp.MustCompile(`(?m)^repliagent join .*`).FindString(s.admin(t, "replictl node invite -c orders"))
+	join := regexp.MustCompile(`(?m)^\S+ repliagent join .*`).FindString(s.admin(t, "replictl node invite -c orders"))
 	for _, m := range s.nodes {
 		// Sentinel looks for new replicas every ten seconds. Until then, join sees plain replication.
 		wait.Until(t, "Sentinel watches "+m.Name, func() bool { return strings.Contains(run(t, m, "redis-cli pubsub channels"), "__sentinel__:hello") })

@@ -46,7 +46,7 @@ func restart(t *testing.T, machines []*lab.Machine, secrets string, differences 
 
 	steps, err := walkthrough.Steps("install.md")
 	must(t, err)
-	join, invitation := regexp.MustCompile(`(?m)^repliagent join .*`), ""
+	join, invitation := regexp.MustCompile(`(?m)^\S+ repliagent join .*`), ""
 	for _, step := range steps {
 		for _, name := range step.Machines {
 			for _, m := range map[string][]*lab.Machine{"core-1": {core}, "db-1": nodes}[name] {

@@ -185,7 +185,7 @@ func (s *site) await(arguments, text string, present bool) {
 // join makes machines the nodes of a cluster, and waits until they are healthy.
 func (s *site) join(cluster, flags string, machines ...*lab.Machine) {
 	s.Helper()
-	join := regexp.MustCompile(`(?m)^repliagent join .*`).FindString(s.do(s.core, "replictl node invite -c "+cluster))
+	join := regexp.MustCompile(`(?m)^\S+ repliagent join .*`).FindString(s.do(s.core, "replictl node invite -c "+cluster))
 	for _, m := range machines {
 		patient.For(s, "the join of "+m.Name, func() error {
 			_, err := s.try(m, "sleep 1; "+join+" --unit store "+flags)

@@ -99,7 +99,7 @@ func (s *site) start(t *testing.T, server server) *machine {
 	m.server = server
 	m.do(server.start)
 	wait.For(t, "the server takes data", func() error { _, err := m.try(server.seed); return err })
-	join := regexp.MustCompile(`(?m)^repliagent join .*`).FindString(m.control("node invite").text)
+	join := regexp.MustCompile(`(?m)^\S+ repliagent join .*`).FindString(m.control("node invite").text)
 	m.do(join + " --allow restart,reboot " + server.login + "; sed -i '/^datastore:/a\\  interval: 300ms' /etc/replicante/repliagent.yaml; systemctl restart repliagent")
 	return m
 }

@@ -37,18 +37,22 @@ func (p *plane) close() { _ = os.Remove(p.rootFile) }
 // wholeToken matches a token with its pin, even if the user has pasted the whole command line of the invitation.
 var wholeToken = regexp.MustCompile(`\b` + access.TokenPrefix + `[\w-]{43}\.[\w-]{43}(?:[^\w-]|$)`)
 
-// readToken returns the token, including its pin, from --token or --token-file.
+// readToken returns the token, including its pin, from a flag, the environment or the user.
 func (j *joiner) readToken(ctx context.Context) (text string, err error) {
-	text = j.Token
+	text = cmp.Or(j.Token, os.Getenv(access.InvitationVariable))
+	_ = os.Unsetenv(access.InvitationVariable) // no command may inherit it; a valid name causes no error
 	switch {
-	case (j.Token == "") == (j.TokenFile == ""):
-		return "", errors.New("give one of --token and --token-file\n  To get the complete join command, run: replictl node invite -c CLUSTER")
+	case j.Token != "" && j.TokenFile != "":
+		return "", errors.New("give only one of --token and --token-file")
 	case j.TokenFile != "":
 		text, err = prompt.ReadFile(j.TokenFile)
-	case text == "-" && j.Interactive:
+	case (text == "" || text == "-") && j.Interactive:
 		text, err = j.AskSecret(ctx, "Token:")
 	case text == "-":
 		text, err = j.ReadInput()
+	case text == "":
+		return "", errors.New("the token is missing\n  Set " + access.InvitationVariable + ", or give --token-file.\n" +
+			"  To get the complete join command, run: replictl node invite -c CLUSTER")
 	}
 	if err != nil {
 		return "", fmt.Errorf("read the token: %w", err)
@@ -101,7 +105,7 @@ func reach(ctx context.Context, args []string, token string) (*plane, error) {
 func replicaURLs(args []string) (urls []string, err error) {
 	for _, text := range strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		if strings.Contains(text, access.TokenPrefix) {
-			return nil, errors.New("write --token before the token")
+			return nil, errors.New("the token is not an argument: write " + access.InvitationVariable + "=TOKEN before the command")
 		}
 		bare := !strings.Contains(text, "://")
 		if bare {

@@ -17,7 +17,7 @@ say ports "$(awk '$4 == "0A" { split($2, at, ":"); print "0x" at[2] }' /proc/net
 
 start='redis-server --port $port --daemonize yes --dir /srv --save 60 1 --logfile /srv/redis.log'
 port=7000 bash -c "$start"
-join="$(alice replictl node invite -c orders 2>/dev/null) --allow restart --primary in_place"
+join="env $(alice replictl node invite -c orders 2>/dev/null) --allow restart --primary in_place"
 restart='port=7000; redis-cli -p ${port} shutdown; while redis-cli -p $port ping; do sleep 0.1; done; '$start
 until quiet redis-cli -p 7000 ping; do sleep 0.1; done
 say without_command "$($join 2>&1 | grep -o 'give --restart-command')" "$(find /etc/replicante -name 'repliagent*')"
