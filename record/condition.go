@@ -34,6 +34,8 @@ type Excuse struct {
 	RunID  string `json:"run_id,omitempty"`
 	Held   bool   `json:"held,omitempty"`
 	Holder string `json:"holder,omitempty"`
+	// Released is true if the holder is done, and the nodes are on their way back.
+	Released bool `json:"released,omitempty"`
 }
 
 // Unjudged returns the excused nodes that no run or hold has taken.

@@ -70,6 +70,25 @@ type Hold struct {
 // Excuses reports whether the hold is a good reason for its node not to be healthy. The receiver may be nil.
 func (h *Hold) Excuses() bool { return h != nil && h.State != HoldWaiting && h.Overdue == "" }
 
+// How long after a release a server may be down before that counts.
+const (
+	releaseDelay = 5 * time.Second // the status may be from before the holder started the server
+	bootDelay    = time.Minute     // a machine that boots may start its agent before its server
+)
+
+// LeftDown reports whether the hold has been released although the node's server is down and nothing is starting it, or although the
+// node's agent is gone. The hold is then no reason for the node's status. The receiver may be nil.
+func (h *Hold) LeftDown(n *Node, now time.Time) bool {
+	if !h.Is(HoldReleased) || h.ExpiresTS == nil {
+		return false
+	}
+	released := now.Sub(h.ExpiresTS.Add(-HoldReturnTimeout))
+	if n.Status == StatusUnreachable {
+		return released >= bootDelay
+	}
+	return n.AwaitsStart() && (released >= bootDelay || released >= releaseDelay && h.BootID == "")
+}
+
 // HoldTerms are the settings that a holder can change by repeating its request.
 type HoldTerms struct {
 	ForMS int64 `json:"for_ms"` // milliseconds from the grant until the hold expires
@@ -129,9 +148,11 @@ func (h *Hold) Data() map[string]any {
 // HoldReturnTimeout is how long a node may take to become healthy after its release. After that, the hold is overdue.
 const HoldReturnTimeout = 30 * time.Minute
 
-// HoldRequest asks for a hold. If the holder already has a hold on the node, the request updates that hold's terms.
+// HoldRequest asks for a hold. If the holder already has a hold on the node, the request updates that hold's terms. A hold that is still
+// waiting belongs to a request that is under way, so only a request that names the holder shares it.
 type HoldRequest struct {
 	Holder  string `json:"holder,omitempty" maxLength:"200" doc:"The holder's name. By default it is the caller's."`
+	Unnamed bool   `json:"unnamed,omitempty" doc:"Nobody has chosen the holder's name. Like a request without a holder, this one never shares a hold that is still waiting."`
 	Reason  string `json:"reason,omitempty"`
 	For     string `json:"for,omitempty" maxLength:"32" doc:"How long the hold lasts after it is granted, such as 2h. The default is 1h."`
 	Command bool   `json:"command,omitempty" doc:"The holder promises to renew the hold until the release. If the renewals stop, the hold becomes overdue."`

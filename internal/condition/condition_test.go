@@ -72,11 +72,25 @@ func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
 	}
 	stuck := run(record.Run{Waiting: &record.Wait{For: record.WaitHealth, Data: record.WaitData(nil, record.KeyNeedsPerson.Is([]any{"n1"}))}})
 	lags, dead := status(1, record.StatusUnhealthy), status(0, record.StatusUnavailable)
+	released := func(boot string) func(*Facts) {
+		return run(record.Run{Hold: &record.Hold{Node: "n1", State: record.HoldReleased, HoldTerms: record.HoldTerms{BootID: boot}, ExpiresTS: new(start.Add(record.HoldReturnTimeout))}})
+	}
+	starts := func(f *Facts) {
+		f.Nodes[1].SetStatus(record.StatusUnavailable, record.StatusUnavailable.Because(record.ReasonStarting, "it is being started"))
+	}
+	const leftDown = "error server_down [n1]; warning node_unhealthy [n1]"
 	for name, c := range map[string]struct {
 		changes changes
 		lasts   time.Duration
 		want    string
 	}{
+		"a release just after a start":     {changes{dies(1), out("n1"), released("")}, time.Second, ""},
+		"a release with a dead server":     {changes{dies(1), out("n1"), released("")}, 5 * time.Second, leftDown},
+		"a release with a slow start":      {changes{starts, out("n1"), released("")}, 20 * time.Minute, ""},
+		"a release with lag":               {changes{lags, out("n1"), released("")}, 20 * time.Minute, ""},
+		"a release without an agent":       {changes{status(1, record.StatusUnreachable), released("")}, time.Minute, "error node_unreachable [n1]"},
+		"a machine that boots":             {changes{dies(1), released("b")}, 50 * time.Second, ""},
+		"a boot without the server":        {changes{dies(1), released("b")}, time.Minute, leftDown},
 		"a hand-over":                      {changes{down}, 14 * time.Second, ""},
 		"an outage":                        {changes{down, out("n0")}, 15 * time.Second, "error writes_down [n0 n1 n2]"},
 		"announced downtime":               {changes{down, run(record.Run{Writes: &record.RunWrites{Shards: []record.ShardWrites{{Announced: true}}}})}, day, ""},

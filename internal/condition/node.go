@@ -26,7 +26,14 @@ func (j *judge) weighWork() {
 
 // inWork reports whether a run or a hold explains why a node is out of service.
 func (j *judge) inWork(n *record.Node) bool {
-	return (j.Out[n.NodeID] || j.Holds[n.NodeID] != nil) && !j.Stuck[n.NodeID]
+	return (j.Out[n.NodeID] || j.Holds[n.NodeID] != nil) && !j.Stuck[n.NodeID] && !j.leftDown(n)
+}
+
+// leftDown reports whether a holder has released a node whose server is down. A server that was found down stays so until it answers,
+// however often something tries to start it.
+func (j *judge) leftDown(n *record.Node) bool {
+	h := j.Holds[n.NodeID]
+	return h.LeftDown(n, j.At) || h.Is(record.HoldReleased) && n.Status == record.StatusUnavailable && j.wasFound(subject{record.FindingServerDown, n.NodeID})
 }
 
 func (j *judge) anyWork() bool { return j.Maintenance || len(j.Out)+len(j.Holds) > 0 }
@@ -92,7 +99,7 @@ func (j *judge) excuse(n *record.Node) {
 	}
 	by := record.Excuse{RunID: j.Runs[n.NodeID]}
 	if h := cmp.Or(j.Holds[n.NodeID], j.Holders[by.RunID]); h != nil {
-		by = record.Excuse{RunID: h.RunID, Held: true, Holder: h.Holder}
+		by = record.Excuse{RunID: h.RunID, Held: true, Holder: h.Holder, Released: h.Is(record.HoldReleased)}
 	}
 	at := slices.IndexFunc(c.Excuses, func(e record.Excuse) bool { return e.RunID == by.RunID && e.Held == by.Held })
 	if at < 0 {

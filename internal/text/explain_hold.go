@@ -9,6 +9,7 @@ import (
 
 const (
 	releaseCommand = "replictl node release {node} -c {cluster}"
+	holdCommand    = "replictl node hold {node} -c {cluster}"
 	giveUpCommand  = "replictl run cancel --kill {run}"
 	giveUpIfGone   = "If the node will not come back, give up the hold."
 	releasedBy     = "It was released by {released_by}."
@@ -44,6 +45,9 @@ func explainOpenHold(h *record.Hold) draft {
 	d := explainHold(h.Data()).cause(when(h.Overdue != record.OverdueSilent, holderLife(h)))
 	if h.Overdue == "" && h.Is(record.HoldGranted) && !h.IsReplacement() && h.ExpiresTS != nil {
 		d = d.withoutAdvice().command("").causeLines("The hold becomes overdue at " + Time(*h.ExpiresTS) + ".")
+	}
+	if h.Overdue == "" && h.Is(record.HoldReleased) {
+		d = d.advice("If the node does not recover, hold it again and repair it.").command(holdCommand)
 	}
 	return d
 }

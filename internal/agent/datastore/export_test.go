@@ -31,3 +31,6 @@ func (d *Datastore) ShowLog(on bool) { d.file.ShowLog = on }
 func (d *Datastore) UseSecondDriver(open func(driver.Config) (driver.Driver, error)) {
 	d.server.kind.Open = open
 }
+
+// UsePrograms sets the names of the server's processes.
+func (d *Datastore) UsePrograms(names ...string) { d.kind.Programs = names }

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // idleTime is how long a server may be down, with nothing starting it, before AwaitServer gives up. A supervisor needs some seconds.
@@ -35,6 +37,17 @@ func (d *Datastore) AwaitServer(ctx context.Context, began time.Time) error {
 		if !retry.Sleep(ctx, pollInterval) {
 			return reason.Then("it has not started in time", status.WhyStatus())
 		}
+	}
+}
+
+// noteHoldersStart tells a server that a holder has started, and that does not listen yet, from one that the holder has left down.
+func (d *Datastore) noteHoldersStart(ctx context.Context, status *serverStatus) {
+	if status.Status != wire.StatusUnavailable {
+		return
+	}
+	since := time.Now().Add(-record.HoldReturnTimeout)
+	if (&startWatch{d: d, began: since}).observe(ctx, status).unitRuns() || d.processStarts(since) {
+		status.beingStarted()
 	}
 }
 

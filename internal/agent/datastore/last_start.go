@@ -44,6 +44,9 @@ func (d *Datastore) followStart(ctx context.Context, status *serverStatus) *reco
 	defer d.acting.Unlock()
 	todo, _ := d.pending.read() // completePending() reports an error
 	stop, last, now := todo.Stop, &d.lastStart, time.Now()
+	if stop == nil && todo.Finish || stop != nil && stop.Held {
+		d.noteHoldersStart(ctx, status)
+	}
 	if stop == nil || stop.Held || stop.pending(status.StartID) {
 		return nil
 	}
@@ -68,9 +71,14 @@ func (d *Datastore) followStart(ctx context.Context, status *serverStatus) *reco
 		last.failed = nil
 	}
 	if last.failed == nil && status.Status == wire.StatusUnavailable && (o.unitRuns() || o.newRuns) {
-		status.Degrade(wire.StatusUnavailable, reason.New(record.ReasonStarting, "the server is being started"))
+		status.beingStarted()
 	}
 	return last.failed
+}
+
+// beingStarted adds to the status of a server that does not listen that it is being started.
+func (s *serverStatus) beingStarted() {
+	s.Degrade(wire.StatusUnavailable, reason.New(record.ReasonStarting, "the server is being started"))
 }
 
 // failedStart completes a proof with what the logs report. No text of a log gets into a node's facts.

@@ -1,7 +1,12 @@
 package datastore_test
 
 import (
+	"errors"
+	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -51,6 +56,35 @@ func TestAServerThatItsHolderStopsIsNoFailedStart(t *testing.T) {
 		if end, _ := n.run(kind, ""); end.Phase != wire.PhaseDone || n.facts().Upkeep.FailedStart != nil {
 			t.Errorf("want no failed start after %s; got %s and %+v", kind, end.Error, n.facts().Upkeep.FailedStart)
 		}
+	}
+}
+
+func TestAServerThatItsHolderStartsIsNotLeftDown(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	name := fmt.Sprint("slow", os.Getpid())
+	n.store.UsePrograms(name)
+	starts := func() bool {
+		return slices.ContainsFunc(n.facts().AllReasons(), func(r record.NodeReason) bool { return r.Key == record.ReasonStarting })
+	}
+	n.write("role", "SECONDARY")
+	n.run(record.ActionLeave, "")
+	n.write("state", "down")
+	if starts() {
+		t.Error("want a server without a process not to be starting")
+	}
+	sleep, err := exec.LookPath("sleep")
+	server := exec.CommandContext(t.Context(), filepath.Join(n.dir, name), "600")
+	if err := errors.Join(err, os.Symlink(sleep, server.Path), server.Start()); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "the held server is being started", starts)
+	if n.run(record.ActionRejoin, ""); !starts() {
+		t.Error("want it to be starting after the release too")
+	}
+	_, _ = server.Process.Kill(), server.Wait() // it ends by the signal
+	if starts() {
+		t.Error("want a server that has died not to be starting")
 	}
 }
 

@@ -57,6 +57,8 @@ func (c *Clusters) AddHolds(ctx context.Context, clusters []Cluster) error {
 		case errors.Is(err, store.ErrNotFound):
 		case err != nil:
 			return err
+		case h.LeftDown(&n, record.Now()):
+			continue
 		case n.Status != record.StatusHealthy && !n.Disabled:
 			held.Faults--
 		}

@@ -68,7 +68,7 @@ func (c *Conditions) OfEach(ctx context.Context, clusters []string) (map[string]
 		}
 		for i, e := range found[id].Excuses {
 			if e.Held && !sees(id, record.HoldPlaybook) {
-				found[id].Excuses[i] = record.Excuse{Nodes: e.Nodes, Held: true}
+				found[id].Excuses[i] = record.Excuse{Nodes: e.Nodes, Held: true, Released: e.Released}
 			}
 		}
 	}

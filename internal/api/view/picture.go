@@ -186,7 +186,7 @@ func (n *PictureNode) has(severity record.Severity) bool {
 // severity ranks how urgently a node needs attention. It returns 0 for a node without problems.
 func (n *PictureNode) severity() int {
 	switch {
-	case n.Hold.Excuses():
+	case n.Hold.Excuses() && !n.Hold.LeftDown(&n.Node, record.Now()):
 		return 3
 	case n.Status != record.StatusHealthy && !n.Disabled, n.Hold != nil:
 		return 5

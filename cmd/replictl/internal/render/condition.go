@@ -46,7 +46,9 @@ func conditionLines(c *record.Condition, now time.Time, wide bool) []string {
 func excuseLines(c *record.Condition) (lines []string) {
 	for _, e := range c.Excuses {
 		by := "Taken out of service by " + cmp.Or(optional("run ", e.RunID), "a run")
-		if e.Held {
+		if e.Released {
+			by = "Returning from a hold" + optional(" of ", e.Holder)
+		} else if e.Held {
 			by = "Held" + optional(" by ", e.Holder)
 		}
 		lines = append(lines, layout.OneLine(by+": "+text.List(e.Nodes)+"."))
@@ -214,17 +216,20 @@ func ConditionCell(c *record.Condition) string {
 	if c.WritesExcused {
 		parts = append(parts, "writes paused for now")
 	}
-	held, inRun := 0, 0
+	held, released, inRun := 0, 0, 0
 	for _, e := range c.Excuses {
-		if e.Held {
+		switch {
+		case e.Released:
+			released += len(e.Nodes)
+		case e.Held:
 			held += len(e.Nodes)
-		} else {
+		default:
 			inRun += len(e.Nodes)
 		}
 	}
-	for i, count := range []int{held, inRun, len(c.Unjudged())} {
+	for i, count := range []int{held, released, inRun, len(c.Unjudged())} {
 		if count > 0 {
-			parts = append(parts, fmt.Sprint(count, []string{" held", " out for a run", " not yet judged"}[i]))
+			parts = append(parts, fmt.Sprint(count, []string{" held", " returning from a hold", " out for a run", " not yet judged"}[i]))
 		}
 	}
 	if c.Unchecked > 0 {
