@@ -264,6 +264,43 @@ func TestTheSameHolderGetsTheSameHoldAndOneInsideItNone(t *testing.T) {
 	})
 }
 
+func TestTwoWaitingRequestsShareAHoldOnlyIfTheyNameItsHolder(t *testing.T) {
+	for name, c := range map[string]struct {
+		ask    record.HoldRequest
+		shared bool
+	}{
+		"no name":           {record.HoldRequest{}, false},
+		"a name by default": {record.HoldRequest{Holder: "root", Unnamed: true}, false},
+		"a chosen name":     {record.HoldRequest{Holder: "job"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
+				first, second := h.hold("ann", "node-1", c.ask), h.hold("ann", "node-1", c.ask)
+				if shared := first.run.ID == second.run.ID; shared != c.shared {
+					t.Fatalf("want shared %t; got %t", c.shared, shared)
+				} else if shared {
+					return
+				}
+				h.pass(20 * time.Second)
+				if second.run.Hold.Is(record.HoldGranted) {
+					first, second = second, first
+				}
+				h.want(first, record.HoldGranted)
+				h.want(second, record.HoldWaiting)
+				if extended := h.hold("ann", "node-1", c.ask); extended.run.ID != first.run.ID {
+					t.Errorf("want the granted hold extended; got %+v", extended.run.Hold)
+				}
+				if err := h.release("ann", first, record.ReleaseRequest{Holder: c.ask.Holder}); err != nil {
+					t.Fatal(err)
+				}
+				h.pass(30 * time.Second)
+				h.want(first, record.RunDone)
+				h.want(second, record.HoldGranted)
+			})
+		})
+	}
+}
+
 func TestANewBootIDReleasesAHoldForAReboot(t *testing.T) {
 	withHolds(t, 3, restarts, func(t *testing.T, h *holds) {
 		_, err := h.try("ann", "node-1", record.HoldRequest{Reboot: true})

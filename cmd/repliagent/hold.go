@@ -203,6 +203,7 @@ If it was not run: 69 no control plane, 75 --no-wait, 124 --timeout, 125 refused
 		if ask.Override != nil && f.reason == "" {
 			return withExitCode(errors.New("--override requires --reason"))
 		}
+		ask.Unnamed = f.holder == "" && len(args) == 0 // the name of a command is unique
 		name := userName()
 		process := ""
 		if len(args) > 0 {

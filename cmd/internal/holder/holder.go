@@ -65,6 +65,7 @@ type Holder struct {
 	outage     outage
 	quietUntil time.Time
 	asked      time.Time // when the last request was sent
+	own        string    // the run ID of the hold that the last request has got
 	replaced   string    // the ID of a run that the store lost and the leader has since replaced
 }
 
@@ -120,6 +121,9 @@ func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 	}
 	for {
 		status, err := h.ask(ctx, ask, noWait)
+		if err == nil {
+			err = h.claim(ask, &status)
+		}
 		if err != nil || status.Inside || granted(&status) {
 			return status, err
 		}
@@ -138,6 +142,16 @@ func (h *Holder) acquire(ctx context.Context, ask record.HoldRequest, timeout ti
 			return status, fmt.Errorf("the hold was not granted: %s%s", h.why(&status), h.stillDown(&status))
 		}
 	}
+}
+
+// claim notes the hold that a request has got. If an unnamed request has lost its hold and is repeated, the control plane takes it for the
+// extension of a hold that the same user has got since. Somebody else works under that hold.
+func (h *Holder) claim(ask record.HoldRequest, status *record.HoldStatus) error {
+	if unnamed := ask.Holder == "" || ask.Unnamed; unnamed && h.own != "" && h.own != status.RunID && !status.Inside && granted(status) {
+		return fmt.Errorf("%w: this request has lost its hold, and another request of %s has the node now (run %s)", ErrBusy, status.Hold.Holder, status.RunID)
+	}
+	h.own = status.RunID
+	return nil
 }
 
 func granted(s *record.HoldStatus) bool {

@@ -2,6 +2,7 @@ package holder_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/replicante-io/playbooks/api/client"
 	"github.com/replicante-io/playbooks/cmd/internal/holder"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func TestAHolderWarnsOnceOfAHoldThatCannotBeReplacedAndKeepsAsking(t *testing.T) {
@@ -87,5 +89,27 @@ func TestTheReportOfAHeldCommandIsRepeatedUnlessItIsRefused(t *testing.T) {
 			}
 		})
 		server.Close()
+	}
+}
+
+func TestARequestThatHasLostItsHoldDoesNotWorkUnderAnotherOfItsUser(t *testing.T) {
+	for name, want := range map[string]error{"": holder.ErrBusy, "job": nil} {
+		answers := []string{`"run_id": "own", "state": "RUNNING", "hold": {"state": "WAITING"}`,
+			`"run_id": "own", "state": "CANCELLED", "hold": {"state": "WAITING"}, "error": {"code": "hold_withdrawn", "data": {"why": "silent"}}`,
+			`"run_id": "other", "state": "RUNNING", "hold": {"state": "GRANTED"}`}
+		var asked atomic.Int64
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprintf(w, "{%s}", answers[min(asked.Add(1)-1, 2)])
+		}))
+		defer server.Close()
+		api, err := client.New(client.Config{Servers: []string{server.URL}, Direct: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := holder.Holder{Client: api, Cluster: "cache", Node: "r1", Name: name, Say: t.Logf}
+		if _, err := h.Acquire(t.Context(), record.HoldRequest{}, 0, false, func(record.HoldStatus) error { return nil }); !errors.Is(err, want) {
+			t.Errorf("holder %q: want %v; got %v", name, want, err)
+		}
 	}
 }

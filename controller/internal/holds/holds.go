@@ -56,7 +56,7 @@ func New(config Config) *Manager {
 }
 
 // Acquire returns the run under which the caller may work on a node. It starts a new hold unless the caller already has one, or
-// is inside a run that has locked the node.
+// is inside a run that has locked the node. See record.HoldRequest for which requests share a hold.
 func (m *Manager) Acquire(ctx context.Context, request record.Request, node record.NodeKey, ask record.HoldRequest, lasts time.Duration, written *record.RequestRecord) (record.Run, error) {
 	if err := m.replaceStranded(ctx, node); err != nil {
 		return record.Run{}, err
@@ -79,7 +79,8 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	hold := record.Hold{Cluster: node.Cluster, Node: node.Node, Actor: request.Actor, Holder: cmp.Or(ask.Holder, request.Actor), Reason: ask.Reason,
 		ByNode: ask.ByNode, HoldTerms: record.HoldTerms{ForMS: lasts.Milliseconds(), Command: ask.Command}, State: record.HoldWaiting}
 	open := m.OpenOn(node)
-	if own := ownHold(open, hold.Actor, hold.Holder); own != nil && !own.Is(record.HoldReleased) {
+	named := ask.Holder != "" && !ask.Unnamed
+	if own := ownHold(open, hold.Actor, hold.Holder); own.Is(record.HoldGranted) || own.Is(record.HoldWaiting) && named {
 		hold.Command = hold.Command && own.Command
 		return m.askAgain(ctx, own, hold.HoldTerms, ask.Reboot, written)
 	}
@@ -159,14 +160,14 @@ func withoutWaiting(holds []*record.Hold) []*record.Hold {
 	return slices.DeleteFunc(slices.Clone(holds), func(h *record.Hold) bool { return h.Is(record.HoldWaiting) })
 }
 
-// ownHold returns the newest hold of a holder, or nil.
-func ownHold(holds []*record.Hold, actor, holder string) *record.Hold {
-	for _, h := range slices.Backward(holds) {
-		if h.Actor == actor && h.Holder == holder {
-			return h
+// ownHold returns the granted hold of a holder, or else its newest one, or nil.
+func ownHold(holds []*record.Hold, actor, holder string) (own *record.Hold) {
+	for _, h := range holds {
+		if h.Actor == actor && h.Holder == holder && !own.Is(record.HoldGranted) {
+			own = h
 		}
 	}
-	return nil
+	return own
 }
 
 // Renew returns the run of a hold. If actor is the holder, it also tells the run that the holder is still alive.

@@ -116,6 +116,27 @@ func TestACommandOnANodeRunsOnlyWhileTheNodeIsHeld(t *testing.T) {
 	in.on(2, "hold", append([]string{"--no-wait"}, touch...)...).exits(69, "no server")
 }
 
+func TestTwoScriptsOfOneUserGetTheirNodeOneAfterTheOther(t *testing.T) {
+	t.Parallel()
+	in := start(t, cluster.Config{Agents: 2, TLS: true, Relayed: []string{"test"}})
+	in.Apply(mayHold)
+	in.on(1, "hold").exits(0, "is held")
+	first, second := in.on(0, "hold").says("waiting: "), in.on(0, "hold").says("waiting: ")
+	in.on(1, "release").exits(0, "is healthy")
+	const granted = "is held (run"
+	wait.Until(t, "one of them is granted", func() bool { return strings.Contains(first.printed()+second.printed(), granted) })
+	if !strings.Contains(first.printed(), granted) {
+		first, second = second, first
+	}
+	first.exits(0, granted)
+	second.says("node " + in.Nodes[0] + " is held by")
+	in.on(0, "release").exits(0, "is healthy")
+	second.exits(0, granted)
+	if open := in.openRuns(); len(open) != 1 || !open[0].Hold.Is(record.HoldGranted) {
+		t.Errorf("want the second script to keep the node after the release of the first; got %+v", open)
+	}
+}
+
 // The holder writes its messages to a full pipe, which blocks it like Ctrl-S in a terminal.
 func TestAHolderThatWasSuspendedAfterItsGrantAsksAgain(t *testing.T) {
 	t.Parallel()

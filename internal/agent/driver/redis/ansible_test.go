@@ -20,6 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
@@ -158,6 +159,48 @@ func TestAnAnsiblePlayNamesTheHostThatItLeavesHeld(t *testing.T) {
 		printed := p.start("patch.yml", p.text, "--limit", "redis-2", "-e", "trouble="+trouble)(code, "redis-2"+still)
 		p.wantHeld("redis-2 GRANTED")
 		p.free(printed[strings.LastIndex(printed, still):])
+	}
+}
+
+func TestAnAnsiblePlayThatRunsTwiceSharesNoHold(t *testing.T) {
+	t.Parallel()
+	p := startPlays(t)
+	defer p.ShowIfFailed()
+	p.Apply("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: test}, spec: {nodes_may_hold: true}}")
+	play := strings.Replace(p.text, "roles: [your_role]", `tasks:
+    - shell: until [ -e {{ gate }} ]; do sleep 0.2; done; . {{ gate }}`, 1)
+	start := func(gate, host string) func(int, ...string) string {
+		return p.start("patch.yml", play, "--limit", host, "-e", "gate="+filepath.Join(p.Lab.Dir, gate))
+	}
+	await := func(want ...record.HoldState) {
+		t.Helper()
+		wait.Until(t, fmt.Sprint("the holds are ", want), func() bool {
+			var got []record.HoldState
+			for _, run := range p.holds() {
+				if !run.State.Final() {
+					got = append(got, run.Hold.State)
+				}
+			}
+			slices.Sort(got)
+			return slices.Equal(got, want)
+		})
+	}
+	first := start("first", "redis-2")
+	await(record.HoldGranted)
+	second := start("second", "redis-2")
+	await(record.HoldGranted, record.HoldWaiting)
+	p.Lab.WriteFile("first", "true")
+	first(0)
+	await(record.HoldGranted)
+	p.Lab.WriteFile("second", "false")
+	second(playFailed, "patch.yml:1 #2")
+
+	start("first", "redis-3")(playFailed, "This play has left node redis-2 held")
+	before := len(p.holds())
+	start("first", "redis-2")(0)
+	p.wantHeld()
+	if after := len(p.holds()); after != before {
+		t.Errorf("want a rerun to get the hold of the second play; got %d new ones", after-before)
 	}
 }
 

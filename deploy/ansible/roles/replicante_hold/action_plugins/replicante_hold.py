@@ -4,8 +4,12 @@ This is a plugin because plain tasks cannot read the play's "serial" setting or 
 The key release of a result is for the role's callback: it has the command that releases the node, and is empty once the node is released.
 """
 
+import contextlib
+import fcntl
 import getpass
 import hashlib
+import itertools
+import json
 import math
 import os
 import re
@@ -13,6 +17,7 @@ import shlex
 import socket
 import time
 
+from ansible import constants
 from ansible.errors import AnsibleConnectionFailure
 from ansible.plugins.action import ActionBase
 from ansible.utils.display import Display
@@ -55,9 +60,65 @@ def largest_batch(serial, hosts):
 def default_holder(play):
     """Returns a name such as alice@laptop:/srv/patch.yml:1, which is the same when the play is run again."""
     name = "%s@%s:%s" % (os.environ.get("SUDO_USER") or getpass.getuser(), socket.gethostname(), play.get_path())
-    if len(name) > LONGEST_NAME:
+    if len(name) > LONGEST_NAME - len(" #99"):
         name = "%s...%s %s" % (name[:80], name[-100:], hashlib.sha256(name.encode()).hexdigest()[:12])
     return name
+
+
+class Names:
+    """Gives each play that runs on this machine a holder's name of its own: NAME, "NAME #2" and so on.
+
+    A file lists which process of Ansible has taken each name for which host. The entry stays until the release, so a rerun finds the
+    name under which an ended process has left its host held.
+    """
+
+    def __init__(self, name):
+        self.name = name
+        # Each process of Ansible has a temporary folder until it exits. This code runs in a child of that process.
+        self.process = {"pid": os.getppid(), "folder": constants.DEFAULT_LOCAL_TMP}
+        folder = os.path.join(os.path.dirname(constants.DEFAULT_LOCAL_TMP), "replicante-holders-%d" % os.getuid())
+        os.makedirs(folder, mode=0o700, exist_ok=True)
+        self.path = os.path.join(folder, hashlib.sha256(name.encode()).hexdigest())
+
+    @contextlib.contextmanager
+    def entries(self):
+        """Yields the entries by name, and saves their changes."""
+        with open(self.path + ".lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            entries = {}
+            with contextlib.suppress(FileNotFoundError, ValueError), open(self.path) as file:
+                entries = json.load(file)
+            yield entries
+            with open(self.path + ".new", "w") as file:
+                json.dump(entries, file)
+            os.replace(self.path + ".new", self.path)
+
+    def of_other_play(self, entry):
+        """Reports whether an entry belongs to another process that still runs."""
+        if entry["process"] == self.process or not os.path.isdir(entry["process"]["folder"]):
+            return False
+        try:
+            os.kill(entry["process"]["pid"], 0)  # a killed process leaves its folder behind
+        except OSError:
+            return False
+        return True
+
+    def take(self, host):
+        """Returns the name for a host, and whether the host may already be held under it."""
+        with self.entries() as entries:
+            left = [name for name, entry in entries.items() if entry["host"] == host and not self.of_other_play(entry)]
+            numbered = ("%s #%d" % (self.name, number) for number in itertools.count(2))
+            name = left[0] if left else next(name for name in itertools.chain([self.name], numbered) if name not in entries)
+            entries[name] = {"host": host, "process": self.process}
+        return name, bool(left)
+
+    def free(self, name):
+        with self.entries() as entries:
+            entries.pop(name, None)
+
+    def in_use(self, name):
+        with self.entries() as entries:
+            return name in entries and self.of_other_play(entries[name])
 
 
 class ActionModule(ActionBase):
@@ -74,25 +135,29 @@ class ActionModule(ActionBase):
             return {"changed": True, "msg": "the node would be " + args["state"]}
 
         self.task_vars, self.host = task_vars, task_vars["inventory_hostname"]
-        self.holder = args["holder"] or default_holder(play)
+        self.names = None if args["holder"] else Names(default_holder(play))
+        self.holder, left = self.names.take(self.host) if self.names else (args["holder"], False)
         self.flags = ["--holder", self.holder] + (["--config", args["config"]] if args["config"] else [])
         self.release_command = shlex.join(["repliagent", "release"] + self.flags)
         self.cure = "run the play again with --limit %s, or run as root on that host: %s" % (self.host, self.release_command)
         self.deadline = time.monotonic() + args["timeout"] if args["timeout"] else math.inf
         self.seconds, self.said = FIRST_CALL, None
         try:
-            return self.hold(args) if args["state"] == "held" else self.release()
+            result = self.hold(args) if args["state"] == "held" else self.release()
         except AnsibleConnectionFailure as error:
             raise AnsibleConnectionFailure("%s\nThe node may be held. To free it, %s" % (error, self.cure)) from None
+        if self.names and not result.get("release", left):
+            self.names.free(self.holder)
+        return result
 
     def hold(self, args):
         command = ["hold", "--reason", args["reason"], "--for", "%ds" % args["expiry"]] + ["--override=" + rule for rule in args["override"]]
         code, own = None, None
         while code is None:
             code, printed = self.call(command + (["--no-wait"] if own else []))
-            own = re.search(r"node (\S+) is held by %s( \(| since )" % re.escape(self.holder), printed)  # the play would wait for itself forever
+            own = self.left_held(printed)
         if code != 0:
-            hint = "\nThis play has left node %s held, or is running twice. Run it with --limit for that host first." % own[1] if own else ""
+            hint = "\nThis play has left node %s held. Run it with --limit for that host first." % own if own else ""
             return {"failed": True, "rc": code, "msg": "the node is not held: " + printed + hint}
         granted = re.findall(r"^node \S+ is held \(run (\S+)\)$", printed, re.MULTILINE)  # a holder that was suspended may get a second hold
         if not granted:  # an enclosing run already owns the node, possibly this play's own hold
@@ -100,6 +165,12 @@ class ActionModule(ActionBase):
             return {"changed": False, "run": run, "inside": not run}
         self.say("if the play fails or ends early, the node stays held; to free it, " + self.cure)
         return {"changed": True, "run": granted[-1], "inside": False, "release": self.release_command}
+
+    def left_held(self, printed):
+        """Returns the node that the hold waits for, if this play has left that node held. The play would wait for itself forever."""
+        name = re.escape(self.names.name) + r"(?: #\d+)?" if self.names else re.escape(self.holder)
+        found = re.search(r"node (\S+) is held by (%s)( \(| since )" % name, printed)
+        return found[1] if found and not (self.names and self.names.in_use(found[2])) else None
 
     def release(self):
         code, released = None, False

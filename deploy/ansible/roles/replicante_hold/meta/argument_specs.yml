@@ -15,7 +15,7 @@ argument_specs:
         default: ""
         description:
           - The holder's name. By default it has the user and the machine that run Ansible, and the file and line at which the play begins.
-          - Plays with the same holder name share their holds, so they must not run at the same time.
+          - A play that runs twice at the same time gets two names. Plays to which you give the same name share their holds.
       replicante_hold_reason:
         type: str
         description: The reason, shown to waiting holders and in the audit log. The default is the name of the play.
