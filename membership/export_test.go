@@ -3,4 +3,5 @@ package membership
 import "time"
 
 // SetTakeoverDelay sets how long a refused agent waits before it takes over a vacant node.
-func SetTakeoverDelay(d time.Duration) { takeoverDelay = d }
+// An agent that was refused for three times as long is a clone.
+func SetTakeoverDelay(d time.Duration) { takeoverDelay, cloneAfter = d, 3*d }

@@ -45,6 +45,7 @@ func TestMembership(t *testing.T) {
 		{"TwoAgentsOfOneJournalDoNotOverwriteEachOther", clones},
 		{"AClonedMachineIsRefusedWhileTheFirstOneIsRegistered", clonedMachine},
 		{"ACloneWaitsForTheOriginalAsLongAsItWasRefused", longRefused},
+		{"ACloneThatHasRunBesideItsOriginalTakesOverOnlyByARestart", provenClone},
 		{"ARebootedMachineRegistersAtOnce", rebootedMachine},
 		{"AnExactCloneGivesWayToTheMachineThatStillRuns", exactClone},
 		{"ARefusedAgentThatLeavesIsForgotten", refusedLeaves},

@@ -136,3 +136,25 @@ func longRefused(t *testing.T, k *nodeKeys) {
 		t.Errorf("the clone took the node after %s", waited)
 	}
 }
+
+// provenClone runs two clones beside their original for longer than the key of a dead machine lasts.
+func provenClone(t *testing.T, k *nodeKeys) {
+	const beside = 6 * time.Second // the time that TestMain sets
+	p := k.watch()
+	original := k.register(onMachine("original"), longLease)
+	k.registered(onMachine("original"))
+	direct, relayed := k.register(onMachine("direct"), longLease), k.registerFor(time.Minute, onMachine("relayed"))
+	p.until("both clones are refused", func() bool { return len(p.refused) == 2 })
+	time.Sleep(beside)
+	original.stop()
+	wait.Until(t, "both clones say how to choose them", func() bool {
+		return strings.Contains(direct.log.String(), "restart this agent") && strings.Contains(relayed.log.String(), "restart this agent")
+	})
+	time.Sleep(beside + time.Second)
+	if logs := direct.log.String() + relayed.log.String(); strings.Contains(logs, "node registered") {
+		t.Fatalf("want no clone to take the node; got %s", logs)
+	}
+	direct.stop()
+	k.register(onMachine("direct"), longLease)
+	k.registered(onMachine("direct"))
+}

@@ -21,9 +21,13 @@ import (
 // removeTimeout is how long an agent or a relay that shuts down waits for a key to be removed.
 const removeTimeout = 2 * time.Second
 
-// takeoverDelay is the minimum time that a refused agent waits before it takes over a vacant node. The previous agent may only be
-// restarting.
-var takeoverDelay = time.Minute
+// Tests shorten these times.
+var (
+	// takeoverDelay is the least time that a refused agent waits before it takes over a vacant node. The other agent may only be restarting.
+	takeoverDelay = time.Minute
+	// cloneAfter is longer than the key of a dead agent lasts, even if its relay has died with it.
+	cloneAfter = 2 * time.Minute
+)
 
 // RegistrarConfig configures a Registrar.
 type RegistrarConfig struct {
@@ -140,8 +144,8 @@ func (r *Registrar) keep(ctx context.Context, lease clientv3.LeaseID) error {
 			return err
 		}
 		var takeover <-chan time.Time
-		if !g.vacant.IsZero() {
-			takeover = time.After(time.Until(g.takeoverAt()))
+		if at, may := g.takeoverAt(); may {
+			takeover = time.After(time.Until(at))
 		}
 		select {
 		case <-ctx.Done():
@@ -235,11 +239,28 @@ func (g *registration) settle(ctx context.Context, lease clientv3.LeaseID) error
 	}
 }
 
-// takeoverAt returns the time at which a refused agent may take over the vacant node. The agent waits as long as it had been refused, and at
-// least takeoverDelay. So the replacement of a dead machine, which was refused only until a lease expired, takes over soon. A clone
-// that has run alongside its original for hours does not get the node while the original reboots.
-func (g *registration) takeoverAt() time.Time {
-	return g.vacant.Add(max(takeoverDelay, g.vacant.Sub(g.refusedAt)))
+// takeoverAt returns the time at which a refused agent may take over the vacant node. It returns false if the node is not vacant, or if
+// this agent is a clone.
+//
+// A moved agent and a clone have the same files, and only the other agent's key tells them apart. The key of a dead machine soon expires.
+// A key that has outlasted cloneAfter was kept alive, so both machines have run side by side, and only a person may choose between them.
+func (g *registration) takeoverAt() (time.Time, bool) {
+	beside := g.vacant.Sub(g.refusedAt)
+	return g.vacant.Add(max(takeoverDelay, beside)), !g.vacant.IsZero() && beside < cloneAfter
+}
+
+// noteVacancy notes that the other agent's key has disappeared.
+func (g *registration) noteVacancy() {
+	if !g.vacant.IsZero() {
+		return
+	}
+	g.vacant = time.Now()
+	if _, may := g.takeoverAt(); !may {
+		const problem = "not registered: the other agent of this node is gone, but it has run beside this one, so this machine may be a clone; " +
+			"if this machine is to be the node, restart this agent"
+		g.registrar.log.Error(problem, "key", g.registrar.key)
+		g.registrar.report(problem, false)
+	}
 }
 
 // put reads the key, and writes it if that is needed and allowed. again is true if another writer changed the key in between.
@@ -260,10 +281,8 @@ func (g *registration) put(ctx context.Context, lease clientv3.LeaseID) (again b
 	}
 	var seen int64
 	if len(answer.Kvs) == 0 && g.refused && g.rival {
-		if g.vacant.IsZero() {
-			g.vacant = time.Now()
-		}
-		if time.Now().Before(g.takeoverAt()) {
+		g.noteVacancy()
+		if at, may := g.takeoverAt(); !may || time.Now().Before(at) {
 			return false, g.announce(ctx, lease)
 		}
 	}

@@ -93,8 +93,8 @@ func (k *relayedKey) watch() {
 	if k.takeover != nil {
 		k.takeover.Stop()
 	}
-	if g := &k.registration; !g.vacant.IsZero() {
-		k.takeover = time.AfterFunc(time.Until(g.takeoverAt()), k.wake)
+	if at, may := k.registration.takeoverAt(); may {
+		k.takeover = time.AfterFunc(time.Until(at), k.wake)
 	}
 }
 
