@@ -14,9 +14,10 @@ spec:
       pick: 1
       steps:
         - {name: set, action: set-parameter, args: {name: "${params.name}", value: "${params.value}"}, on_unknown: retry}
-        - name: applied                                   # pending_restart is valid only after Patroni has processed the value
-          wait_for: 'nodes.all(n, params.name in n.attributes.parameters && n.attributes.parameters[params.name] == params.value)'
-          timeout: 2m
+      health: none
+    - name: applied                                       # pending_restart is valid only after Patroni has processed the value
+      steps:
+        - {name: await, action: await-parameter, args: {name: "${params.name}", value: "${params.value}"}, timeout: 2m, on_unknown: retry}
       health: none
     - name: restart
       targets: node.attributes.pending_restart

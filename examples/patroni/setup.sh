@@ -52,12 +52,9 @@ datastore:
   address: $api
   options: {postgresql: "$address"}
   allow: [restart]
-health:                                        # reports the parameters that Patroni has processed on this member
-  readings:
-    dynamic: {file: "$node/data/patroni.dynamic.json"}
-  attributes: {parameters: dynamic.json.postgresql.parameters}
 actions:
   set-parameter: {command: ["$here/set-parameter", "http://$api"]}
+  await-parameter: {command: ["$here/await-parameter", "$node/data"], effect: none}
   check-parameter: {command: ["$here/check-parameter", -h, 127.0.0.1, -p, "${address#*:}", -U, postgres], effect: none}
 YAML
 done
