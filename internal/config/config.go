@@ -157,7 +157,7 @@ type Command struct {
 	Daemon  bool          `key:"daemon" usage:"set this if the command starts a server in the background. The action ends when the command exits, and the server keeps running"`
 
 	Args     cmdline.Arguments `key:"args" pattern:"argument" usage:"declares the arguments that the command uses as ${args.NAME}, and their allowed values"`
-	Secrets  []string          `key:"secrets" usage:"the names of the secrets that a step may pass to this action (default: none)"`
+	Secrets  []string          `key:"secrets" usage:"the names of the secrets that a step may pass to this action. Without this key, it gets no secret"`
 	ReadOnly bool              `key:"read_only" usage:"declares that the command changes nothing, so that replictl exec may run it"`
 	// Check fails if the command's files have become writable by other users. It is set only for commands from actions_dir.
 	Check func() error
