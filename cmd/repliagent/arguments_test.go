@@ -82,7 +82,7 @@ func secretsReachOnlyTheirActions(t *testing.T, p *plane) {
 		"a step":            stage("steps: [" + say + "]"),
 		"a rollback":        stage("steps: [" + act + "], on_failure: rollback, rollback: [" + say + "]"),
 		"a cleanup":         stage("steps: [" + act + ", " + strings.Replace(say, "{name", "{always: true, name", 1) + "]"),
-		"maintenance":       "  maintenance: {enter: [" + act + "], exit: [" + say + "]}\n" + stage("steps: ["+act+"]"),
+		"maintenance":       "  maintenance: {enter: {steps: [" + act + "]}, exit: {steps: [" + say + "]}}\n" + stage("steps: ["+act+"]"),
 		"beside a result":   stage("steps: [" + act + ", " + strings.Replace(say, `"$`, `"${results.work.act[node.id].payload.x}$`, 1) + "]"),
 		"beside a new fact": stage("steps: [" + strings.Replace(say, `"$`, `"${node.attributes.later}$`, 1) + "]"),
 	} {
