@@ -687,6 +687,7 @@ export interface ShardWrites {
   cause?: string
   explanation?: Explanation
   node?: string
+  presumed?: boolean
   shard?: string
   since?: string
   state: string
@@ -782,6 +783,7 @@ export interface Excuse {
   held?: boolean
   holder?: string
   nodes: string[]
+  released?: boolean
   run_id?: string
 }
 export interface Failover {
@@ -860,14 +862,31 @@ export interface RedundancyGap {
 export interface ReplicaState {
   authority_error?: string
   certificates?: Certificate[]
+  disks?: Disk[]
+  hooks?: HookState[]
   leading?: boolean
   mongod_error?: string
   mongod_version?: string
   name: string
   not_ready?: string[]
   platform?: string
+  store_restarts?: {
+    [k: string]: number
+  }
   ts?: string
   version?: string
+}
+export interface Disk {
+  bytes: number
+  free_bytes: number
+  no_inodes?: boolean
+  path: string
+}
+export interface HookState {
+  failure?: string
+  name: string
+  receiver: string
+  settings: string
 }
 export interface StoreState {
   fcv?: string
@@ -986,6 +1005,7 @@ export interface CreateTokenInputBody {
   user?: string
 }
 export interface Delivery {
+  about?: string
   attempts?: number
   cluster: string
   hook: string
@@ -1233,7 +1253,7 @@ export interface EnrollTokenInputBody {
   expire_ts: string
   /** The SHA-256 of the token, in hex. */
   hash: string
-  /** Default: any node of the cluster. */
+  /** The only node that may use the token, which then replaces an existing node of that name. By default, the token admits only new names. */
   node?: string
 }
 export interface Event {
@@ -1460,6 +1480,8 @@ export interface HoldRequest {
   reason?: string
   /** The next boot of the machine releases the hold. */
   reboot?: boolean
+  /** Nobody has chosen the holder's name. Like a request without a holder, this one never shares a hold that is still waiting. */
+  unnamed?: boolean
 }
 export interface HoldStatus {
   accepted?: boolean
@@ -1472,6 +1494,14 @@ export interface HoldStatus {
   waiting?: Wait
   warnings?: Error[]
   writes?: RunWrites
+}
+export interface HookTest {
+  answer: string
+  delivered: boolean
+  format: string
+  hook: string
+  leader: string
+  open_incident?: string
 }
 export interface IfEnrolsInputBody {
   node?: string
@@ -1491,7 +1521,7 @@ export interface InviteInputBody {
   expire_ts: string
   /** The SHA-256 of the token, in hex. */
   hash: string
-  /** Default: any node of the cluster. */
+  /** The only node that may use the token, which then replaces an existing node of that name. By default, the token admits only new names. */
   node?: string
   /** How many nodes may join. Default: 10. An invitation that names a node can be used only once, and may replace an existing node of that name. */
   uses?: number

@@ -158,7 +158,7 @@ function Ask({cluster: given, made, close}: {cluster: string | undefined; made: 
         const [{text, hash}, replicas, before] = await Promise.all([secret, read<List<Leader>>('/replicas'), nodesOf(cluster)])
         const {pin} = await write<EnrollToken>('POST', path, {node: node || undefined, hash, expire_ts: expire} satisfies InviteInputBody)
         const urls = [...new Set(replicas.items.map((one) => one.advertise))].sort().join() || location.origin
-        made({line: `repliagent join ${quoted(urls)} --token ${text}.${pin}`, cluster, node, expire, before})
+        made({line: `REPLIAGENT_TOKEN=${text}.${pin} repliagent join ${quoted(urls)}`, cluster, node, expire, before})
       }}
       close={close}
     >
