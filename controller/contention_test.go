@@ -190,7 +190,7 @@ func TestATakeoverClaimsRunsAtTheSameTime(t *testing.T) {
 		h := newInstallation(t, 1, slow)
 		h.lead()
 		var last record.Run
-		for range 160 {
+		for range 100 { // the most that a cluster queues
 			last = h.start(record.Request{}, record.RunRequest{})
 		}
 		h.kill()
@@ -198,17 +198,17 @@ func TestATakeoverClaimsRunsAtTheSameTime(t *testing.T) {
 		h.memory.Intercept(func(method string, do func() error) error {
 			if method == "Claim" {
 				claims.Add(1)
-				time.Sleep(50 * time.Millisecond)
+				time.Sleep(80 * time.Millisecond)
 			}
 			return do()
 		})
 		begun := time.Now()
 		h.lead()
 		if took := time.Since(begun); took > time.Second {
-			t.Errorf("160 claims of 50 ms took %s", took)
+			t.Errorf("100 claims of 80 ms took %s", took)
 		}
-		if claims.Load() != 160 {
-			t.Errorf("160 runs were claimed by %d calls", claims.Load())
+		if claims.Load() != 100 {
+			t.Errorf("100 runs were claimed by %d calls", claims.Load())
 		}
 		h.memory.Intercept(nil)
 		h.await(last.ID, record.RunDone)

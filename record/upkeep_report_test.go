@@ -16,6 +16,9 @@ func fillFact(v reflect.Value, text string, items int) {
 	case time.Time:
 		v.Set(reflect.ValueOf(time.Date(2026, 1, len(text)%20+1, 0, 0, 0, 0, time.UTC)))
 		return
+	case *bool:
+		v.Set(reflect.ValueOf(new(len(text)%2 == 1)))
+		return
 	case record.WriteState:
 		v.SetString([]string{"up", "down"}[len(text)%2])
 		return
@@ -24,7 +27,7 @@ func fillFact(v reflect.Value, text string, items int) {
 	case reflect.String:
 		v.SetString(text)
 	case reflect.Bool:
-		v.SetBool(len(text)%2 == 1)
+		v.SetBool(true)
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		fillFact(v.Elem(), text, items)

@@ -112,14 +112,14 @@ var needs = map[string]access.Permission{
 	"create-login-code": access.Known, "whoami": access.Known, "can-i": access.Known, "create-own-token": access.Known, "revoke-own-token": access.Known, "list-audit": access.Audit,
 	"list-campaign-clusters": access.Read, "get-run-timeline": access.Read, "get-run-report": access.Read,
 	"stream-output": access.Read, "download-output": access.Read,
-	"list-notifications": access.Read, "retry-notification": access.Control,
+	"list-notifications": access.Read, "retry-notification": access.Control, "retry-hook": access.Control, "test-hook": access.Control,
 	"list-tokens": access.Grant, "create-token": access.Grant, "revoke-token": access.Grant,
 	"create-enroll-token": access.Enroll, "invite": access.Enroll, "revoke-invitation": access.Enroll, "renew": access.Known,
 	"list-bindings": access.Grant, "bind": access.Grant, "unbind": access.Grant,
 }
 
 // forAll lists the operations that require a role on all clusters or on all playbooks.
-var forAll = []string{"exec", "apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "replace-node", "hold-node", "renew-hold", "release-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind"}
+var forAll = []string{"exec", "apply", "plan-draft", "delete-cluster", "forget-node", "disable-node", "enable-node", "replace-node", "hold-node", "renew-hold", "release-node", "list-audit", "create-enroll-token", "invite", "revoke-invitation", "list-tokens", "create-token", "revoke-token", "unbind", "retry-hook", "test-hook"}
 
 func createToken(text string, life time.Duration) string {
 	return fmt.Sprintf(`{"name":"ci","hash":%q,"expire_ts":%q}`, access.HashToken(text), time.Now().Add(life).UTC().Format(time.RFC3339))
