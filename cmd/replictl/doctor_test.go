@@ -214,7 +214,7 @@ func TestTheDoctorFindsEachProblemAndSaysWhatToDo(t *testing.T) {
 			p.with(withHooks(record.HookState{Name: "chat"}))
 			p.replica("test", p.Replica("core-2", withHooks()))
 		}},
-		{"a replica has another secret", "hooks_differ", 1, "another URL or secret on core-1 than on core-2", func(p *installation) {
+		{"a replica has another key", "hooks_differ", 1, "another URL or key on core-1 than on core-2", func(p *installation) {
 			p.with(withHooks(record.HookState{Name: "chat", Receiver: "a"}))
 			p.replica("test", p.Replica("core-2", withHooks(record.HookState{Name: "chat", Receiver: "b"})))
 		}},

@@ -97,6 +97,7 @@ var examples = map[string][]string{
 
 	"exec": {"version -c orders", "disk-free -c orders --node db-1 --node db-2 -o json"},
 
+	"notify test":  {"chat"},
 	"notify list":  {"", "chat"},
 	"notify retry": {"chat", "chat last"},
 

@@ -82,7 +82,7 @@ func TestATestIsMarkedAndLeavesNoIncidentOpen(t *testing.T) {
 	}{
 		{notify.FormatSlack, []int{200}, "TEST: hook hook works", false},
 		{notify.FormatCloudEvents, []int{200}, `"io.replicante.hook.test"`, false},
-		{notify.FormatAlertmanager, []int{200}, `"replicante_test"`, false},
+		{notify.FormatAlertmanager, []int{200}, `"test_of_hook"`, false},
 		{notify.FormatPagerDuty, []int{400}, `"severity":"info"`, false},
 		{notify.FormatPagerDuty, []int{202, 202}, `"resolve","dedup_key":"replicante/test/hook"`, false},
 		{notify.FormatPagerDuty, []int{504, 202}, `"resolve"`, false},

@@ -48,7 +48,7 @@ func (h *hook) testMessage(to *receiver, about notice, key, installation string)
 	case FormatPagerDuty:
 		return about.forPagerDuty(to, key, pagerDutyPayload{Source: "Replicante Playbooks", Severity: "info", Timestamp: now, Class: string(record.EventHookTest)})
 	case FormatAlertmanager: // the silence matches no alert. It outlasts a difference between the clocks, or it would be refused
-		return postSilence(to, &silence{Matchers: []silenceMatcher{{Name: "replicante_test", Value: h.Name, IsEqual: true}},
+		return postSilence(to, &silence{Matchers: []silenceMatcher{{Name: "test_of_hook", Value: h.Name, IsEqual: true}},
 			StartsAt: h.receiverNow(), EndsAt: h.receiverNow().Add(time.Minute), CreatedBy: silencer, Comment: about.title + ". " + about.details})
 	default:
 		return signedEvent(to, installation, "test-"+rand.Text(), "hooks/"+h.Name,

@@ -77,6 +77,8 @@ func serverDownAdvice(v values) string {
 	switch {
 	case v["run"] != nil:
 		steps = append(steps, v.sentences("To see why, and how to go on: replictl run get {run}")...)
+	case len(unsaved) > 0:
+		steps = append(steps, v.sentences("Read {Its} {Logs} before you start {Them}.")...)
 	case v["AllUnseen"] != true:
 		steps = append(steps, v.sentences("Read {Its} {Logs}, and start {Them}.")...)
 	}

@@ -80,6 +80,11 @@ func (t *memoryTx) later(change func()) error {
 }
 
 func (t *memoryTx) Get(key store.Key, into any) error {
+	if key.Table == store.TableNodes {
+		if node, exists := t.m.nodes[record.NodeKey{Cluster: key.Parts[0], Node: key.Parts[1]}]; exists {
+			return decode(node, into)
+		}
+	}
 	if value := t.m.tables[key.Table][tableKey(key)]; value != nil {
 		return decode(value, into)
 	}

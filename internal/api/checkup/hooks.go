@@ -45,7 +45,7 @@ func (x *exam) judgeHookSettings(answers []answer) {
 		case len(bySettings) > 1:
 			add("it has other settings on " + odd(bySettings))
 		case len(byReceiver) > 1:
-			add("it has another URL or secret on " + odd(byReceiver))
+			add("it has another URL or key on " + odd(byReceiver))
 		}
 	}
 }
