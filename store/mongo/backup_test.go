@@ -13,6 +13,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"go.mongodb.org/mongo-driver/v2/bson"
 	driver "go.mongodb.org/mongo-driver/v2/mongo"
 
@@ -173,9 +174,10 @@ func TestABackupHasTheStoreOfOneMoment(t *testing.T) {
 	populate(t, s)
 	before := everything(t, db)
 	file := &writing{change: func() { must(t, s.Create(t.Context(), 1, newRun(1))) }}
-	must(t, s.Backup(t.Context(), file), restore(t.Context(), s, file.Bytes()))
-	if !reflect.DeepEqual(before, everything(t, db)) {
-		t.Error("want none of the runs that began during the backup")
+	target, restored := emptyTarget(t, longRetention)
+	must(t, s.Backup(t.Context(), file), restore(t.Context(), target, file.Bytes()))
+	if diff := cmp.Diff(before, everything(t, restored)); diff != "" {
+		t.Errorf("want none of the runs that began during the backup:\n%s", diff)
 	}
 	_, err := s.BackupSurvivor(t.Context(), io.Discard)
 	wantError(t, err, "is the primary")
