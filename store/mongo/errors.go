@@ -2,6 +2,7 @@ package mongo
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"slices"
@@ -103,7 +104,9 @@ func (e noPrimaryError) Error() string {
 		if server.Kind == description.Unknown {
 			state = "does not answer"
 		}
-		if cause := server.LastError; cause != nil {
+		if other, is := errors.AsType[x509.HostnameError](server.LastError); is && len(other.Certificate.DNSNames) > 0 {
+			state = "has a certificate for " + strings.Join(other.Certificate.DNSNames, " and ")
+		} else if cause := server.LastError; cause != nil {
 			for errors.Unwrap(cause) != nil {
 				cause = errors.Unwrap(cause)
 			}

@@ -25,7 +25,7 @@ func (u *user) machine(name, line string) string {
 
 // asks returns a script that calls /whoami with a machine's certificate.
 func asks(machine, line string) string {
-	return "cd " + machine + "/tls; curl -sS --cacert ca.crt --cert node.crt --key node.key " + strings.Fields(line)[2] + "/api/v1/whoami"
+	return "cd " + machine + "/tls; curl -sS --cacert ca.crt --cert node.crt --key node.key " + strings.Fields(line)[3] + "/api/v1/whoami"
 }
 
 const (

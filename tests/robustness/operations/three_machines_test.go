@@ -109,9 +109,9 @@ func TestAReinstalledMachineMakesNoMajorityWithAStaleOne(t *testing.T) {
 	c.start(1, wholeMachine...)
 	c.await(true, "has run before", "cat m3/await-others.log")
 	c.await(false, "have no primary", "%s --replace", c.apply(3))
-	printed := c.await(false, "may have the only copy", "replictl doctor")
-	if strings.Contains(printed, "RSSecondary") || !strings.Contains(printed, "store_unreachable") {
-		t.Errorf("want the store reported as unreachable, without the driver's dump; got\n%s", printed)
+	printed := c.await(false, "3:16021 has a certificate for waiting.invalid", "replictl doctor")
+	if strings.Contains(printed, "RSSecondary") || strings.Contains(printed, "--replace") {
+		t.Errorf("want neither the driver's dump, nor the advice to replace a machine; got\n%s", printed)
 	}
 
 	c.start(2, wholeMachine...)
