@@ -161,5 +161,5 @@ func TestDoctorSeesAMemberThatKeepsRestartingAndHooksThatDifferAndARestoreRevive
 		c.start(n, "replicore")
 	}
 	c.await(false, "chat: it is missing on "+c.network+"3", "replictl doctor")
-	c.await(false, "revoked", "RCTL_TOKEN=%s replictl auth bindings", token)
+	c.await(false, "the login is not valid", "RCTL_TOKEN=%s replictl auth bindings", token)
 }
