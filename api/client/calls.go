@@ -491,9 +491,8 @@ func (c *Client) RetryHook(ctx context.Context, hook string) error {
 }
 
 // TestHook lets the leader send a marked message to a hook. A message that the receiver does not take is no error.
-func (c *Client) TestHook(ctx context.Context, hook string) (result record.HookTest, err error) {
-	err = c.post(ctx, join("hooks", hook, "test"), &result)
-	return result, err
+func (c *Client) TestHook(ctx context.Context, hook string) (record.HookTest, error) {
+	return post[record.HookTest](ctx, c, request{want: []string{"hook", "delivered"}, timeout: planTimeout}, join("hooks", hook, "test"), nil)
 }
 
 // StatsOptions select the runs that the statistics of a playbook cover. The zero value means the last 50 runs on all clusters.

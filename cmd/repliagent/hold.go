@@ -152,6 +152,9 @@ func (f *holdFlags) noteHold(h *holder.Holder, name string, failed error) {
 			return
 		}
 		refused = &record.RefusedHold{TS: record.Now(), Holder: name, Why: failed.Error()}
+		if errors.Is(failed, holder.ErrTimeout) && h.WaitedFor != "" {
+			refused.Why = fmt.Sprint(holder.ErrTimeout, ": ", h.WaitedFor)
+		}
 	}
 	if err := agent.NoteHold(f.config.DataDir, refused); err != nil {
 		h.Say("warning: the agent cannot be told how the request has ended: %s", err)

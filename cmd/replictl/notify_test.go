@@ -36,3 +36,15 @@ func TestUndeliveredNotificationsAreShownAndRetried(t *testing.T) {
 		t.Errorf("completed: %s", out)
 	}
 }
+
+func TestATestOfAHookPrintsTheReceiversAnswer(t *testing.T) {
+	d := &installation{operator: newOperator(t)}
+	d.with(withHooks(record.HookState{Name: "chat"}, record.HookState{Name: "archived"}))
+	if out := d.ok("notify", "test", "chat"); !strings.Contains(out, "200 OK") {
+		t.Errorf("want the answer; got\n%s", out)
+	}
+	if got := d.run("notify", "test", "archived"); got.code != exit.Error || !strings.Contains(got.out, "410 Gone") {
+		t.Errorf("want a failure with the answer; got %+v", got)
+	}
+	d.fails(exit.Error, "pager", "notify", "test", "pager")
+}

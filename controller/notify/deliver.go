@@ -165,7 +165,7 @@ func (q *queue) failed(ctx context.Context, e *entry, d *record.Delivery, why *s
 	if gone { // hook.call has already logged this, once for all runs
 		d.GiveUp(now)
 	} else if giveUp {
-		q.hook.log.Error("gave up delivering a run event after a day of failures; fix the hook, then run: replictl notify retry",
+		q.hook.log.Error("gave up delivering a run event after a day of failures; fix the hook, then run: replictl notify retry HOOK",
 			"run", d.RunID, "attempts", d.Attempts, "reason", d.Reason)
 		d.GiveUp(now)
 	} else if d.Attempts == 1 {

@@ -102,7 +102,7 @@ func (h *hook) send(ctx context.Context, build func(to *receiver) (message, erro
 		return nil, nil, &sendError{text: err.Error(), answered: true}
 	}
 	if h.isGone(to) {
-		return nil, to, &sendError{text: "nothing is sent: " + goneText, answered: true, status: http.StatusGone}
+		return nil, to, &sendError{text: "nothing is sent: " + h.goneText(), answered: true, status: http.StatusGone}
 	}
 	m, err := build(to)
 	if err != nil {
@@ -127,14 +127,16 @@ func (h *hook) send(ctx context.Context, build func(to *receiver) (message, erro
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode == http.StatusGone {
 		h.setGone(to.url.String())
-		h.log.Error("the hook is stopped: " + goneText)
+		h.log.Error("the hook is stopped: " + h.goneText())
 	}
 	return nil, to, refusalOf(response, to)
 }
 
 // goneText explains a 410 response (see Standard Webhooks), and how to resume sending.
-const goneText = "the receiver has answered 410 Gone, which means that it wants no more messages; " +
-	"put another URL into url_file, or run: replictl notify retry"
+func (h *hook) goneText() string {
+	return "the receiver has answered 410 Gone, which means that it wants no more messages; " +
+		"put another URL into url_file, or run: replictl notify retry " + h.Name
+}
 
 func (h *hook) isGone(to *receiver) bool {
 	h.mu.Lock()

@@ -28,7 +28,9 @@ func (n *Notifier) Test(ctx context.Context, name, actor string) (record.HookTes
 	h.setGone("")
 	about := notice{fmt.Sprintf(testTitle, name), record.CleanText(fmt.Sprintf(testDetails, actor), maxDetails), n.config.URL + "/", "replictl doctor", "Open the page"}
 	key := incidentKey("replicante/test/", name, name)
-	answer, failed := h.probe(ctx, func(to *receiver) (message, error) { return h.testMessage(to, about, key, n.term.Installation) })
+	answer, failed := h.probe(ctx, func(to *receiver) (message, error) {
+		return h.testMessage(to, about, key, n.term.Installation, n.clock.Now())
+	})
 	result := record.HookTest{Hook: name, Format: string(h.Format), Delivered: failed == nil, Answer: answer}
 	if h.Format == FormatPagerDuty && (failed == nil || failed.unsure) {
 		if answer, failed := h.resolveTest(context.WithoutCancel(ctx), key); failed != nil {
@@ -41,8 +43,8 @@ func (n *Notifier) Test(ctx context.Context, name, actor string) (record.HookTes
 	return result, nil
 }
 
-func (h *hook) testMessage(to *receiver, about notice, key, installation string) (message, error) {
-	switch now := record.Now(); h.Format {
+func (h *hook) testMessage(to *receiver, about notice, key, installation string, now time.Time) (message, error) {
+	switch h.Format {
 	case FormatSlack:
 		return about.forSlack(to)
 	case FormatPagerDuty:

@@ -173,6 +173,24 @@ func TestADeadServerStaysAFindingUntilThereIsEvidence(t *testing.T) {
 	}
 }
 
+func TestALostPrimaryStaysDownUntilItFollowsItsSuccessor(t *testing.T) {
+	f := sound(3)
+	vanishes(0)(f)
+	f.Nodes[0].LastRole = record.RolePrimary
+	says(1, record.StatusUnhealthy, record.NodeReason{Key: record.ReasonPrimaryLost, Members: members(record.MemberDown, "n0")})(f)
+	c := after(f, record.ConditionRecord{}, time.Minute)
+	says(1, record.StatusHealthy)(f)
+	side := &record.Side{ID: "n1", Size: 2}
+	f.Nodes[1].Role, f.Nodes[1].Upkeep = record.RolePrimary, &record.Upkeep{Side: side}
+	if c = after(f, c, time.Minute); !strings.Contains(tree(c), "server_down [n0]") || isMarked(&c.Findings[0], unsaved, "n0") {
+		t.Errorf("want the server down, without the advice to wait for a failover; got %+v", c.Findings)
+	}
+	side.Size++
+	if c = after(f, c, time.Minute); tree(c) != "visibility node_unreachable [n0]" {
+		t.Errorf("want a third member to prove that the server is back; got %q", tree(c))
+	}
+}
+
 func TestAnAgentThatDiedEarlierIsAFindingOfItsOwn(t *testing.T) {
 	f := sound(3)
 	vanishes(1)(f)

@@ -63,13 +63,30 @@ func (j *judge) judgeServerDown(n *record.Node) bool {
 		if !j.servesAgain(n) {
 			j.keep(n, about.code)
 		}
-	case j.peers.seenDown[n.NodeID] && n.Status == record.StatusUnreachable && (j.wasFound(about) || j.At.Sub(j.TakenOver) >= record.ReconnectTime):
+	case n.Status != record.StatusUnreachable:
+	case j.peers.seenDown[n.NodeID] && (j.wasFound(about) || j.At.Sub(j.TakenOver) >= record.ReconnectTime), j.wasFound(about) && j.leftBehind(n):
 		p := because(about.code, n, record.NodeReason{Key: record.ReasonServerDown})
 		p.marks = append(roleMarks(n), seenByMembers)
 		j.markUnsaved(p)
 		j.add(p)
 	}
 	return len(j.found) > count
+}
+
+// leftBehind reports whether a former primary is still missing on its successor's side. The replicas that follow the successor no
+// longer report on it.
+func (j *judge) leftBehind(n *record.Node) bool {
+	successor := j.node(j.peers.primaries[n.WriteShard()])
+	if n.LastRole != record.RolePrimary || successor == nil || successor.Side() == nil {
+		return false
+	}
+	members := 0
+	for _, other := range j.Nodes {
+		if other.InWriteShard() && other.WriteShard() == n.WriteShard() && !other.Disabled {
+			members++
+		}
+	}
+	return successor.Side().Size < members
 }
 
 // markUnsaved marks a dead primary without a successor, unless its start is known to be safe for the other copies. A run follows the

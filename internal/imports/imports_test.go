@@ -34,7 +34,7 @@ var allowed = map[string][]string{
 	"election":                      {"internal/version", "internal/etcd", "internal/failpoint", "internal/transport"},
 	"membership":                    {"internal/etcd", "internal/jsonkeys", "record"},
 	"store":                         {"internal/retry", "record"},
-	"store/mongo":                   {"internal/failpoint", "internal/retry", "record", "store"},
+	"store/mongo":                   {"internal/atomicfile", "internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"internal/atomicfile", "record", "store"},
 	"internal/agent":                {"internal/agent/reason", "internal/agent/journal", "internal/agent/machine", "internal/agent/mask", "internal/agent/output", "internal/agent/process", "agent/wire", "internal/atomicfile", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record", "internal/charset"},
 	"internal/agent/datastore":      {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/installer", "internal/agent/installer/*", drivers + "*", "internal/agent/driver", "internal/agent/logcause", "internal/agent/machine", "internal/agent/units", "internal/agent/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record", "internal/escape"},
@@ -81,7 +81,7 @@ var allowed = map[string][]string{
 
 	"controller":                        {"agent/wire", "controller/cluster", "controller/internal/*", "controller/notify", "controller/policy", "controller/run", "membership", "record", "store"},
 	"controller/internal/children":      {"access", "controller/campaign", "controller/internal/runners", "controller/internal/start", "controller/policy", "controller/run", "record", "store"},
-	"controller/internal/announce":      {"controller/notify", "internal/condition", "record", "internal/text"},
+	"controller/internal/announce":      {"controller/notify", "internal/condition", "internal/outage", "record", "internal/text"},
 	"controller/internal/keeper":        {"controller/cluster", "controller/internal/announce", "controller/internal/history", "controller/notify", "internal/condition", "internal/outage", "internal/retry", "record", "store"},
 	"controller/internal/exec":          {"agent/wire", "controller/internal/start", "record", "store"},
 	"controller/internal/holds":         {"controller/cluster", "controller/internal/rules", "controller/internal/runners", "controller/internal/start", "controller/policy", "controller/policy/choose", "internal/retry", "playbook", "record", "store"},

@@ -70,7 +70,7 @@ func serverDownAdvice(v values) string {
 	v = v.with("Unsaved", List(unsaved)).with("Unseen", List(unseen))
 	v = v.with("Boot", when(len(unseen) < len(v.strings("seen_by_members")), "A boot of its machine may start the server too."))
 	steps := v.sentences("Do not start {Unsaved} yet: its disk may lack writes, and its replicas would then lose them too. "+
-		"First wait for the failover, or promote the replica with the most writes.", "{Boot}",
+		"Another node must take over first. Without an automatic failover, promote the replica with the most writes.", "{Boot}",
 		"Make sure that the former primary {Primaries} does not return as a second one.",
 		"If {Roleless} was the primary, make sure that it does not return as a second one.",
 		"Check that {Unseen} can be reached, and that both the server and repliagent run there.")

@@ -50,7 +50,8 @@ func (s *database) Restarts() map[string]int {
 	defer s.restarts.mu.Unlock()
 	counts := map[string]int{}
 	for address, m := range s.restarts.members {
-		if m.changes = recent(m.changes, time.Now()); len(m.changes) > 0 {
+		m.changes = recent(m.changes, time.Now())
+		if len(m.changes) > 0 {
 			counts[address] = len(m.changes)
 		}
 	}

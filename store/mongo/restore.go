@@ -57,7 +57,8 @@ func (s *database) Restore(ctx context.Context, r Restore) (result store.Restore
 		return result, err
 	}
 	former := new(store.Compared)
-	if result.Unread = store.ErrNoFormerStore; found.Installation == terms.Installation {
+	result.Unread = store.ErrNoFormerStore
+	if found.Installation == terms.Installation {
 		if former, err = s.saveFormer(ctx, &found, usable, r.CopyTo, &result); err != nil {
 			return result, err
 		}
@@ -65,7 +66,8 @@ func (s *database) Restore(ctx context.Context, r Restore) (result store.Restore
 	if err := r.Begin(terms.Term); err != nil {
 		return result, err
 	}
-	if terms.Former = nil; result.Copy != "" {
+	terms.Former = nil
+	if result.Copy != "" {
 		terms.Former = &formerCopy{result.Copy, terms.Term.Term}
 	}
 	if err := s.markUnfinished(ctx, &found, terms); err != nil {

@@ -61,7 +61,7 @@ func translate(path string, err error) error {
 	case codes.SQLITE_TOOBIG:
 		return fmt.Errorf("%w: %w", store.ErrNotStorable, err)
 	case codes.SQLITE_NOTADB:
-		return fmt.Errorf("%s is not a SQLite database, name another file: %w: %w", path, store.ErrUnusable, err)
+		return fmt.Errorf("%s is not a SQLite database, restore it from a backup or name another file: %w: %w", path, store.ErrUnusable, err)
 	case codes.SQLITE_CORRUPT:
 		return fmt.Errorf("%s is damaged, restore it from a backup: %w: %w", path, store.ErrUnusable, err)
 	case codes.SQLITE_CANTOPEN:

@@ -95,7 +95,8 @@ func firstCopy(ctx context.Context, path, prepared string) (first string) {
 	}) != nil {
 		return ""
 	}
-	if first = filepath.Join(filepath.Dir(path), name); !exists(first) {
+	first = filepath.Join(filepath.Dir(path), name)
+	if !exists(first) {
 		return ""
 	}
 	return first
@@ -120,7 +121,8 @@ func reconcile(ctx context.Context, db *sql.DB, term record.Term, source string,
 		return err
 	}
 	var former *store.Compared
-	if result.Unread = store.ErrNoFormerStore; exists(source) {
+	result.Unread = store.ErrNoFormerStore
+	if exists(source) {
 		result.Unread = withConnection(source, func(db *sql.DB) error {
 			found, err := termOfFile(ctx, db)
 			if err != nil {

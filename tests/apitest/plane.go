@@ -221,9 +221,13 @@ func (p *Plane) RetryDelivery(ctx context.Context, request record.Request, runID
 // RetryHook does nothing, because the fake sends no messages.
 func (p *Plane) RetryHook(context.Context, string) error { return nil }
 
-// TestHook reports that the fake has no hooks.
-func (p *Plane) TestHook(context.Context, string, string) (record.HookTest, error) {
-	return record.HookTest{}, store.ErrNotFound
+// TestHook knows two hooks: the receiver of "chat" takes the message, and that of "archived" refuses it.
+func (p *Plane) TestHook(_ context.Context, _, hook string) (record.HookTest, error) {
+	answer, known := map[string]string{"chat": "200 OK", "archived": "410 Gone"}[hook]
+	if !known {
+		return record.HookTest{}, store.ErrNotFound
+	}
+	return record.HookTest{Hook: hook, Format: "slack", Delivered: hook == "chat", Answer: answer}, nil
 }
 
 // GiveUp marks a run's last event as undeliverable to a hook.

@@ -60,6 +60,8 @@ type Holder struct {
 	// OnTerminal prints messages as a headline, a cause and advice. Otherwise each message is a single line, which the Ansible
 	// role and scripts parse.
 	OnTerminal bool
+	// WaitedFor is set to the headline of the last wait. Unlike the advice, it can be shown long after the wait.
+	WaitedFor string
 
 	said       string
 	outage     outage
@@ -236,6 +238,10 @@ func (h *Holder) follow(ctx context.Context, status record.HoldStatus, done func
 			if status.Waiting == nil {
 				pause = fastPollInterval
 			} else {
+				h.WaitedFor = status.Waiting.Message
+				if explained := status.Waiting.Explanation; explained != nil {
+					h.WaitedFor = explained.Headline
+				}
 				h.progress("waiting: " + last)
 			}
 		case refused(err):

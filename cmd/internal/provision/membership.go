@@ -19,6 +19,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/etcd"
 	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/internal/textfile"
+	"github.com/replicante-io/playbooks/internal/transport"
 )
 
 // answerTimeout bounds one call of etcd. A member that has never seen a majority accepts connections, but does not answer.
@@ -240,7 +241,7 @@ func (m *member) remembered(ctx context.Context, host string) (members []listed)
 	if err != nil {
 		return nil
 	}
-	client := http.Client{Timeout: answerTimeout, Transport: &http.Transport{TLSClientConfig: m.tls.Clone(), DisableKeepAlives: true}}
+	client := transport.NewClient(transport.ClientConfig{Timeout: answerTimeout, Foreign: m.tls.Clone(), NewConnections: true})
 	answer, err := client.Do(request)
 	if err != nil {
 		return nil

@@ -193,7 +193,7 @@ func TestReinstalledMachinesNeverMakeAMajorityWithAStaleOne(t *testing.T) {
 	staysOut := func(n int) {
 		c.await(n, "journalctl -b -u replicore-first-start | grep 'has run before'")
 		c.refuses(n, "replicore apply first.yaml --replace", "have no primary")
-		c.await(1, "replictl doctor >doctor; cat doctor; grep store_unreachable doctor && grep 'only copy' doctor")
+		c.await(1, "replictl doctor >doctor; cat doctor; grep 'has a certificate for waiting.invalid' doctor && ! grep -e --replace doctor")
 	}
 
 	c.powerOff(1)

@@ -240,6 +240,16 @@ func TestTheCureOfAServerThatWouldNotStartStaysPossible(t *testing.T) {
 	wantDone(s.ownHold("--override", "bad_start", "--reason", "a repair", "--", "sh", "-c", repair))
 	s.f.AwaitNode(s.servers[0], "reports no refused hold", func(n record.Node) bool { return n.Upkeep.RefusedHold == nil })
 
+	wantDone(s.ownHold("--holder", "first"))
+	if printed, exit := s.ownHold("--holder", "second", "--timeout", "5s", "--", "true"); exit != 124 {
+		t.Fatalf("want a timeout behind the first hold; got %d:\n%s", exit, printed)
+	}
+	s.f.AwaitNode(s.servers[0], "reports the timeout, without the advice to end another's hold", func(n record.Node) bool {
+		h := n.Upkeep.RefusedHold
+		return h != nil && strings.Contains(h.Why, "is held by first") && !strings.Contains(h.Why, "--force")
+	})
+	s.f.Do("node", "release", s.servers[0].Name, "-c", "test", "--force", "--reason", "test")
+
 	info := parseFields(s.clients[0].Info(s.Context()).Val(), "\n", ":")
 	stops := fmt.Sprintf("kill %[1]s; while [ -e /proc/%[1]s/cwd ]; do sleep 0.1; done", info["process_id"])
 	otherPort := s.Port()
