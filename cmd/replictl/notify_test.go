@@ -38,13 +38,13 @@ func TestUndeliveredNotificationsAreShownAndRetried(t *testing.T) {
 }
 
 func TestATestOfAHookPrintsTheReceiversAnswer(t *testing.T) {
-	d := &installation{operator: newOperator(t)}
-	d.with(withHooks(record.HookState{Name: "chat"}, record.HookState{Name: "archived"}))
-	if out := d.ok("notify", "test", "chat"); !strings.Contains(out, "200 OK") {
+	d := newOperator(t)
+	server := "--server=" + d.Serve("core-1", withHooks(record.HookState{Name: "chat"}, record.HookState{Name: "archived"})).URL
+	if out := d.ok("notify", "test", "chat", server); !strings.Contains(out, "200 OK") {
 		t.Errorf("want the answer; got\n%s", out)
 	}
-	if got := d.run("notify", "test", "archived"); got.code != exit.Error || !strings.Contains(got.out, "410 Gone") {
+	if got := d.run("notify", "test", "archived", server); got.code != exit.Error || !strings.Contains(got.out, "410 Gone") {
 		t.Errorf("want a failure with the answer; got %+v", got)
 	}
-	d.fails(exit.Error, "pager", "notify", "test", "pager")
+	d.fails(exit.Error, "its hooks are: chat, archived", "notify", "test", "pager", server)
 }

@@ -19,10 +19,10 @@ func Message(label string, e *record.Explanation) []string {
 }
 
 // withoutRepeats returns e without the sentences that another message on the same screen already shows. This includes a cause in e
-// that consists of the given label and the other message's headline.
+// that consists of the other message's headline, with or without the given label.
 func withoutRepeats(e, other *record.Explanation, label string) *record.Explanation {
 	rest := *e
-	at := slices.IndexFunc(e.Cause, func(line string) bool { return strings.EqualFold(line, label+other.Headline+".") })
+	at := slices.IndexFunc(e.Cause, func(line string) bool { return strings.EqualFold(strings.TrimPrefix(line, label), other.Headline+".") })
 	if at < 0 {
 		return e
 	}
