@@ -32,6 +32,9 @@ func (r *redis) SwitchOver(ctx context.Context, notes driver.Notes, to string) e
 }
 
 func (r *redis) handOver(ctx context.Context, notes driver.Notes, to string) error {
+	if r.sentinel != nil {
+		r.sentinel.awaitKnownRoles(ctx)
+	}
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	own, err := readInfo(asking, r.own())

@@ -44,6 +44,30 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 	return r.awaitSuccessor(ctx, notedPause(notes))
 }
 
+// awaitKnownRoles delays a hand-over that follows a failover closely. The hand-over's own checks report any error.
+func (s *sentinel) awaitKnownRoles(ctx context.Context) {
+	asking, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if g, err := s.group(asking); err == nil {
+		select {
+		case <-time.After(g.untilRolesAreKnown()):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// untilRolesAreKnown returns how long another Sentinel may still take the last failover's former primary for a primary. If that server
+// were promoted meanwhile, the Sentinel would see no change of its role, and would demote it at once. No primary would be left.
+func (g *group) untilRolesAreKnown() (wait time.Duration) {
+	const known = 13 * time.Second // each Sentinel asks for the role every 10 s, and the demotion follows the failover
+	for _, replica := range g.promotable() {
+		if since := "role-reported-time"; g.Primary.number("config-epoch") > 0 && replica[since] != "" {
+			wait = max(wait, known-time.Duration(replica.number(since))*time.Millisecond)
+		}
+	}
+	return min(wait, known)
+}
+
 // checkSentinelHandOver returns the group, and the addresses of the replicas that Sentinel could promote. It fails if a hand-over
 // cannot begin.
 func (r *redis) checkSentinelHandOver(ctx context.Context, own *server) (g *group, candidates []string, err error) {

@@ -111,3 +111,20 @@ func TestAShardKeepsItsNameWhileItsSentinelIsSilent(t *testing.T) {
 	f := judgeRecording(t, "sentinel-unreachable", func(a *answers) { a.Sentinel.LastName = "orders" })
 	recorded.Text(t, "the shard", f.Shards[0].ID, "orders")
 }
+
+func TestAHandOverWaitsUntilEachSentinelHasSeenTheLastOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		epoch, priority, sinceMS string
+		want                     time.Duration
+	}{
+		"a failover 9 s ago":            {"1", "100", "9000", 4 * time.Second},
+		"a failover long ago":           {"1", "100", "60000", 0},
+		"a new Sentinel":                {"0", "100", "1000", 0},
+		"a server that is not promoted": {"1", "0", "1000", 0},
+	} {
+		g := group{Primary: fields{"config-epoch": c.epoch}, Replicas: []fields{{"role-reported-time": "90000"}, {"slave-priority": c.priority, "role-reported-time": c.sinceMS}}}
+		if got := g.untilRolesAreKnown(); got != c.want {
+			t.Errorf("%s: want %s; got %s", name, c.want, got)
+		}
+	}
+}
