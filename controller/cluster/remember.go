@@ -30,6 +30,10 @@ func remember(now, before *record.Node) {
 	if now.Status == record.StatusUnknown {
 		now.Upkeep = withLastDangers(now.Upkeep, before.Upkeep)
 	}
+	if now.LastShards != nil && now.Upkeep != nil && now.VotingShard() == "" && before.VotingShard() != "" { // it is one of the last shards
+		now.Upkeep = new(*now.Upkeep)
+		now.Upkeep.VotingShard = before.VotingShard()
+	}
 	if now.Upkeep.KnowsDatastore() && !hasAliases(now) && hasAliases(before) { // a new agent learns them only when its server answers
 		now.Upkeep = new(*now.Upkeep)
 		now.Upkeep.Aliases = before.Upkeep.Aliases

@@ -192,6 +192,18 @@ func TestANodeWasNeverHealthyUntilItsKeyOrItsAgentSaysSo(t *testing.T) {
 	}
 }
 
+func TestTheShardOfVotesHoldsNoDataWhileANodeIsDown(t *testing.T) {
+	before := record.Node{Shards: []record.Shard{{ID: "slot-0"}, {ID: "votes"}}, Upkeep: &record.Upkeep{Driver: "redis", VotingShard: "votes"}}
+	for range 2 {
+		now := record.Node{Status: record.StatusUnavailable, Upkeep: &record.Upkeep{Driver: "redis"}}
+		remember(&now, &before)
+		if got := now.DataShards(); len(got) != 1 || got[0].ID != "slot-0" {
+			t.Fatalf("want only slot-0; got %+v", got)
+		}
+		before = now
+	}
+}
+
 func TestTheLastStartOfADatastoreIsKnownWhileItIsDown(t *testing.T) {
 	v, _ := inventoryOn(t, func(s store.Store) store.Store { return s })
 	key := keyOf("HEALTHY")

@@ -159,8 +159,9 @@ func TestAnEmptyInstallationLeadsToItsFirstNode(t *testing.T) {
 	tab.checkScreen("first-node")
 
 	line, dir := strings.Fields(eval[string](tab, "document.querySelector('main .command code').innerText")), t.TempDir()
-	program := filepath.Join(in.Programs, line[0])
-	if out, err := exec.CommandContext(t.Context(), program, append(line[1:], "--driver", "none", "--node", "db-1", "--dir", dir)...).CombinedOutput(); err != nil {
+	program := filepath.Join(in.Programs, line[1])
+	line[1] = program
+	if out, err := exec.CommandContext(t.Context(), "env", append(line, "--driver", "none", "--node", "db-1", "--dir", dir)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	agent, err := cluster.StartProcess(filepath.Join(dir, "log"), nil, program, "--config", filepath.Join(dir, "repliagent.yaml"))
