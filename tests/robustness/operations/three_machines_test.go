@@ -30,7 +30,6 @@ type threeMachines struct {
 }
 
 func newThreeMachines(t *testing.T) *threeMachines {
-	testenv.Program(t, "etcd", "etcd")
 	port := testenv.FreePort(t)
 	c := &threeMachines{t, t.TempDir(), testenv.Programs(t), fmt.Sprintf("127.%d.%d.", port/256, port%256), map[string]*cluster.Process{}}
 	c.do("replicore prepare --mongodb --host %s1,%[1]s2,%[1]s3", c.network)
@@ -85,7 +84,7 @@ func (c *threeMachines) start(n int, programs ...string) {
 	home := fmt.Sprint(c.dir, "/m", n)
 	for _, program := range programs {
 		command := map[string][]string{"mongod": {testenv.Mongod(c), "--config", home + "/mongodb/replicore-mongod.conf"},
-			"etcd": {"etcd", "--config-file", home + "/etcd/etcd.yaml"}, "replicore": {c.programs + "/replicore", "server", "--config", home + "/replicore.yaml"}}[program]
+			"etcd": {c.programs + "/etcd", "--config-file", home + "/etcd/etcd.yaml"}, "replicore": {c.programs + "/replicore", "server", "--config", home + "/replicore.yaml"}}[program]
 		c.running[fmt.Sprint(program, n)] = testenv.NewProgram(c, fmt.Sprint(c.dir, "/", program, n, ".log"), command[0], command[1:]...)
 	}
 }
