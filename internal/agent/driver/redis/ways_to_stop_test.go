@@ -240,7 +240,7 @@ func TestTheCureOfAServerThatWouldNotStartStaysPossible(t *testing.T) {
 	wantDone(s.ownHold("--override", "bad_start", "--reason", "a repair", "--", "sh", "-c", repair))
 	s.f.AwaitNode(s.servers[0], "reports no refused hold", func(n record.Node) bool { return n.Upkeep.RefusedHold == nil })
 
-	wantDone(s.ownHold("--holder", "first"))
+	s.f.Do("node", "hold", s.servers[0].Name, "-c", "test", "--holder", "first")
 	if printed, exit := s.ownHold("--holder", "second", "--timeout", "5s", "--", "true"); exit != 124 {
 		t.Fatalf("want a timeout behind the first hold; got %d:\n%s", exit, printed)
 	}
