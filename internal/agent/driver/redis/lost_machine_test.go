@@ -69,7 +69,7 @@ func TestTheLossOfAPrimarysMachinePagesEvenIfTheHookIsMendedOnlyLater(t *testing
 	f.Agents["redis-1"].Kill()
 	f.JudgeCauses(drivertest.Cause{Code: record.FindingNodeUnreachable}) // its replica follows it, so writes are not down
 	thaw := l.servers[0].Freeze()
-	prints("doctor", "so writes are probably down")
+	prints("doctor", "so writes in shard data are probably down")
 	prints("notify list -o wide", "cluster.writes_down data TRYING")
 	prints("notify list -o wide", "400 Bad Request: Invalid routing key")
 	prints("doctor", "hook_fails")
