@@ -152,6 +152,9 @@ func (h *history) heldSpans(cluster string) (all []span) {
 		}
 		if g.run.EndTS != nil {
 			s.end = *g.run.EndTS
+			if back := h.firstEvent(g.run.ID, "batch.finished"); back != nil && back.Data.State == "DONE" { // changes of the leader can delay the run's end
+				s.end = back.TS
+			}
 			all = append(all, s)
 		}
 	}
