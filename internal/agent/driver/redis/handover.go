@@ -33,7 +33,9 @@ func (r *redis) SwitchOver(ctx context.Context, notes driver.Notes, to string) e
 
 func (r *redis) handOver(ctx context.Context, notes driver.Notes, to string) error {
 	if r.sentinel != nil {
-		r.sentinel.awaitKnownRoles(ctx)
+		if err := r.sentinel.awaitKnownRoles(ctx); err != nil {
+			return driver.NotBegun(err)
+		}
 	}
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -44,16 +44,19 @@ func (r *redis) handOverBySentinel(ctx context.Context, own *server, notes drive
 	return r.awaitSuccessor(ctx, notedPause(notes))
 }
 
-// awaitKnownRoles delays a hand-over that follows a failover closely. The hand-over's own checks report any error.
-func (s *sentinel) awaitKnownRoles(ctx context.Context) {
+// awaitKnownRoles delays a hand-over that follows a failover closely.
+func (s *sentinel) awaitKnownRoles(ctx context.Context) error {
 	asking, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if g, err := s.group(asking); err == nil {
-		select {
-		case <-time.After(g.untilRolesAreKnown()):
-		case <-ctx.Done():
-		}
+	g, err := s.group(asking)
+	if err != nil {
+		return err
 	}
+	select {
+	case <-time.After(g.untilRolesAreKnown()):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }
 
 // untilRolesAreKnown returns how long another Sentinel may still take the last failover's former primary for a primary. If that server
