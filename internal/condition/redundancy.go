@@ -82,7 +82,7 @@ func (j *judge) leftBehind(n *record.Node) bool {
 	}
 	members := 0
 	for _, other := range j.Nodes {
-		if other.InWriteShard() && other.WriteShard() == n.WriteShard() && !other.Disabled {
+		if other.InWriteShard() && other.WriteShard() == n.WriteShard() {
 			members++
 		}
 	}
