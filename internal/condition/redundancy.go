@@ -80,13 +80,11 @@ func (j *judge) leftBehind(n *record.Node) bool {
 	if n.LastRole != record.RolePrimary || successor == nil || successor.Side() == nil {
 		return false
 	}
-	members := 0
-	for _, other := range j.Nodes {
-		if other.InWriteShard() && other.WriteShard() == n.WriteShard() {
-			members++
-		}
-	}
-	return successor.Side().Size < members
+	return successor.Side().Size < len(j.membersOf(n.WriteShard()))
+}
+
+func (j *judge) membersOf(shard string) []*record.Node {
+	return slices.DeleteFunc(slices.Clone(j.Nodes), func(n *record.Node) bool { return !n.InWriteShard() || n.WriteShard() != shard })
 }
 
 // markUnsaved marks a dead primary without a successor, unless its start is known to be safe for the other copies. A run follows the
@@ -94,10 +92,8 @@ func (j *judge) leftBehind(n *record.Node) bool {
 func (j *judge) markUnsaved(p *problem) {
 	n, shard := p.node, p.node.WriteShard()
 	safe, known := n.Upkeep.SurvivesCrash()
-	isCopy := func(other *record.Node) bool {
-		return other != n && other.InWriteShard() && other.WriteShard() == shard
-	}
-	if !safe && j.peers.primaries[shard] == "" && (known || slices.Contains(p.marks, wasPrimary) && slices.ContainsFunc(j.Nodes, isCopy)) {
+	isOther := func(other *record.Node) bool { return other != n }
+	if !safe && j.peers.primaries[shard] == "" && (known || slices.Contains(p.marks, wasPrimary) && slices.ContainsFunc(j.membersOf(shard), isOther)) {
 		p.marks = append(p.marks, unsaved)
 	}
 }

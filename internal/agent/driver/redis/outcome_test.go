@@ -2,7 +2,9 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -126,5 +128,18 @@ func TestAHandOverWaitsUntilEachSentinelHasSeenTheLastOne(t *testing.T) {
 		if got := g.untilRolesAreKnown(); got != c.want {
 			t.Errorf("%s: want %s; got %s", name, c.want, got)
 		}
+	}
+}
+
+func TestAHandOverDoesNotBeginIfSentinelCannotSayWhenItLastFailedOver(t *testing.T) {
+	dir := t.TempDir()
+	d, err := open(driver.Config{Login: driver.Login{Address: dir + "/server"}, Keys: map[string]string{"sentinel.address": dir + "/sentinel"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	err = d.(driver.Switcher).HandOver(t.Context(), nil)
+	if _, notBegun := errors.AsType[*driver.NotBegunError](err); !notBegun || !strings.Contains(err.Error(), dir+"/sentinel") {
+		t.Errorf("want Sentinel's error, before the server is asked; got %v", err)
 	}
 }
