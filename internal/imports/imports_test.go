@@ -21,6 +21,9 @@ const ctl = "cmd/replictl/internal/"
 // drivers is the folder that contains the datastore drivers.
 const drivers = "internal/agent/driver/"
 
+// supervisor says how a server is run. Only the packages below it, and the installer, may use systemd.
+const supervisor = "internal/agent/supervisor"
+
 // allowed lists the packages of this module that each package may import. An unlisted package uses the entry of its nearest listed
 // parent.
 var allowed = map[string][]string{
@@ -37,12 +40,12 @@ var allowed = map[string][]string{
 	"store/mongo":                   {"internal/atomicfile", "internal/failpoint", "internal/retry", "record", "store"},
 	"store/sqlite":                  {"internal/atomicfile", "record", "store"},
 	"internal/agent":                {"internal/agent/reason", "internal/agent/journal", "internal/agent/machine", "internal/agent/mask", "internal/agent/output", "internal/agent/process", "agent/wire", "internal/atomicfile", "internal/cmdline", "internal/failpoint", "internal/jsonkeys", "internal/retry", "membership", "record", "internal/charset"},
-	"internal/agent/datastore":      {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/installer", "internal/agent/installer/*", drivers + "*", "internal/agent/driver", "internal/agent/logcause", "internal/agent/machine", "internal/agent/units", "internal/agent/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record", "internal/escape"},
+	"internal/agent/datastore":      {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/installer", "internal/agent/installer/*", drivers + "*", "internal/agent/driver", "internal/agent/logcause", "internal/agent/machine", supervisor, supervisor + "/host", "internal/agent/watched", "agent/wire", "internal/atomicfile", "internal/config", "internal/failpoint", "internal/retry", "internal/spelling", "record", "internal/escape"},
 	"internal/agent/health":         {"internal/agent", "agent/wire", "internal/config", "internal/expr", "internal/jsonkeys", "internal/transport", "internal/yamltree", "record", "internal/charset"},
 	"internal/agent/installer/apt":  {"internal/agent/reason", "internal/agent/installer", "internal/agent/machine", "internal/escape"},
 	"internal/agent/installer/dnf":  {"internal/atomicfile", "internal/release", "internal/agent/reason", "internal/agent/installer", "internal/agent/machine", "internal/escape"},
 	"internal/agent/installer":      {"internal/release", "internal/agent/reason", "internal/agent/machine", "internal/agent/units", "internal/retry", "record"},
-	"internal/agent/driver":         {"internal/release", "internal/agent/needs", "internal/agent/machine", "internal/agent", "internal/agent/reason", "internal/agent/units", "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
+	"internal/agent/driver":         {"internal/release", "internal/agent/needs", "internal/agent/machine", "internal/agent", "internal/agent/reason", supervisor, "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
 	drivers + "etcd":                {"internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/failpoint", "record", "internal/escape"},
 	drivers + "kafka":               {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "record", "internal/escape"},
 	drivers + "mysql":               {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/retry", "record"},
@@ -56,7 +59,11 @@ var allowed = map[string][]string{
 	drivers + "statustest":          {"internal/agent/driver", "agent/wire", "tests/wait"},
 	drivers + "flatyaml":            {},
 	drivers + "mongodb":             {"internal/release", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/needs", drivers + "flatyaml", "agent/wire", "internal/failpoint", "internal/retry", "record"},
-	"internal/agent/needs":          {"internal/agent/machine", "internal/agent/units", "internal/escape"},
+	"internal/agent/needs":          {"internal/agent/machine", supervisor},
+	supervisor:                      {},
+	supervisor + "/command":         {supervisor, "internal/agent/process"},
+	supervisor + "/unit":            {supervisor, "internal/agent/machine", "internal/agent/reason", "internal/agent/units", "internal/escape"},
+	supervisor + "/host":            {supervisor, supervisor + "/*", "internal/agent/machine", "internal/agent/process", "internal/agent/units", "internal/config"},
 	"internal/agent/reason":         {"record"},
 	"internal/agent/journal":        {"internal/agent/process", "agent/wire", "internal/failpoint"},
 	"internal/agent/mask":           {"agent/wire"},
@@ -208,7 +215,7 @@ var only = map[string][]string{
 	"go.etcd.io/bbolt":                      {"internal/agent/journal"},
 	"github.com/danielgtaylor/huma":         {"internal/api"},
 	"github.com/klauspost/compress":         {"internal/api"},
-	"github.com/coreos/go-systemd/":         {"internal/systemd", "internal/agent/units"},
+	"github.com/coreos/go-systemd/":         {"internal/systemd", "internal/agent/units", "internal/agent/machine"},
 	"github.com/redis/go-redis":             {drivers + "redis"},
 	"github.com/jackc/pgx":                  {drivers + "pg"},
 	"github.com/go-sql-driver/mysql":        {drivers + "mysql"},

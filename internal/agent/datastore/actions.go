@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -252,7 +252,7 @@ func (a *attempt) restartServer(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	if _, notStarted := errors.AsType[*units.NotStartedError](err); notStarted {
+	if _, notStarted := errors.AsType[*supervisor.NotStartedError](err); notStarted {
 		return a.serverDown(ctx, reason.Of(err))
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
@@ -265,24 +265,26 @@ func (a *attempt) restartServer(ctx context.Context) error {
 	return a.withLog(ctx, reason.Errorf("%w; %w", err, status.WhyStatus()))
 }
 
-// restartsByUnit reports whether datastore.unit is known to contain the server. The unit is not checked if a command restarts the server.
-func (d *Datastore) restartsByUnit() bool { return d.file.Unit != "" && d.file.Replace.Restart == "" }
+// restartsDirectly reports whether the supervisor is known to run the server. That is not checked if a command restarts the server.
+func (d *Datastore) restartsDirectly() bool {
+	traits := d.supervisor.Traits()
+	return traits.Restarts && !traits.Indirect
+}
 
-// orderRestart restarts the datastore through the replace.restart command, the driver or systemd, in that order of preference.
+// orderRestart restarts the datastore through the replace.restart command, the driver or the supervisor, in that order of preference.
 func (a *attempt) orderRestart(ctx context.Context) error {
-	if name := a.file.Replace.Restart; name != "" {
-		return a.call.Command(ctx, name)
+	if a.supervisor.Traits().Indirect {
+		return a.supervisor.Restart(ctx, supervisor.Order{Action: a.call})
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	return a.server.with(func(d driver.Driver) error {
-		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || a.file.Unit == "") {
+		if restarter, ok := d.(driver.Restarter); ok && (status.answers() || !a.restartsDirectly()) {
 			a.call.Say("asking %s for a restart", a.file.Address)
 			if a.inPlace {
 				return restarter.RestartInPlace(ctx)
 			}
 			return restarter.Restart(ctx)
 		}
-		a.call.Say("restarting unit %s", a.file.Unit)
-		return a.systemd.Restart(ctx, a.file.Unit)
+		return a.supervisor.Restart(ctx, supervisor.Order{Action: a.call, PID: status.PID})
 	})
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
-	"github.com/replicante-io/playbooks/internal/agent/units"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
@@ -65,13 +64,13 @@ func (b *Borrowed) Apply(block *config.Datastore) {
 }
 
 // fill adds the secrets in the files of the server and of its Sentinel, unless another process could receive them. The receiver may be nil.
-func (b *Borrowed) fill(c *driver.Config, kind driver.Kind, systemd *units.Manager) {
+func (b *Borrowed) fill(c *driver.Config, kind driver.Kind) {
 	if b == nil {
 		return
 	}
 	c.Borrowed = &driver.Borrowed{As: b.as}
 	ownLogin := func(pid int, address string) (login driver.OwnLogin, view machine.View) {
-		process, err := needs.Find(context.Background(), systemd, "", pid)
+		process, err := needs.Find(context.Background(), c.Host, nil, pid)
 		if err != nil || kind.OwnLogin == nil || !machine.AloneAt(pid, address) {
 			return login, view
 		}

@@ -51,7 +51,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 	}
 	// If one of these actions is allowed, the caveats above already report a wrong unit.
 	if d.file.Replace.Restart == "" && !d.file.Stops() {
-		if why := d.machineCheck.wrongUnit(ctx, &status); why != nil {
+		if why := d.machineCheck.wrongSupervisor(ctx, &status); why != nil {
 			problems = append(problems, why)
 		}
 	}
@@ -81,7 +81,7 @@ func (d *Datastore) CheckReboot(ctx context.Context) error {
 	file := d.file
 	file.Allow = []string{"reboot"}
 	var problems []error
-	for _, caveat := range (&machineCheck{file: &file, systemd: d.systemd}).fresh(ctx, &status) {
+	for _, caveat := range (&machineCheck{file: &file, supervisor: d.supervisor}).fresh(ctx, &status) {
 		problems = append(problems, reason.Wrap(caveat))
 	}
 	return errors.Join(problems...)

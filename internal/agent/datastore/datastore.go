@@ -1,4 +1,4 @@
-// Package datastore implements the agent's probe and built-in actions on top of a driver, systemd, and apt or dnf.
+// Package datastore implements the agent's probe and built-in actions on top of a driver, a supervisor, and apt or dnf.
 //
 // Two rules hold for all drivers. First, a primary is stopped only after a hand-over, unless the config file allows stopping it in
 // place. Second, the work that must follow a stop is saved to disk before the stop, and the node is not HEALTHY until that work
@@ -21,7 +21,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/installer"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
@@ -47,7 +48,8 @@ type Datastore struct {
 	file         config.Datastore
 	kind         driver.Kind
 	log          hclog.Logger
-	systemd      *units.Manager
+	host         *host.Host
+	supervisor   supervisor.Supervisor // the one in the agent's file
 	reaper       *agent.Reaper
 	installing   installer.Config // lacks the settings of an action
 	packages     *installer.Audit
@@ -87,19 +89,19 @@ func New(c Config) (*Datastore, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, systemd: &units.Manager{}, pending: newPendingFile(c.DataDir)}
-	d.probed = make(chan struct{}, 1)
-	d.installing = installer.Config{Systemd: d.systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
+	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, host: host.New(&c.File, c.Reaper), pending: newPendingFile(c.DataDir)}
+	d.supervisor, d.probed = d.host.Named, make(chan struct{}, 1)
+	d.installing = installer.Config{Systemd: d.host.Systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
 	d.packages = &installer.Audit{Installer: newInstaller(d.installing)}
 	if c.File.Allows("patch") && c.File.Replace.Patch == "" {
 		d.updates = &installer.Counter{Installer: d.packages.Installer, Packages: c.File.Packages, Unit: c.File.Unit, Log: c.Log}
 	}
-	d.machineCheck = &machineCheck{file: &d.file, systemd: d.systemd}
+	d.machineCheck = &machineCheck{file: &d.file, supervisor: d.supervisor}
 	if c.Probe != nil {
 		d.ReplaceProbe(c.Probe)
 		c.Probe = func(ctx context.Context) (agent.Info, error) { return (*d.probe.Load())(ctx) }
 	}
-	if d.server, err = newServer(c, kind, d.systemd, d.pending); err != nil {
+	if d.server, err = newServer(c, kind, d.host, d.pending); err != nil {
 		return nil, fmt.Errorf("datastore: driver %s: %w", kind.Name, err)
 	}
 	d.predictions.edits.keep(d.pending.peek().History.Edits.restored())
@@ -153,6 +155,6 @@ func (d *Datastore) ProbeTimeout() time.Duration { return 3 * d.file.Timeout }
 func (d *Datastore) Close() {
 	if d != nil {
 		d.server.close()
-		d.systemd.Close()
+		d.host.Close()
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor/unit"
 )
 
 func TestEachDriverAssertsTheOptionalInterfacesThatItImplements(t *testing.T) {
@@ -26,7 +27,7 @@ func TestEachDriverAssertsTheOptionalInterfacesThatItImplements(t *testing.T) {
 	}
 	for _, kind := range kinds {
 		login := driver.Login{Address: kind.Address, User: "agent", Password: "secret"}
-		d, err := kind.Open(driver.Config{Login: login, Unit: "db", Options: map[string]string{"sasl": "PLAIN"}}) // does not connect
+		d, err := kind.Open(driver.Config{Login: login, Supervisor: &unit.Supervisor{Name: "db"}, Options: map[string]string{"sasl": "PLAIN"}}) // does not connect
 		if err != nil {
 			t.Fatalf("open %s: %v", kind.Name, err)
 		}

@@ -115,7 +115,7 @@ func (w *editWatch) note(began time.Time, status *serverStatus, p *prediction) {
 	now.text = content
 	edited := content != "" && changedAt.After(started)
 	if len(p.Needs) > 0 && p.Needs[0].Process != nil && content != "" {
-		edited, content = edited || p.Needs[0].UnitChanged(), hash(content, p.Needs[0].Next)
+		edited, content = edited || p.Needs[0].DefinitionChanged(), hash(content, p.Needs[0].Next)
 	}
 	edited = edited || earlier.loaded != "" && content != earlier.loaded // a file may have been removed
 	if content != "" {

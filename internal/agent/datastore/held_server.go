@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -27,9 +28,9 @@ func (d *Datastore) AwaitServer(ctx context.Context, began time.Time) error {
 		}
 		o, proof := watch.judge(ctx, &status)
 		switch {
-		case (o.unitRuns() || d.processStarts(began)) && watch.evidence.exits < maxExits:
+		case (o.supervisorRuns() || d.processStarts(began)) && watch.evidence.exits < maxExits:
 			active = time.Now()
-		case proof != nil && o.unit.Active != "inactive": // a command may run the server outside its unit
+		case proof != nil && o.state.Phase != supervisor.Idle: // a command may run the server outside its unit
 			return proof
 		case time.Since(active) > idleTime:
 			return reason.Then("nothing is starting it", status.WhyStatus())
@@ -46,7 +47,7 @@ func (d *Datastore) noteHoldersStart(ctx context.Context, status *serverStatus) 
 		return
 	}
 	since := time.Now().Add(-record.HoldReturnTimeout)
-	if (&startWatch{d: d, began: since}).observe(ctx, status).unitRuns() || d.processStarts(since) {
+	if (&startWatch{d: d, began: since}).observe(ctx, status).supervisorRuns() || d.processStarts(since) {
 		status.beingStarted()
 	}
 }

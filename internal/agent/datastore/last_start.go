@@ -70,7 +70,7 @@ func (d *Datastore) followStart(ctx context.Context, status *serverStatus) *reco
 	case last.watch.evidence.exits < maxExits || now.Sub(last.provedAt) > 2*proofTime: // a crash loop is proven only at each exit
 		last.failed = nil
 	}
-	if last.failed == nil && status.Status == wire.StatusUnavailable && (o.unitRuns() || o.newRuns) {
+	if last.failed == nil && status.Status == wire.StatusUnavailable && (o.supervisorRuns() || o.newRuns) {
 		status.beingStarted()
 	}
 	return last.failed

@@ -16,11 +16,11 @@ import (
 
 // openLogs prepares the searches in the logs of the server and of its Sentinel.
 func (s *server) openLogs(c Config) {
-	s.log = (&logSearch{named: logPlaces{Unit: c.File.Unit}, address: c.File.Address, find: s.findLogs, timeout: s.timeout, reaper: c.Reaper}).open()
+	s.log = (&logSearch{named: logPlaces{Ref: s.config.Supervisor.Ref()}, address: c.File.Address, find: s.findLogs, timeout: s.timeout, host: s.config.Host}).open()
 	if c.File.LogFile != "" {
 		s.log.named.Files = []string{c.File.LogFile}
 	}
-	s.sentinelLog = (&logSearch{find: s.findLogs, timeout: s.timeout, reaper: c.Reaper}).open()
+	s.sentinelLog = (&logSearch{find: s.findLogs, timeout: s.timeout, host: s.config.Host}).open()
 	if c.File.Sentinel != nil {
 		s.sentinelLog.address = c.File.Sentinel.Address
 	}

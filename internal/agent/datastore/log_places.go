@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 // logPlaces says where a process logs, and as whom its files are read. Treat it as immutable.
@@ -19,7 +20,8 @@ type logPlaces struct {
 	User *machine.User `json:"user,omitempty"` // nil if no agent has seen the process
 	// Files begins with the most important file. A path with * stands for the newest file that matches.
 	Files []string `json:"files,omitempty"`
-	Unit  string   `json:"unit,omitempty"`
+	// Ref is the supervisor that keeps what the process prints.
+	supervisor.Ref
 }
 
 func isPattern(path string) bool { return strings.Contains(path, "*") }
@@ -36,13 +38,13 @@ func (p logPlaces) lastingFile() string {
 func (s *server) findLogs(ctx context.Context, pid int) (places logPlaces) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	p, err := needs.Find(ctx, s.config.Systemd, "", pid)
+	p, err := needs.Find(ctx, s.config.Host, nil, pid)
 	if err != nil {
 		return places
 	}
 	places.User = &p.View.User
-	if p.Unit != nil {
-		places.Unit = p.Unit.Name
+	if p.Definition != nil {
+		places.Ref = p.Definition.By.Ref()
 	}
 	own := s.openLog(pid)
 	_ = s.with(func(d driver.Driver) error {

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/escape"
 )
 
@@ -28,7 +28,7 @@ type logSearch struct {
 	address string    // of the process; may be empty
 	find    func(ctx context.Context, pid int) logPlaces
 	timeout time.Duration
-	reaper  *agent.Reaper
+	host    supervisor.Host
 	ctx     context.Context // ends with close()
 	cancel  context.CancelFunc
 	reading sync.WaitGroup
@@ -107,7 +107,7 @@ func (l *logSearch) known() logPlaces {
 func (l *logSearch) all() logPlaces {
 	known := l.known()
 	others := slices.DeleteFunc(slices.Clone(known.Files), func(path string) bool { return slices.Contains(l.named.Files, path) })
-	return logPlaces{User: known.User, Files: slices.Concat(l.named.Files, others), Unit: cmp.Or(l.named.Unit, known.Unit)}
+	return logPlaces{User: known.User, Files: slices.Concat(l.named.Files, others), Ref: cmp.Or(l.named.Ref, known.Ref)}
 }
 
 // end returns the current end of the logs. It reads none of them.
@@ -223,9 +223,9 @@ func search(logs []logText) (found logFinding) {
 
 // read returns the last lines that each log has gained since a position, which may be nil.
 func (l *logSearch) read(ctx context.Context, from *logPosition) (logs []logText) {
-	since, earlier := "--boot", map[string]fs.FileInfo(nil)
+	since, earlier := time.Time{}, map[string]fs.FileInfo(nil)
 	if from != nil {
-		since, earlier = sinceFlag(from.at), from.files
+		since, earlier = from.at, from.files
 	}
 	if l.known().User == nil && l.address != "" { // the process may listen, although it has never answered an agent
 		l.followListener(ctx)
@@ -243,22 +243,22 @@ func (l *logSearch) read(ctx context.Context, from *logPosition) (logs []logText
 		log.anyAge = anyAge
 		logs = append(logs, log)
 	}
-	if places.Unit != "" {
+	if places.Ref != (supervisor.Ref{}) {
 		ctx, cancel := context.WithTimeout(ctx, l.timeout)
 		defer cancel()
-		log := readJournal(ctx, l.reaper, places.Unit, since)
+		log := readSupervisor(ctx, l.host.Open(places.Ref), since)
 		log.anyAge = from == nil
 		logs = append(logs, log)
 	}
 	return logs
 }
 
-// command returns a command that prints the end of the journal and of the main file, or "" if no log is known.
+// command returns a command that prints the end of the supervisor's log and of the main file, or "" if no log is known.
 func (l *logSearch) command() string {
 	places := l.all()
 	var commands []string
-	if places.Unit != "" {
-		commands = append(commands, "journalctl -u "+escape.Shell(places.Unit)+" -n 50")
+	if places.Ref != (supervisor.Ref{}) {
+		commands = append(commands, l.host.Open(places.Ref).LogCommand())
 	}
 	for _, path := range places.Files {
 		if isPattern(path) {

@@ -15,6 +15,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
@@ -131,7 +133,7 @@ func TestAJournalThatHangsDoesNotHoldUpAStatusCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	search := (&logSearch{named: logPlaces{Unit: "db"}, timeout: time.Hour}).open()
+	search := (&logSearch{named: logPlaces{Ref: supervisor.Ref{Unit: "db"}}, host: host.New(&config.Datastore{}, nil), timeout: time.Hour}).open()
 	defer search.close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()

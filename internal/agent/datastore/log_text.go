@@ -3,29 +3,23 @@ package datastore
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/escape"
 )
 
 // Limits of what one search reads of each log.
 const (
-	maxLogRead        = 256 << 10
-	maxJournalEntries = 1000
-	maxJournalRead    = 2 << 20  // of JSON
-	maxLinesCounted   = 32 << 20 // bytes before an entry; beyond that, its place is an offset
+	maxLogRead      = 256 << 10
+	maxLinesCounted = 32 << 20 // bytes before an entry; beyond that, its place is an offset
 )
 
 // logText is the end of one log.
@@ -91,56 +85,11 @@ func printLines(lines []logcause.Line, shift int) string {
 	return "sed -n " + escape.Shell(strings.Join(ranges, ";"))
 }
 
-// sinceFlag returns journalctl's flag that skips the entries before a time.
-func sinceFlag(t time.Time) string {
-	return fmt.Sprintf("--since=@%d.%06d", t.Unix(), t.Nanosecond()/1000)
-}
-
-// readJournal returns the last entries of a unit's journal. The argument "since" is a flag of journalctl.
-func readJournal(ctx context.Context, reaper *agent.Reaper, unit, since string) logText {
-	var printed firstBytes
-	// Together with --since, some versions of journalctl print the first entries instead of the last, unless they read backwards.
-	command := exec.CommandContext(ctx, "journalctl", "--quiet", "--all", "--output=json", "--output-fields=MESSAGE", "--unit="+unit, since,
-		"--reverse", "--lines="+strconv.Itoa(maxJournalEntries))
-	command.Stdout = &printed
-	err := reaper.RunCommand(command)
-	var lines []string
-	var times []int64 // of each line, in microseconds
-	for _, object := range slices.Backward(bytes.Split(printed, []byte("\n"))) {
-		if message, at, ok := journalEntry(object); ok {
-			for line := range strings.SplitSeq(message, "\n") {
-				lines, times = append(lines, line), append(times, at)
-			}
-		}
-	}
-	name := "the journal of " + unit
-	return logText{name: name, entries: logcause.Parse(strings.Join(lines, "\n")), err: err, locate: func(lines []logcause.Line) (string, string) {
-		at := times[lines[0].Number-1]
-		before := slices.Index(times, at) // lines that arrive together have the same time
-		return name, fmt.Sprintf("journalctl -q -o cat -u %s %s | %s", escape.Shell(unit), sinceFlag(time.UnixMicro(at)), printLines(lines, -before))
+// readSupervisor returns the last lines that a server has printed since a time, which may be zero.
+func readSupervisor(ctx context.Context, by supervisor.Supervisor, since time.Time) logText {
+	log, err := by.Log(ctx, since)
+	return logText{name: log.Name, entries: logcause.Parse(strings.Join(log.Lines, "\n")), err: err, locate: func(lines []logcause.Line) (string, string) {
+		command, first := log.From(lines[0].Number - 1)
+		return log.Name, command + " | " + printLines(lines, -first)
 	}}
-}
-
-// journalEntry decodes one line of journalctl's JSON. A message that is not plain text is an array of bytes.
-func journalEntry(object []byte) (message string, at int64, ok bool) {
-	var entry struct {
-		Message json.RawMessage `json:"MESSAGE"`
-		At      int64           `json:"__REALTIME_TIMESTAMP,string"`
-	}
-	if json.Unmarshal(object, &entry) != nil || entry.Message == nil {
-		return "", 0, false
-	}
-	var raw []byte
-	if json.Unmarshal(entry.Message, &message) != nil && json.Unmarshal(entry.Message, &raw) == nil {
-		message = string(raw)
-	}
-	return message, entry.At, true
-}
-
-// firstBytes is a writer that keeps the first maxJournalRead bytes.
-type firstBytes []byte
-
-func (b *firstBytes) Write(p []byte) (int, error) {
-	*b = append(*b, p[:min(len(p), maxJournalRead-len(*b))]...)
-	return len(p), nil
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/config"
-	"github.com/replicante-io/playbooks/internal/escape"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -28,8 +27,8 @@ const (
 
 // machineCheck finds problems on the machine that block built-in actions, such as a wrong unit or a second instance of the server.
 type machineCheck struct {
-	file    *config.Datastore
-	systemd *units.Manager
+	file       *config.Datastore
+	supervisor supervisor.Supervisor
 
 	mu    sync.Mutex // no other lock of this package is taken while mu is held
 	pid   int
@@ -55,17 +54,17 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 
 // fresh returns the problems that refuse an action, without using the cache.
 func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
-	var byUnit []string
+	var bySupervisor []string
 	if s.file.Replace.Restart == "" && s.file.Restarts() {
-		byUnit = append(byUnit, record.ActionRestart, record.ActionUpgrade, record.ActionUpgradeSeries)
+		bySupervisor = append(bySupervisor, record.ActionRestart, record.ActionUpgrade, record.ActionUpgradeSeries)
 	}
-	reboots := s.rebootsByUnit()
+	reboots := s.rebootsBySupervisor()
 	if reboots {
-		byUnit = append(byUnit, record.ActionReboot)
+		bySupervisor = append(bySupervisor, record.ActionReboot)
 	}
-	if len(byUnit) > 0 {
-		if why := s.wrongUnit(ctx, status); why != nil {
-			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, reason.From(record.ReasonUnit, why), byUnit...))
+	if len(bySupervisor) > 0 {
+		if why := s.wrongSupervisor(ctx, status); why != nil {
+			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, reason.From(record.ReasonUnit, why), bySupervisor...))
 		}
 	}
 	if reboots && len(caveats) == 0 && !s.file.Accepts(config.AcceptManualStart) {
@@ -81,38 +80,22 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 	return caveats
 }
 
-// wrongUnit returns why datastore.unit is not the server's unit, or nil.
-func (s *machineCheck) wrongUnit(ctx context.Context, status *serverStatus) error {
-	name := s.file.Unit
-	if name == "" {
-		return nil
+// wrongSupervisor returns why the supervisor in the agent's file is not the server's, or nil.
+func (s *machineCheck) wrongSupervisor(ctx context.Context, status *serverStatus) error {
+	pid := status.PID
+	if status.remote || status.Status == wire.StatusUnavailable {
+		pid = 0
 	}
-	unit, err := s.systemd.Unit(ctx, name)
-	switch {
-	case err != nil:
-		return reason.Errorf("%w", err).Advise("without systemd, name commands in datastore.replace")
-	case unit.Masked:
-		return reason.Errorf("unit %s is masked", name).Advise("run systemctl unmask %s", escape.Shell(name))
-	case !unit.Loaded && unit.PID != 0:
-		return reason.Errorf("the file of unit %s is gone, or has an error", name).Advise("see systemctl status %s", escape.Shell(name))
-	case !unit.Loaded:
-		return reason.Errorf("there is no unit %s", name).Advise("correct datastore.unit")
-	case status.remote:
+	err := s.supervisor.Check(ctx, pid)
+	if err == nil && status.remote && s.supervisor.Ref() != (supervisor.Ref{}) {
 		return reason.Errorf("the server at %s is not on this machine", s.file.Address).Advise("correct datastore.address")
-	case status.PID == 0 || status.Status == wire.StatusUnavailable || machine.InGroup(status.PID, unit.Group) || machine.Started(status.PID) == nil:
-		return nil
 	}
-	if proxy, _ := machine.SocketHolder(s.file.Address); machine.InContainer(proxy) && proxy != status.PID {
-		if machine.InGroup(proxy, unit.Group) { // the unit is Docker's own
-			return nil
+	if err != nil && pid != 0 {
+		if proxy, _ := machine.SocketHolder(s.file.Address); machine.InContainer(proxy) && proxy != pid && s.supervisor.Check(ctx, proxy) == nil {
+			return nil // the unit is Docker's own
 		}
-		return reason.Errorf("unit %s does not contain the server, which runs in a container", name).
-			Advise("name commands in datastore.replace")
 	}
-	if right := machine.Service(status.PID); right != "" {
-		return reason.Errorf("unit %s does not contain the server, which runs in %s", name, right).Advise("correct datastore.unit")
-	}
-	return fmt.Errorf("unit %s does not contain the server (process %d), which was not started by a service", name, status.PID)
+	return err
 }
 
 // expire makes the next status check look at the machine again.
@@ -122,23 +105,24 @@ func (s *machineCheck) expire() {
 	s.until = time.Time{}
 }
 
-// rebootsByUnit reports whether the built-in reboot relies on datastore.unit to start the server.
-func (s *machineCheck) rebootsByUnit() bool {
-	return s.file.Replace.Reboot == "" && s.file.Unit != "" && s.file.Allows("reboot")
+// rebootsBySupervisor reports whether the built-in reboot relies on the supervisor in the agent's file to start the server.
+func (s *machineCheck) rebootsBySupervisor() bool {
+	return s.file.Replace.Reboot == "" && s.supervisor.Ref() != supervisor.Ref{} && s.file.Allows("reboot")
 }
 
 // covers reports whether an unmet need is one that fresh() judges too.
 func (s *machineCheck) covers(unmet record.NodeReason) bool {
-	return s.rebootsByUnit() && unmet.CauseID() == reasonOf(needs.Finding{Verdict: needs.StaysDown, Setting: s.file.Unit}).Value().CauseID()
+	ref := s.supervisor.Ref()
+	return s.rebootsBySupervisor() && unmet.CauseID() == reasonOf(needs.Finding{Verdict: needs.StaysDown, Setting: cmp.Or(ref.Unit, ref.Container)}).Value().CauseID()
 }
 
 // staysDown returns why the server would not start at boot, or nil.
 func (s *machineCheck) staysDown(ctx context.Context) *reason.Reason {
-	switch cause, advice, err := needs.WhyStaysDown(ctx, s.systemd, s.file.Unit); {
+	switch f, err := s.supervisor.StaysDown(ctx); {
 	case err != nil:
 		return reason.From(record.ReasonUnit, err)
-	case cause != "":
-		return reasonOf(needs.Finding{Verdict: needs.StaysDown, Setting: s.file.Unit, Cause: cause, Advice: advice})
+	case f != nil:
+		return reasonOf(needs.Finding{Verdict: needs.StaysDown, Setting: f.Setting, Cause: f.Cause, Advice: f.Advice})
 	}
 	return nil
 }

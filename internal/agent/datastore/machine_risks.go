@@ -10,7 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/installer/apt"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -18,11 +18,10 @@ import (
 // risks returns the problems on the machine that the agent leaves to the run. Their texts contain no PIDs or measurements, so that a run can
 // merge the warnings of its nodes.
 func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
-	var unit units.Unit
-	if s.file.Unit != "" && len(s.file.Allow) > 0 {
-		unit, _ = s.systemd.Unit(ctx, s.file.Unit) // wrongUnit reports the error
+	if len(s.file.Allow) > 0 {
+		limits, _ := s.supervisor.Limits(ctx) // wrongSupervisor reports the error
+		caveats = s.timeouts(limits, status)
 	}
-	caveats = s.timeouts(unit, status)
 	if s.file.Accepts(config.AcceptManualStart) {
 		why := reason.New(record.ReasonUnit, "its server is started by hand, so after the reboot the run waits until somebody has started it")
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(config.AcceptManualStart), record.ActionReboot))
@@ -45,7 +44,7 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 	}
 	var services []string
 	for pid, name := range machine.QuorumMembers() {
-		if pid != status.PID && (name != s.file.Driver || machine.OfControlPlane(pid)) && !machine.InGroup(pid, unit.Group) {
+		if pid != status.PID && (name != s.file.Driver || machine.OfControlPlane(pid)) && (s.file.Unit == "" || machine.Service(pid) != s.file.Unit) {
 			services = append(services, name)
 		}
 	}
@@ -59,14 +58,14 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 	return caveats
 }
 
-// timeouts returns what the unit's timeouts may do to the server.
-func (s *machineCheck) timeouts(unit units.Unit, status *serverStatus) (caveats []record.NodeReason) {
-	if why := killedWhileSaving(s.file.Unit, unit, &status.Facts); !why.Empty() && s.needsItsSave(&status.Facts) {
+// timeouts returns what the supervisor's timeouts may do to the server.
+func (s *machineCheck) timeouts(limits supervisor.Limits, status *serverStatus) (caveats []record.NodeReason) {
+	if why := killedWhileSaving(limits.Stop, &status.Facts); !why.Empty() && s.needsItsSave(&status.Facts) {
 		why = reason.New(record.ReasonLosesData, "it has no successor, and would lose the writes since its last save: %w", why)
-		caveats, unit.StopTimeout = append(caveats, driver.Obstacle(record.ObstacleDataLoss, why.On("TimeoutStopSec"), record.StopActions...)), 0
+		caveats, limits.Stop.After = append(caveats, driver.Obstacle(record.ObstacleDataLoss, why.On("TimeoutStopSec"), record.StopActions...)), 0
 	}
 	// MariaDB asks systemd for more time when it needs more.
-	if why := timeoutRisk(s.file.Unit, unit, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
+	if why := timeoutRisk(limits, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))
 	}
 	return caveats
@@ -87,12 +86,12 @@ func exceeds(bytes int64, timeout time.Duration) bool {
 	return float64(bytes)/bytesPerSecond > timeout.Seconds()
 }
 
-// killedWhileSaving says why systemd may kill the server during its next stop, or returns an empty reason.
-func killedWhileSaving(name string, unit units.Unit, f *driver.Facts) *reason.Reason {
-	if unit.StopTimeout == 0 || f.LastSave < unit.StopTimeout && (f.LastSaveIsCurrent || !exceeds(f.SaveBytes, unit.StopTimeout)) {
+// killedWhileSaving says why the supervisor may kill the server during its next stop, or returns an empty reason.
+func killedWhileSaving(stop supervisor.Limit, f *driver.Facts) *reason.Reason {
+	if stop.After == 0 || f.LastSave < stop.After && (f.LastSaveIsCurrent || !exceeds(f.SaveBytes, stop.After)) {
 		return reason.Text("")
 	}
-	return reason.New(record.ReasonUnit, "systemd kills %s if its stop takes %s, and saving its data may take longer", name, unit.StopTimeout).Advise("raise TimeoutStopSec")
+	return reason.New(record.ReasonUnit, "%s if its stop takes %s, and saving its data may take longer", stop.Kills, stop.After).Advise("%s", stop.Advice)
 }
 
 // needsItsSave reports whether the server would come back as the primary, with only the data that it has saved.
@@ -100,20 +99,20 @@ func (s *machineCheck) needsItsSave(f *driver.Facts) bool {
 	return f.SaveIsOnlyCopy && (f.HandOverMode == driver.Alone || f.HandOverMode == driver.CannotHandOver && s.file.Replace.HandOver == "")
 }
 
-// timeoutRisk says why systemd may kill the server during its next stop or start, or returns an empty reason.
-func timeoutRisk(name string, unit units.Unit, f *driver.Facts) *reason.Reason {
-	why := killedWhileSaving(name, unit, f)
+// timeoutRisk says why the supervisor may kill the server during its next stop or start, or returns an empty reason.
+func timeoutRisk(limits supervisor.Limits, f *driver.Facts) *reason.Reason {
+	why, start := killedWhileSaving(limits.Stop, f), limits.Start
 	var cause string
 	switch {
-	case unit.StartTimeout == 0 || !strings.HasPrefix(unit.Type, "notify"): // systemd does not wait until the server is ready
+	case start.After == 0:
 		return why
-	case unit.LastStart > unit.StartTimeout/2:
+	case limits.LastStart > start.After/2:
 		cause = "its last start took more than half of that time"
-	case exceeds(f.LoadBytes, unit.StartTimeout):
+	case exceeds(f.LoadBytes, start.After):
 		cause = "loading its data may take longer"
 	default:
 		return why
 	}
-	atStart := reason.New(record.ReasonUnit, "systemd kills %s if its start takes %s, and %s", name, unit.StartTimeout, cause).Advise("raise TimeoutStartSec")
+	atStart := reason.New(record.ReasonUnit, "%s if its start takes %s, and %s", start.Kills, start.After, cause).Advise("%s", start.Advice)
 	return reason.Join([]error{why, atStart}, "; ")
 }

@@ -10,27 +10,26 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestAUnitsTimeoutIsARiskOnlyIfTheServerMayExceedIt(t *testing.T) {
-	const limit = 90 * time.Second
+	limit := supervisor.Limit{After: 90 * time.Second, Advice: "raise it"}
 	for _, c := range []struct {
-		unit  units.Unit
-		bytes int64
-		want  string
+		limits supervisor.Limits
+		bytes  int64
+		want   string
 	}{
-		{units.Unit{Type: "notify", StartTimeout: limit, StopTimeout: limit, LastStart: 10 * time.Second}, 1 << 30, ""},
-		{units.Unit{Type: "notify", StartTimeout: limit, LastStart: time.Minute}, 0, "its last start"},
-		{units.Unit{Type: "notify", StartTimeout: limit}, 5 << 30, "loading its data"},
-		{units.Unit{Type: "notify", LastStart: time.Hour}, 1 << 40, ""},
-		{units.Unit{Type: "simple", StartTimeout: limit}, 1 << 40, ""},
-		{units.Unit{Type: "simple", StopTimeout: limit}, 5 << 30, "raise TimeoutStopSec"},
+		{supervisor.Limits{Start: limit, Stop: limit, LastStart: 10 * time.Second}, 1 << 30, ""},
+		{supervisor.Limits{Start: limit, LastStart: time.Minute}, 0, "its last start"},
+		{supervisor.Limits{Start: limit}, 5 << 30, "loading its data"},
+		{supervisor.Limits{LastStart: time.Hour}, 1 << 40, ""},
+		{supervisor.Limits{Stop: limit}, 5 << 30, "raise it"},
 	} {
-		got := timeoutRisk("db", c.unit, &driver.Facts{LoadBytes: c.bytes, SaveBytes: c.bytes}).Error()
+		got := timeoutRisk(c.limits, &driver.Facts{LoadBytes: c.bytes, SaveBytes: c.bytes}).Error()
 		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("want %+v; got %q", c, got)
 		}
@@ -55,7 +54,7 @@ func TestASaveThatSystemdWouldKillLosesDataOnlyWithoutASuccessor(t *testing.T) {
 		"a replica":            {driver.Facts{SaveBytes: large, SaveIsOnlyCopy: true}, record.ObstacleRisk},
 	} {
 		var got record.ObstacleKind
-		for _, caveat := range check.timeouts(units.Unit{StopTimeout: 90 * time.Second}, &serverStatus{Facts: c.facts}) {
+		for _, caveat := range check.timeouts(supervisor.Limits{Stop: supervisor.Limit{After: 90 * time.Second}}, &serverStatus{Facts: c.facts}) {
 			got += caveat.Obstacle
 		}
 		if got != c.want {

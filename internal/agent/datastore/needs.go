@@ -29,7 +29,7 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 	d.machineCheck.expire() // a change of the unit may be the reason for this check
 	lists := p.Needs
 	if len(lists) == 0 && status.PID != 0 {
-		if process, err := needs.Find(ctx, d.systemd, d.file.Unit, status.PID); err == nil {
+		if process, err := needs.Find(ctx, d.host, d.supervisor, status.PID); err == nil {
 			lists = []needs.List{{Process: process}}
 		}
 	}
@@ -40,7 +40,7 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 			data.CopiesBack = data.CopiesBack && status.HandOverMode != driver.Alone
 		}
 	}
-	a := machineAnswer{Result: *needs.Check(ctx, needs.Options{Systemd: d.systemd, OwnRestart: d.file.Replace.Restart != "",
+	a := machineAnswer{Result: *needs.Check(ctx, needs.Options{Boot: d.host.Boot(), OwnRestart: d.supervisor.Traits().Indirect,
 		ManualStart: d.file.Accepts(config.AcceptManualStart), VolatileData: d.file.Accepts(config.AcceptVolatileData)}, lists...)}
 	if p.Details == nil {
 		p.Details = map[string]string{}
@@ -94,7 +94,7 @@ func (d *Datastore) caveatOf(verdict needs.Verdict, why *reason.Reason) record.N
 		return driver.Obstacle(record.ObstacleRisk, why, record.StopActions...)
 	case verdict == needs.LosesAtBoot:
 		return driver.Obstacle(record.ObstacleDataLoss, why, record.ActionReboot)
-	case verdict == needs.StaysDown && d.machineCheck.rebootsByUnit():
+	case verdict == needs.StaysDown && d.machineCheck.rebootsBySupervisor():
 		return driver.Obstacle(record.ObstacleUnsupported, why, record.ActionReboot)
 	}
 	return driver.Obstacle(record.ObstacleBadBoot, why, record.ActionReboot)

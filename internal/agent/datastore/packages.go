@@ -191,10 +191,10 @@ func (a *attempt) restartOnce(ctx context.Context, before *serverStatus) error {
 			return a.blockingWork(status), nil
 		}
 		a.progress.show(a.watch.describe)
-		if status.StartID != "" || a.file.Unit == "" {
+		if status.StartID != "" || !a.server.supervised() {
 			return nil, nil
 		}
-		if unit, err := a.systemd.Unit(ctx, a.file.Unit); err != nil || unit.Stopped() || before.StartID == "" {
+		if state, err := a.supervisor.State(ctx); err != nil || state.Stopped() || before.StartID == "" {
 			return nil, nil
 		}
 		return reason.Text("the packages have restarted the datastore, and it does not answer yet"), nil

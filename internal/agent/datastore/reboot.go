@@ -8,7 +8,6 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
-	"github.com/replicante-io/playbooks/internal/agent/units"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
 
@@ -29,7 +28,7 @@ func (a *attempt) reboot(ctx context.Context) error {
 		err = a.call.Command(ctx, name)
 	} else {
 		a.call.Say("rebooting")
-		err = a.systemd.Reboot(ctx)
+		err = a.host.Reboot(ctx)
 	}
 	if err != nil && !a.closesSoon() {
 		return errors.Join(err, a.forgetStop())
@@ -95,7 +94,7 @@ func (a *attempt) inhibited(ctx context.Context) (string, error) {
 	if a.file.Replace.Reboot != "" {
 		return "", nil
 	}
-	pids, err := units.ShutdownBlockers(ctx)
+	pids, err := a.host.ShutdownBlockers(ctx)
 	if err != nil {
 		return "", fmt.Errorf("check whether a program blocks the reboot: %w", err)
 	}

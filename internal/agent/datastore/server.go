@@ -19,7 +19,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
 	"github.com/replicante-io/playbooks/internal/agent/watched"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
@@ -117,16 +118,16 @@ func (s *serverStatus) answers() bool {
 // rejoined reports whether the server is healthy, apart from a fault of its whole cluster.
 func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy || s.ClusterFault }
 
-func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendingFile) (*server, error) {
+func newServer(c Config, kind driver.Kind, on *host.Host, notes *pendingFile) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
 		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
-	s.openLogs(c)
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
-		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Unit: c.File.Unit, Systemd: systemd,
+		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Supervisor: on.Named, Host: on,
 		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir}
-	s.credentials.borrow = func(config *driver.Config) { c.Borrowed.fill(config, kind, systemd) }
+	s.openLogs(c)
+	s.credentials.borrow = func(config *driver.Config) { c.Borrowed.fill(config, kind) }
 	s.restoreHistory(notes.peek().History)
-	if s.probe != nil && (!c.AskUnit || c.File.Unit == "") {
+	if s.probe != nil && (!c.AskUnit || !s.supervised()) {
 		s.driver = probed{}
 		return s, nil
 	}
@@ -135,6 +136,9 @@ func newServer(c Config, kind driver.Kind, systemd *units.Manager, notes *pendin
 	s.driver, err = kind.Open(s.config)
 	return s, err
 }
+
+// supervised reports whether the agent's file names a unit or a container.
+func (s *server) supervised() bool { return s.config.Supervisor.Ref() != supervisor.Ref{} }
 
 // probed is a placeholder driver for a node whose facts come from a probe.
 type probed struct{ driver.Base }
@@ -328,7 +332,7 @@ func (s *server) ask(ctx context.Context) (f driver.Facts, err error) {
 	if !s.hangsHere(err) && s.refusesConnections(context.WithoutCancel(ctx)) {
 		return s.unavailable(), nil
 	}
-	why := reason.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Unit), err)
+	why := reason.Errorf("%s cannot be queried: %w", cmp.Or(s.config.Address, s.config.Supervisor.String()), err)
 	if hasExpired(err) {
 		return f, reason.New(record.ReasonCertificateExpired, "%w", why)
 	}
@@ -372,9 +376,9 @@ func (s *server) askProbe(ctx context.Context) (f driver.Facts, err error) {
 	if leads && !s.elected {
 		f.HandOverMode = driver.CannotHandOver
 	}
-	if s.config.Unit != "" && f.Status != wire.StatusUnavailable {
-		if unit, err := s.config.Systemd.Unit(ctx, s.config.Unit); err == nil {
-			f.PID, f.StartID = cmp.Or(f.PID, unit.PID), cmp.Or(f.StartID, unit.InvocationID)
+	if f.Status != wire.StatusUnavailable {
+		if state, err := s.config.Supervisor.State(ctx); err == nil {
+			f.PID, f.StartID = cmp.Or(f.PID, state.PID), cmp.Or(f.StartID, state.RunID)
 		}
 	}
 	return f, nil

@@ -3,7 +3,6 @@ package datastore
 import (
 	"cmp"
 	"context"
-	"os/exec"
 	"regexp"
 	"strings"
 
@@ -16,7 +15,7 @@ import (
 // serverDown returns the error of a failed start. It has the cause that the server's log reports, the place of the entry that ended
 // the server, and the last status before. The text of that entry leaves the node only if the agent's file allows that.
 func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
-	a.syncJournal(ctx)
+	a.syncLog(ctx)
 	// All tries since the restart count, because the last try of a crash loop may not have reached its error yet.
 	logs := a.server.log.read(ctx, a.server.log.position())
 	found := search(logs)
@@ -41,7 +40,7 @@ func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
 
 // withLog adds what the server's log reports to the error of a failed restart, if the server does not answer but may still run.
 func (a *attempt) withLog(ctx context.Context, failure *reason.Reason) error {
-	a.syncJournal(ctx)
+	a.syncLog(ctx)
 	found := search(a.server.log.read(ctx, a.server.log.position()))
 	cause, command := found.Running, a.server.log.command()
 	if found.Ending.Certain {
@@ -67,13 +66,10 @@ func (s *server) withStruggle(proof *reason.Reason, watch *startWatch) *reason.R
 	return proof
 }
 
-// syncJournal waits until the journal has stored the lines that it has received. After an error, the last lines may be missing.
-func (a *attempt) syncJournal(ctx context.Context) {
-	if a.server.log.all().Unit != "" {
-		ctx, cancel := context.WithTimeout(ctx, a.file.Timeout)
-		defer cancel()
-		_ = a.reaper.RunCommand(exec.CommandContext(ctx, "journalctl", "--sync"))
-	}
+func (a *attempt) syncLog(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, a.file.Timeout)
+	defer cancel()
+	a.host.Open(a.server.log.all().Ref).SyncLog(ctx)
 }
 
 // credential matches the rest of a line from a word that may introduce a password. Servers quote the lines of their files that

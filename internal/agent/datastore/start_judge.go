@@ -5,7 +5,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 // observation is what the agent sees of a restarting server at one moment.
@@ -18,8 +18,8 @@ type observation struct {
 	oldRuns, oldAnswers bool           // about the process from before the restart
 	waitsFor            *reason.Reason // what keeps that process from stopping
 
-	unitName string // empty if no unit is known to contain the server
-	unit     units.Unit
+	supervisor string // empty if none is known to run the server
+	state      supervisor.State
 
 	exited bool // true if a new process had answered, and has exited since the previous observation
 	// These fields describe the processes that commands have left in the background.
@@ -32,18 +32,18 @@ func (o *observation) stopping() bool {
 	if o.status.answers() && o.status.StartID != "" {
 		return o.oldAnswers
 	}
-	return o.oldRuns || o.oldAnswers || o.unit.Active == "deactivating"
+	return o.oldRuns || o.oldAnswers || o.state.Phase == supervisor.Stopping
 }
 
-// unitRuns reports whether systemd is running or starting the server. A manager's unit runs without the server too.
-func (o *observation) unitRuns() bool {
-	return o.unitName != "" && !o.managed && !o.unit.Stopped() && !o.unit.AwaitsRestart()
+// supervisorRuns reports whether the supervisor is running or starting the server. A manager runs without the server too.
+func (o *observation) supervisorRuns() bool {
+	return o.supervisor != "" && !o.managed && !o.state.Stopped() && o.state.Phase != supervisor.AwaitsRestart
 }
 
 // nothingRuns reports whether the server is down, and the agent knows of no process that is stopping or starting. That alone is no
-// proof of a failed start: a supervisor may be about to start the server, or the process may be hidden in a container.
+// proof of a failed start: a program that the agent does not know may be about to start the server.
 func (o *observation) nothingRuns() bool {
-	return o.status.absent() && !o.stopping() && !o.unitRuns() && !o.orphanRuns
+	return o.status.absent() && !o.stopping() && !o.supervisorRuns() && !o.orphanRuns
 }
 
 // line returns the progress line, given the reason of the status. It advises the command, which may be empty, if only the log can tell more.
@@ -64,11 +64,11 @@ func (o *observation) line(why *reason.Reason, logCommand string) *reason.Reason
 		return reason.Text("the agent is checking the role and the settings of the restarted server")
 	case o.byHand:
 		return reason.Text("waiting until somebody starts the server, because it is started by hand after a boot")
-	case o.unit.AwaitsRestart():
-		state = "the server has exited, and systemd will start it again"
+	case o.state.Phase == supervisor.AwaitsRestart:
+		state = "the server has exited, and " + o.supervisor + " will start it again"
 	case status.Status == wire.StatusUnknown:
 		state = "the agent cannot tell whether the server has started"
-	case o.unitRuns() || o.newRuns:
+	case o.supervisorRuns() || o.newRuns:
 		state = "the server is starting"
 	}
 	if logCommand != "" {
@@ -83,9 +83,9 @@ func (o *observation) failure(exited bool) *reason.Reason {
 	switch {
 	case o.byHand:
 		return nil
-	case o.unit.Stopped() && !o.status.answers():
-		return reason.Of(&units.NotStartedError{Name: o.unitName, Unit: o.unit})
-	case !o.nothingRuns() || o.unitName != "": // systemd will try again
+	case o.state.Stopped() && !o.status.answers():
+		return reason.Of(&supervisor.NotStartedError{Supervisor: o.supervisor, End: o.state.End})
+	case !o.nothingRuns() || o.supervisor != "": // the supervisor will try again
 		return nil
 	case o.orphanFailure != "": // a manager that a command has started would be a running orphan
 		return reason.Then(o.orphanFailure, o.status.WhyStatus())
@@ -103,12 +103,12 @@ const maxExits = 3
 
 // evidence collects the observations of one restart. Only something that has failed counts as evidence, never the time that a start takes.
 type evidence struct {
-	exited      bool      // see observation.failure
-	failedSince time.Time // zero unless the previous observation showed a failure
-	exits       int
-	firstExit   time.Time
-	unitExits   int  // the unit's count at the previous observation
-	startFailed bool // what the manager has reported last
+	exited          bool      // see observation.failure
+	failedSince     time.Time // zero unless the previous observation showed a failure
+	exits           int
+	firstExit       time.Time
+	supervisorExits int  // the supervisor's count at the previous observation
+	startFailed     bool // what the manager has reported last
 }
 
 // add takes the next observation, and returns the proof that the server is down, or nil.
@@ -141,9 +141,9 @@ func (e *evidence) isNewExit(o *observation) (isNew bool) {
 	if o.status.Status != wire.StatusUnknown {
 		isNew, e.startFailed = o.status.StartFailed && !e.startFailed, o.status.StartFailed
 	}
-	if o.unitName == "" {
+	if o.supervisor == "" {
 		return isNew || o.exited && !o.managed
 	}
-	isNew, e.unitExits = isNew || o.unit.Exits() > e.unitExits, o.unit.Exits()
+	isNew, e.supervisorExits = isNew || o.state.Exits > e.supervisorExits, o.state.Exits
 	return isNew
 }

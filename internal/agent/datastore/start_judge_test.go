@@ -13,7 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
@@ -24,11 +24,11 @@ func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
 	failed.StartFailed = true
 	drops, hangs := is(wire.StatusUnknown), is(wire.StatusUnknown)
 	drops.err, hangs.hangs = io.EOF, true
-	unit := func(u units.Unit) observation { return observation{status: down, unitName: "db", unit: u} }
-	try := func(n int) observation { return unit(units.Unit{Active: "active", Restarts: n}) }
-	pause := func(n int) observation {
-		return unit(units.Unit{Active: "activating", Sub: "auto-restart", Restarts: n})
+	unit := func(s supervisor.State) observation {
+		return observation{status: down, supervisor: "unit db", state: s}
 	}
+	try := func(n int) observation { return unit(supervisor.State{Phase: supervisor.Running, Exits: n}) }
+	pause := func(n int) observation { return unit(supervisor.State{Phase: supervisor.AwaitsRestart, Exits: n + 1}) }
 	var (
 		silent, loading, exit = observation{status: down}, observation{status: joining}, observation{status: down, exited: true}
 		starting, startFailed = observation{status: joining, managed: true}, observation{status: failed, managed: true}
@@ -40,9 +40,9 @@ func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
 	}{
 		"a supervisor with a delay":       {story{silent}, ""},
 		"a long recovery":                 {story{silent, loading}, ""},
-		"a slow unit":                     {story{unit(units.Unit{Active: "activating", Busy: true})}, ""},
-		"a unit that waits for another":   {story{unit(units.Unit{Active: "inactive", Busy: true})}, ""},
-		"a failed unit":                   {story{unit(units.Unit{Active: "failed", Result: "oom-kill"})}, "lack of memory"},
+		"a slow unit":                     {story{unit(supervisor.State{Phase: supervisor.Starting, Busy: true})}, ""},
+		"a unit that waits for another":   {story{unit(supervisor.State{Phase: supervisor.Idle, Busy: true})}, ""},
+		"a failed unit":                   {story{unit(supervisor.State{Phase: supervisor.Failed, End: "been killed for lack of memory"})}, "lack of memory"},
 		"a unit's crash loop":             {story{try(0), pause(0), try(1), try(2), pause(2)}, "exits each time"},
 		"a unit's slow third try":         {story{pause(0), try(1), pause(1), try(2)}, ""},
 		"a unit's exits of long ago":      {story{try(9)}, ""},

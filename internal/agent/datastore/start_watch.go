@@ -9,7 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -22,15 +22,15 @@ type stoppedProcess struct {
 // startWatch observes one restart of the server. start_judge.go judges the observations.
 type startWatch struct {
 	// These fields never change, so the progress line may read them.
-	d             *Datastore
-	began         time.Time
-	before        start
-	old           machine.Process
-	oldInvocation string   // of the unit
-	byHand        bool     // true after a reboot, if the agent's file accepts a manual start
-	programs      []string // the names that the server's process may have
+	d        *Datastore
+	began    time.Time
+	before   start
+	old      machine.Process
+	oldRun   string   // the supervisor's ID of that start
+	byHand   bool     // true after a reboot, if the agent's file accepts a manual start
+	programs []string // the names that the server's process may have
 
-	ordering atomic.Bool // true until the command, the driver or systemd has finished the restart
+	ordering atomic.Bool // true until the command, the driver or the supervisor has finished the restart
 
 	current  machine.Process // the new process, once it has answered
 	searched bool            // true if the agent has looked for that process since the server began to answer
@@ -50,7 +50,7 @@ func (a *attempt) watchStart(ctx context.Context, before start) {
 		a.server.log.skip()
 	}
 	if a.kind != record.ActionCheckStart {
-		s.oldInvocation = s.unit(ctx).InvocationID
+		s.oldRun = s.state(ctx).RunID
 	} else {
 		s.byHand = a.file.Accepts(config.AcceptManualStart)
 	}
@@ -58,32 +58,31 @@ func (a *attempt) watchStart(ctx context.Context, before start) {
 	a.progress.show(s.describe)
 }
 
-// unit returns the state of the server's unit, or the zero Unit if that state is unknown.
-func (s *startWatch) unit(ctx context.Context) (unit units.Unit) {
-	if name := s.d.file.Unit; name != "" {
-		ctx, cancel := context.WithTimeout(ctx, s.d.file.Timeout)
-		defer cancel()
-		unit, _ = s.d.systemd.Unit(ctx, name)
-	}
-	return unit
+// state returns the state at the supervisor. Its phase is Absent if that is unknown.
+func (s *startWatch) state(ctx context.Context) supervisor.State {
+	ctx, cancel := context.WithTimeout(ctx, s.d.file.Timeout)
+	defer cancel()
+	state, _ := s.d.supervisor.State(ctx)
+	return state
 }
 
 // observe adds what the machine knows to a status.
 func (s *startWatch) observe(ctx context.Context, status *serverStatus) *observation {
 	o := &observation{status: status, oldRuns: s.old.Runs(), managed: s.d.kind.Manager, ordering: s.ordering.Load()}
 	o.oldAnswers = status.answers() && s.before != start{} && status.last == s.before
-	// A restart command need not use the unit, and may leave it stopped for a while. The unit then counts only once it has started again.
-	unit := s.unit(ctx)
-	startedAgain := unit.Active != "inactive" && unit.InvocationID != s.oldInvocation
-	if unit.Loaded && (s.d.restartsByUnit() || startedAgain) {
-		o.unitName, o.unit = s.d.file.Unit, unit
+	// A restart command need not use the supervisor, and may leave the server stopped there for a while. The state then counts only once
+	// the supervisor has started the server again.
+	state := s.state(ctx)
+	known, startedAgain := state.Phase != supervisor.Absent, state.Phase != supervisor.Idle && state.RunID != s.oldRun
+	if known && (s.d.restartsDirectly() || startedAgain) {
+		o.supervisor, o.state = s.d.supervisor.String(), state
 	}
-	o.byHand = s.byHand && status.Status == wire.StatusUnavailable && (!unit.Loaded || unit.Active == "inactive" && !unit.Busy)
-	if status.answers() || s.d.file.Replace.Restart == "" {
+	o.byHand = s.byHand && status.Status == wire.StatusUnavailable && (!known || state.Phase == supervisor.Idle && !state.Busy)
+	if status.answers() {
 		return o
 	}
 	var failedStarted time.Time // the oldest process counts, because the children of a killed server have its name, and fail after it
-	for _, orphan := range s.d.reaper.Orphans() {
+	for _, orphan := range state.Background {
 		isServer := orphan.Started.After(s.began) && slices.Contains(s.programs, orphan.Name)
 		if orphan.Failure == "" {
 			o.orphanRuns, o.newRuns = true, o.newRuns || isServer

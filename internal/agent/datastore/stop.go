@@ -11,7 +11,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
@@ -135,7 +134,7 @@ func (a *attempt) stopAndStart(ctx context.Context, do func(ctx context.Context,
 	if err = do(ctx, &before); err == nil {
 		after, err = a.awaitStart(ctx, before.last)
 	}
-	if ctx.Err() != nil { // systemd continues the restart, so the stop stays pending
+	if ctx.Err() != nil { // the supervisor continues the restart, so the stop stays pending
 		return after, cmp.Or(err, ctx.Err())
 	}
 	if err = errors.Join(err, a.noteStopSeen()); err != nil {
@@ -178,9 +177,13 @@ func (a *attempt) restartedBefore(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	a.progress.say("an earlier attempt has ordered the restart; checking whether the server has restarted")
-	if a.restartsByUnit() {
-		if _, err := a.systemd.Await(ctx, a.file.Unit, func(u units.Unit) bool { return !u.Busy }); err != nil {
-			return false, err
+	for a.restartsDirectly() {
+		state, err := a.supervisor.State(ctx)
+		if err == nil && !state.Busy {
+			break
+		}
+		if !retry.Sleep(ctx, pollInterval) {
+			return false, errors.Join(fmt.Errorf("%s is still %s", a.supervisor, state.Text), err)
 		}
 	}
 	const startTimeout = 10 * time.Second // a unit may be active before its server answers

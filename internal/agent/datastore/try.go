@@ -88,7 +88,10 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	}
 	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
 	own, _ := machine.Listener(d.file.Address)
-	t.Unit, t.Packages = d.unitOf(ctx, own), d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
+	if by, _ := d.host.Of(ctx, own); by != nil { // after an error, the user has to name it
+		t.Unit = strings.TrimSuffix(by.Ref().Unit, ".service")
+	}
+	t.Packages = d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
 	t.LogFile = d.server.log.known().lastingFile()
 	return t, nil
 }
@@ -116,19 +119,6 @@ func (d *Datastore) tryPeers(ctx context.Context) (warnings []string, err error)
 		}
 	}
 	return warnings, nil
-}
-
-// unitOf returns the systemd service whose main process is pid, or "". A service with a different main process, such as cron or a
-// supervisor, does not count because it contains more than the server.
-func (d *Datastore) unitOf(ctx context.Context, pid int) string {
-	name := machine.Service(pid)
-	if name == "" {
-		return ""
-	}
-	if unit, err := d.systemd.Unit(ctx, name); err != nil || unit.PID != pid {
-		return ""
-	}
-	return strings.TrimSuffix(name, ".service")
 }
 
 // programOf returns the path of a process's script or program, or "".

@@ -20,7 +20,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
@@ -310,9 +310,9 @@ type Config struct {
 	MaxLag  time.Duration
 	// Keys holds the values of the driver's own section of the config file, by "SECTION.KEY". Passwords have already been read.
 	Keys map[string]string
-	// Unit is the unit in the agent's file, or "". Systemd may be nil in tests.
-	Unit    string
-	Systemd *units.Manager
+	// Supervisor is the one that the agent's file names. It and Host may be nil in tests.
+	Supervisor supervisor.Supervisor
+	Host       supervisor.Host
 	// Notes lets Status see a hand-over that has not finished. Status must only read the notes. They may be nil in tests.
 	Notes Notes
 	// Memory returns the last Facts.Memory that was saved, even before a restart of the agent. It may be nil in tests.

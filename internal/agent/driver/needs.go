@@ -13,8 +13,8 @@ import (
 
 // NoteEdits names the files that have changed since a process started as not checked, for a driver that compares no settings.
 func (p *Prediction) NoteEdits(process *needs.Process, files []string) {
-	if process.UnitChanged() {
-		p.AddNotChecked("unit " + process.Unit.Name + " or its environment has changed since the server started")
+	if process.DefinitionChanged() {
+		p.AddNotChecked(process.Definition.By.String() + " or its environment has changed since the server started")
 	}
 	for _, pattern := range files {
 		if process.Edited(pattern) && !process.View.Missing(filepath.Dir(pattern)) && (strings.Contains(pattern, "*") || !process.View.Missing(pattern)) ||
@@ -39,7 +39,7 @@ func JavaHeap(l needs.Launch) (m needs.Memory) {
 
 // Process describes a process of this node, for Prediction.Needs. Its error is an UnableError.
 func (c Config) Process(ctx context.Context, pid int) (*needs.Process, error) {
-	p, err := needs.Find(ctx, c.Systemd, c.Unit, pid)
+	p, err := needs.Find(ctx, c.Host, c.Supervisor, pid)
 	if err != nil {
 		return nil, UnableError(err.Error())
 	}

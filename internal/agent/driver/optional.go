@@ -25,7 +25,7 @@ type Switcher interface {
 	CheckHandOver(ctx context.Context) error
 }
 
-// Restarter is a Driver whose datastore has its own way to restart. The agent restarts other datastores through systemd.
+// Restarter is a Driver whose datastore has its own way to restart. The agent restarts other datastores through their supervisor.
 type Restarter interface {
 	Driver
 	// Restart restarts the server. It refuses a primary that could hand its role over.

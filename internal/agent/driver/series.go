@@ -86,10 +86,10 @@ func (p *Prediction) NoteJar(process *needs.Process, dirs []string, jar *regexp.
 // BesideWrapper returns a directory of the installation whose script the process's unit starts, as libs for bin/kafka-server-start.sh. The
 // unit may name another installation than the one that runs. The result is nil unless the script's path has the mark of a known wrapper.
 func BesideWrapper(l *needs.List, name string) []string {
-	if l.Unit == nil || len(l.Unit.Start) != 1 {
+	if l.Definition == nil || len(l.Definition.Start) != 1 {
 		return nil
 	}
-	script := l.Unit.Start[0].Program
+	script := l.Definition.Start[0].Program
 	if !slices.ContainsFunc(l.Wrappers, func(w needs.Wrapper) bool { return strings.Contains(script, w.Mark) }) {
 		return nil
 	}

@@ -74,6 +74,9 @@ func (v View) Outside() View {
 	return v
 }
 
+// System returns the View with which the machine's service manager opens files.
+func System() View { return View{}.Outside() }
+
 // As returns the View that another user has in the same sandbox. Only root can ask as another user.
 func (v View) As(u User) View {
 	v.User, v.Exact = u, v.Exact && os.Geteuid() == 0
@@ -163,6 +166,16 @@ func (v View) Changed(path string) (last time.Time) {
 		}
 	}
 	return last
+}
+
+// ChangedNear is like Changed, but asks the nearest directory about a path that cannot be reached.
+func (v View) ChangedNear(path string) time.Time {
+	for ; filepath.IsAbs(path); path = filepath.Dir(path) {
+		if changed := v.Changed(path); !changed.IsZero() || path == "/" {
+			return changed
+		}
+	}
+	return time.Time{}
 }
 
 // Created returns when a file was made, or zero if its file system does not tell.

@@ -82,7 +82,7 @@ func (c *checker) askAddress(a Address, own, others []netip.AddrPort) (addressFa
 	if err != nil {
 		return addressFacts{}, err
 	}
-	facts := addressFacts{literal: literal, settingChanged: c.settingChanged(a.Place), hostsChanged: !literal && changedSince(systemView(), "/etc/hosts", c.Started)}
+	facts := addressFacts{literal: literal, settingChanged: c.settingChanged(a.Place), hostsChanged: !literal && changedSince(machine.System(), "/etc/hosts", c.Started)}
 	for _, ip := range ips {
 		c.result.Watch.addAddress(c, ip)
 		at := netip.AddrPortFrom(ip, uint16(a.Port))

@@ -2,20 +2,17 @@ package needs
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io/fs"
 	"net"
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
-	"github.com/replicante-io/playbooks/internal/agent/units"
-	"github.com/replicante-io/playbooks/internal/escape"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 // This file judges a reboot. For mounts, directories in memory and addresses, one rule serves: warn if it has appeared after the boot had
@@ -27,13 +24,13 @@ func (c *checker) checkBoot() {
 		return
 	}
 	c.checkDataAtBoot()
-	if !HasSystemd() || c.options.Systemd == nil {
+	if c.options.Boot == nil {
 		c.doubtAtBoot("the start at boot, because the machine has no systemd")
 		return
 	}
-	end, err := c.options.Systemd.BootEnd(c.ctx)
+	end, err := c.options.Boot.End(c.ctx)
 	if err != nil {
-		c.doubtAtBoot("the start at boot, because systemd does not answer")
+		c.doubtAtBoot("the start at boot, because " + err.Error())
 		return
 	}
 	if machine.AnyRuns("pacemakerd") {
@@ -67,7 +64,7 @@ func (c *checker) checkDataAtBoot() {
 		switch {
 		case c.inMemory(d.Dir):
 			f.cause = d.noun() + " is on a memory file system (tmpfs)"
-		case HasSystemd() && emptiedWithTmp(c.target(d.Dir), mounts()):
+		case c.options.Boot != nil && emptiedWithTmp(c.target(d.Dir), mounts()):
 			f.cause, f.advice = d.noun()+" is under /tmp, which the system empties", "move the data elsewhere"
 		default:
 			continue
@@ -97,43 +94,32 @@ func emptiedWithTmp(dir string, mounts map[string]string) bool {
 	return true
 }
 
-// boot judges the parts of a reboot that need systemd.
+// boot judges the parts of a reboot that need a service manager.
 type boot struct {
 	*checker
 	end    time.Duration // when the boot had finished, on the monotonic clock; 0 if it has not
 	mounts map[string]string
 }
 
-// WhyStaysDown returns why a unit would not start at boot, and what to do about it. The cause is empty if the unit would start.
-func WhyStaysDown(ctx context.Context, systemd *units.Manager, name string) (cause, advice string, err error) {
-	starts, err := systemd.StartsAtBoot(ctx, name)
-	if err != nil || starts {
-		return "", "", err
-	}
-	if s, err := systemd.Service(ctx, name); err == nil && s.Masked {
-		return "unit " + name + " is masked, and would not start at boot", "run systemctl unmask " + escape.Shell(name), nil
-	} else if err == nil && !s.Loaded {
-		return "unit " + name + " is gone or has an error, and would not start at boot", "see systemctl status " + escape.Shell(name), nil
-	}
-	return "unit " + name + " would not start at boot", "run systemctl enable " + escape.Shell(name), nil
-}
-
 func (b *boot) checkStart() {
 	if b.Managed {
 		return
 	}
-	at, before := Place{Setting: "unit"}, len(b.result.Findings)
-	switch unit := cmp.Or(b.Unit, b.named); {
+	at, before, by := Place{Setting: "unit"}, len(b.result.Findings), b.named
+	if b.Definition != nil {
+		by = b.Definition.By
+	}
+	switch {
 	case b.options.ManualStart:
-	case unit != nil:
-		if cause, advice, err := WhyStaysDown(b.ctx, b.options.Systemd, unit.Name); err != nil {
-			b.doubtAtBoot("the start at boot, because systemd does not answer")
-		} else if cause != "" {
-			b.report(StaysDown, failure{Place: Place{Setting: unit.Name}, cause: cause, advice: advice})
+	case by != nil && by.Ref() != supervisor.Ref{}:
+		if f, err := by.StaysDown(b.ctx); err != nil {
+			b.doubtAtBoot("the start at boot, because " + by.String() + " cannot be read")
+		} else if f != nil {
+			b.report(StaysDown, failure{Place: Place{Setting: f.Setting}, cause: f.Cause, advice: f.Advice})
 		}
 	case machine.Service(b.PID) != "":
 		b.doubtAtBoot("whether " + machine.Service(b.PID) + " starts the server at boot")
-	case !b.hasIdleUnit():
+	case !b.options.Boot.Starts(b.ctx, func(c supervisor.Command) bool { return b.isOwn(c) || len(b.wrappersOf(c)) > 0 }):
 		b.report(MayFailAtBoot, failure{Place: at, cause: "it was started by hand, and no unit would start it at boot", advice: "give it a unit, and enable that"})
 	}
 	for _, f := range b.Faults {
@@ -141,75 +127,11 @@ func (b *boot) checkStart() {
 			b.report(MayFailAtBoot, failure{Place: f.Place, cause: f.Cause, advice: f.Advice, detail: f.Detail})
 		}
 	}
-	if file := b.unreadUnitFile(); file != "" {
-		b.report(MayFailAtBoot, failure{Place: Place{Setting: "unit files"}, advice: "check the change, and run systemctl daemon-reload",
-			cause: file + " has changed, and systemd reads that at the next boot"})
-	}
-}
-
-// harmlessSetting matches the settings of a unit that cannot keep a server from starting.
-var harmlessSetting = regexp.MustCompile(`^((Description|Documentation|After|Wants|Nice|OOMScoreAdjust|Restart|RestartSec|StartLimit\w+|Timeout\w*Sec)=|` +
-	`(Limit(NOFILE|NPROC|MEMLOCK|CORE)|TasksMax)=(\d{4,}|infinity)$)`)
-
-// unreadUnitFile returns a file of the unit that systemd has not read since it was changed or removed, or "". Newer versions of systemd
-// ask for a reload of all units after a change of any.
-func (b *boot) unreadUnitFile() string {
-	booted := machine.StartedExactly(1)
-	if b.Unit == nil || !b.Unit.Stale || !b.Unit.Loaded || booted == nil {
-		return ""
-	}
-	for _, path := range slices.Concat(b.Unit.Files, b.dropIns()) {
-		if systemView().Missing(path) || systemView().Changed(path).After(*booted) && mayAffectStart(b.Unit, path) {
-			return path
+	for _, f := range cmp.Or(b.Definition, &supervisor.Definition{}).Faults {
+		if f.AtBoot {
+			b.report(MayFailAtBoot, failure{Place: Place{Setting: f.Setting}, cause: f.Cause, advice: f.Advice})
 		}
 	}
-	return ""
-}
-
-// mayAffectStart reports whether a unit's file has a setting that matters, and that systemd has not loaded. A file that cannot be read or
-// parsed may have one.
-func mayAffectStart(u *units.Service, path string) bool {
-	text, readable := systemFile(path)
-	settings, err := units.Settings(text)
-	return !readable || err != nil || slices.ContainsFunc(settings, func(s string) bool { return !harmlessSetting.MatchString(s) && !hasSetting(u, s) })
-}
-
-// hasSetting reports whether a unit, as systemd has read it, is known to have a setting of its files.
-func hasSetting(u *units.Service, setting string) bool {
-	key, value, _ := strings.Cut(setting, "=")
-	value = strings.TrimLeft(value, " -+!")
-	words := SplitWords(value)
-	lacks := func(list []string) bool {
-		return slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(list, strings.TrimPrefix(word, "-")) })
-	}
-	switch key {
-	case "User":
-		return value == u.User
-	case "Environment":
-		return !lacks(u.Environment)
-	case "Group", "SupplementaryGroups":
-		return !lacks(u.Groups)
-	case "ReadWritePaths":
-		return !lacks(u.Sandbox.Writable)
-	case "EnvironmentFile":
-		return slices.ContainsFunc(u.EnvironmentFiles, func(p units.Path) bool { return p.Path == value })
-	}
-	return slices.ContainsFunc(slices.Concat(u.Before, u.Start, u.After), func(c units.Command) bool {
-		return c.Key == key && (value == "" || slices.Equal(c.Args, words))
-	})
-}
-
-// hasIdleUnit reports whether a unit that does not run now would start the same program at boot.
-func (b *boot) hasIdleUnit() bool {
-	names, err := b.options.Systemd.Idle(b.ctx)
-	return err != nil || slices.ContainsFunc(names, func(name string) bool {
-		s, err := b.options.Systemd.Service(b.ctx, name)
-		if err != nil || !slices.ContainsFunc(s.Start, func(c units.Command) bool { return b.isOwn(c) || len(b.wrappersOf(c)) > 0 }) {
-			return err != nil
-		}
-		starts, err := b.options.Systemd.StartsAtBoot(b.ctx, name)
-		return starts || err != nil
-	})
 }
 
 // usedPaths returns the paths that the start at boot needs. The data comes first.
@@ -224,10 +146,10 @@ func (b *boot) usedPaths() (paths []Path) {
 		}
 	}
 	paths = append(paths, Path{Place: Place{Setting: "program"}, Path: b.nextProgram(), What: "the server's program"})
-	if b.Unit != nil && !b.Managed {
-		for _, p := range slices.Concat(b.Unit.EnvironmentFiles, b.Unit.Paths) {
+	if b.Definition != nil && !b.Managed {
+		for _, p := range b.Definition.Paths {
 			if !p.Optional && !p.Absent {
-				paths = append(paths, Path{Place: Place{Setting: p.Key}, Path: p.Path, What: fmt.Sprintf("the path in %s of unit %s", p.Key, b.Unit.Name)})
+				paths = append(paths, Path{Place: Place{Setting: p.Key}, Path: p.Path, What: fmt.Sprintf("the path in %s of %s", p.Key, b.Definition.By)})
 			}
 		}
 	}
@@ -250,23 +172,16 @@ func declared(word string, patterns ...string) bool {
 
 const unreadable = "\x00"
 
-// systemFile reads a file that only root can choose. Anything but a regular file, such as a link to /dev/null, counts as empty.
-func systemFile(path string) (text string, readable bool) {
-	content, _, err := systemView().ReadFile(path)
-	info, _ := systemView().Stat(path)
-	return string(content), err == nil || info == nil || !info.Mode().IsRegular()
-}
-
 // linesOf returns the lines of the system's files without their comments. For a service that can be parsed, it returns the settings.
 func linesOf(patterns ...string) (lines []string) {
 	for _, pattern := range patterns {
-		for _, path := range systemView().Glob(pattern) {
-			text, readable := systemFile(path)
+		for _, path := range machine.System().Glob(pattern) {
+			text, readable := machine.SystemFile(path)
 			if !readable {
 				lines = append(lines, unreadable)
 			}
 			if filepath.Ext(path) == ".service" {
-				if settings, err := units.Settings(text); err == nil {
+				if settings, err := machine.UnitSettings(text); err == nil {
 					lines = append(lines, settings...)
 					continue
 				}
@@ -292,7 +207,7 @@ func hasWord(line, word string) bool {
 
 // checkTemporary finds a directory in memory or under /tmp that was made by hand.
 func (b *boot) checkTemporary() {
-	if slices.ContainsFunc(b.helpers, func(h units.Command) bool { return h.Key != "ExecStopPost" }) || b.Unit == nil && !b.Managed {
+	if slices.ContainsFunc(b.helpers, func(h supervisor.Command) bool { return h.Role != supervisor.CleansUp }) || b.Definition == nil && !b.Managed {
 		return // an unknown command may make it
 	}
 	ended := time.Now().Add(b.end - machine.Monotonic())
@@ -360,7 +275,9 @@ func (b *boot) checkAddress(a Address, ip netip.Addr) {
 
 // namedByScript reports whether a command that runs at boot has a word. The server's own arguments do not count.
 func (b *boot) namedByScript(word string) bool {
-	return slices.ContainsFunc(b.helpers, func(h units.Command) bool { return h.Key != "ExecStart" && hasWord(strings.Join(h.Args, " "), word) }) ||
+	return slices.ContainsFunc(b.helpers, func(h supervisor.Command) bool {
+		return h.Role != supervisor.Starts && hasWord(strings.Join(h.Args, " "), word)
+	}) ||
 		slices.ContainsFunc(linesOf(scripts...), func(line string) bool {
 			return hasWord(line, word) && (strings.Contains(line, "mount ") || strings.Contains(line, "ip a") || strings.Contains(line, "ifconfig "))
 		})

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 func (d Data) noun() string {
@@ -98,15 +99,14 @@ func (c *checker) usesDetachedMount() bool {
 	return machine.UsesDetachedMount(c.PID, files)
 }
 
-// checkVolume finds a volume that is nearly full, and a directory that systemd empties at each stop.
+// checkVolume finds a volume that is nearly full, and a directory that the supervisor empties.
 func (c *checker) checkVolume(d Data) {
 	const (
 		enoughBytes  = 64 << 20
 		enoughInodes = 16
 	)
-	if c.Unit != nil && within(d.Dir, c.Unit.Transient...) && !c.acceptsVolatile() {
-		c.fail(failure{Place: d.Place, path: d.Dir, changed: true, losesData: c.losesWithout(d), cause: fmt.Sprintf("unit %s removes %s whenever it stops", c.Unit.Name, d.noun()),
-			advice: "move the data to a disk", detail: "The path is " + d.Dir + "."})
+	if area := c.areaOf(d.Dir); area.Ends == supervisor.AtNextStart && !c.acceptsVolatile() {
+		c.fail(failure{Place: d.Place, path: d.Dir, changed: true, losesData: c.losesWithout(d), cause: area.Cause, advice: area.Advice, detail: "The path is " + d.Dir + "."})
 	}
 	volume, err := c.inside.Volume(d.Dir)
 	free := volume.Bavail
@@ -118,6 +118,16 @@ func (c *checker) checkVolume(d Data) {
 		c.fail(failure{Place: d.Place, changed: true, cause: "the volume with " + d.noun() + " is full, or nearly full", advice: "free some space on it",
 			detail: fmt.Sprintf("%s has room for %s and %d files.", d.Dir, size(int64(bytes)), volume.Ffree)})
 	}
+}
+
+// areaOf returns the area of the definition in which a path lies, or the zero value.
+func (p *Process) areaOf(path string) (area supervisor.Area) {
+	for _, a := range cmp.Or(p.Definition, &supervisor.Definition{}).Areas {
+		if within(path, a.Path) && len(a.Path) > len(area.Path) {
+			area = a
+		}
+	}
+	return area
 }
 
 // inMemory reports whether a path lies on a memory file system.

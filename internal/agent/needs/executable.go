@@ -27,7 +27,7 @@ type Executable struct {
 // NextExecutable returns the zero value if the file is unknown or missing. The checker reports a missing program.
 func (p *Process) NextExecutable() Executable {
 	path := p.nextProgram()
-	if args, _ := machine.CommandLine(p.PID); !p.FromUnit && len(args) > 0 { // it may have been started through a link that has moved since
+	if args, _ := machine.CommandLine(p.PID); !p.Defined && len(args) > 0 { // it may have been started through a link that has moved since
 		if started, _, _ := strings.Cut(args[0], " "); filepath.IsAbs(started) && !p.View.Missing(started) {
 			path = started
 		}

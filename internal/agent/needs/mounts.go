@@ -59,17 +59,13 @@ func (b *boot) mountsItself(point string) bool {
 // whyUnmounted continues the words "the volume". The result is empty if the next boot would mount the volume, as far as is known.
 func (b *boot) whyUnmounted(point string) (why, advice string) {
 	const table = "/etc/fstab"
-	unit, err := b.options.Systemd.Mount(b.ctx, point)
+	unit, err := b.options.Boot.Mount(b.ctx, point)
 	if err != nil {
-		b.doubtAtBoot("the mounts, because systemd does not answer")
+		b.doubtAtBoot("the mounts, because " + err.Error())
 		return "", ""
 	}
-	pulledIn := func() bool {
-		starts, err := b.options.Systemd.StartsAtBoot(b.ctx, unit.Name)
-		return starts || err != nil
-	}
 	booted := machine.StartedExactly(1)
-	edited := booted != nil && systemView().Changed(table).After(*booted)
+	edited := booted != nil && machine.System().Changed(table).After(*booted)
 	// systemd learns of a new line only at a daemon-reload, but the next boot reads it in any case.
 	for _, line := range slices.Backward(linesOf(table)) {
 		fields := append(strings.Fields(line), "", "", "", "")
@@ -78,7 +74,7 @@ func (b *boot) whyUnmounted(point string) (why, advice string) {
 		}
 		options := strings.Split(fields[3], ",")
 		switch {
-		case slices.Contains(options, "noauto") && !slices.Contains(options, "x-systemd.automount") && !pulledIn() && !b.namedByScript(point) &&
+		case slices.Contains(options, "noauto") && !slices.Contains(options, "x-systemd.automount") && !unit.AtBoot() && !b.namedByScript(point) &&
 			(edited || b.end > 0 && unit.Mounted > b.end):
 			return "has the option noauto in " + table, "remove that option"
 		case edited && sourceIsMissing(fields[0]):
@@ -86,13 +82,12 @@ func (b *boot) whyUnmounted(point string) (why, advice string) {
 		}
 		return "", ""
 	}
-	ownUnit := unit.File != "" && unit.Source != table && !within(unit.File, "/run/systemd/transient")
 	switch {
-	case ownUnit && pulledIn(), b.namedByScript(point):
+	case unit.OwnFile && unit.AtBoot(), b.namedByScript(point):
 		return "", ""
-	case ownUnit && (unit.BySystemd || b.end > 0 && unit.Mounted > b.end):
+	case unit.OwnFile && (unit.ByManager || b.end > 0 && unit.Mounted > b.end):
 		return "has a mount unit that would not start at boot", "enable that unit"
-	case edited && (unit.Source == table || unit.BySystemd && unit.File == ""):
+	case edited && (unit.FromTable || unit.ByManager && unit.Noticed):
 		return "is no longer in " + table, "add it again"
 	case b.end > 0 && unit.Mounted > b.end:
 		return "was mounted by hand", "add it to " + table
@@ -104,7 +99,7 @@ func (b *boot) whyUnmounted(point string) (why, advice string) {
 func sourceIsMissing(source string) bool {
 	if tag, name, tagged := strings.Cut(source, "="); tagged {
 		dir := "/dev/disk/by-" + strings.ToLower(tag)
-		return !systemView().Missing(dir) && !strings.Contains(name, `\`) && systemView().Missing(filepath.Join(dir, strings.Trim(name, `"`)))
+		return !machine.System().Missing(dir) && !strings.Contains(name, `\`) && machine.System().Missing(filepath.Join(dir, strings.Trim(name, `"`)))
 	}
-	return filepath.IsAbs(source) && !strings.HasPrefix(source, "//") && systemView().Missing(unescapeMount(source))
+	return filepath.IsAbs(source) && !strings.HasPrefix(source, "//") && machine.System().Missing(unescapeMount(source))
 }

@@ -1,6 +1,6 @@
 // Package needs checks whether the next start of a running server would get what it needs from the machine, also after a reboot.
 //
-// A driver lists the needs, and the server's unit adds its own. The package knows no datastore. It starts no program, writes nothing,
+// A driver lists the needs, and the server's supervisor adds its own. The package knows no datastore. It starts no program, writes nothing,
 // binds nothing and repairs nothing, and it asks as the server's user. verdict.go decides what a failed need means.
 package needs
 

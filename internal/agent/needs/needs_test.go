@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"math"
 	"math/big"
 	"net"
 	"os"
@@ -20,7 +19,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 func must(t *testing.T, err error) {
@@ -50,15 +49,14 @@ func startServer(t *testing.T) *server {
 	}
 	must(t, command.Start())
 	t.Cleanup(func() { _ = command.Process.Kill(); _ = command.Wait() })
-	p, err := Find(t.Context(), nil, "", command.Process.Pid)
+	p, err := Find(t.Context(), nil, nil, command.Process.Pid)
 	must(t, err)
 	if !p.View.Exact {
 		t.Skip("this kernel cannot tell what another process may open")
 	}
 	p.Started = p.Started.Add(-time.Second) // so that all files of the test are newer
-	p.Unit = &units.Service{Name: "test.service", Loaded: true, User: machine.UserName(p.View.User.UID),
-		Start:        []units.Command{{Key: "ExecStart", Program: command.Path, Args: command.Args}},
-		MaxOpenFiles: math.MaxUint64, MaxMemory: math.MaxUint64}
+	p.Definition = &supervisor.Definition{By: supervisor.None{}, Name: "test.service", Loaded: true, User: machine.UserName(p.View.User.UID),
+		Start: []supervisor.Command{{Key: "ExecStart", Program: command.Path, Args: command.Args}}}
 	return &server{List: List{Process: p}, t: t, dir: dir}
 }
 
@@ -93,7 +91,7 @@ var setting = Place{Setting: "some_file"}
 func TestAFailedNeedRefusesOnlyIfTheFailureIsCertain(t *testing.T) {
 	before := func(args ...string) func(*server) {
 		return func(s *server) {
-			s.Unit.Before = []units.Command{{Key: "ExecStartPre", Program: "/bin/sh", Args: slices.Concat(args, []string{s.dir}[:len(args)-1])}}
+			s.Definition.Before = []supervisor.Command{{Key: "ExecStartPre", Role: supervisor.Helps, Program: "/bin/sh", Args: slices.Concat(args, []string{s.dir}[:len(args)-1])}}
 		}
 	}
 	for name, c := range map[string]struct {
@@ -104,13 +102,13 @@ func TestAFailedNeedRefusesOnlyIfTheFailureIsCertain(t *testing.T) {
 		"repaired":                         {func(s *server) { must(t, os.Chmod(s.Paths[0].Path, 0o400)) }, ""},
 		"not known to be fatal":            {func(s *server) { s.Paths[0].Fatal = false }, "warns"},
 		"nothing has changed":              {func(s *server) { s.Started = time.Now().Add(time.Hour) }, "not checked"},
-		"no unit":                          {func(s *server) { s.Unit = nil }, "warns"},
+		"no unit":                          {func(s *server) { s.Definition = nil }, "warns"},
 		"the user's own restart":           {func(s *server) { s.options.OwnRestart = true }, "warns"},
 		"a manager":                        {func(s *server) { s.Managed = true }, "warns"},
 		"an unknown command":               {before("prepare"), "warns"},
 		"a command that names it":          {before("chown", "-R"), "not checked"},
 		"a known wrapper":                  {func(s *server) { before("prepare")(s); s.Wrappers = []Wrapper{{Mark: "prepare"}} }, "refuses"},
-		"systemd makes its directory":      {func(s *server) { s.Unit.Runtime = []string{s.dir} }, ""},
+		"systemd makes its directory":      {func(s *server) { s.Definition.Runtime = []string{s.dir} }, ""},
 		"an answer that is not exact":      {func(s *server) { s.View.Exact = false }, "warns"},
 		"another user's process":           {func(s *server) { s.View.Foreign = true }, "not checked"},
 		"a helper that only a boot starts": {func(s *server) { s.Companion = "its Sentinel" }, "may fail at boot"},
@@ -274,34 +272,6 @@ func TestAVolumeUnderTmpIsNotEmptiedWithIt(t *testing.T) {
 	}
 }
 
-func TestAChangedUnitFileMattersUnlessItsSettingsAreHarmlessOrLoaded(t *testing.T) {
-	long := strings.Repeat("x", 10_000)
-	path := filepath.Join(t.TempDir(), "test.service")
-	b := &boot{checker: &checker{List: List{Process: &Process{Unit: &units.Service{Name: "test.service", Loaded: true, Stale: true, Files: []string{path},
-		User: "redis", Environment: []string{"A=b#c", "L=" + long}, Start: []units.Command{{Key: "ExecStart", Args: []string{"/bin/server", "--port", "1"}}}}}}}}
-	for text, matters := range map[string]bool{
-		"": false,
-		"[Unit]\nDescription=x\n\n[Service]\nUser = redis\nExecStart=/bin/server --port 1":   false,
-		"[Service]\nExecStart=/bin/server \\\n  --port 1\n":                                  false,
-		"[Service]\r\nExecStart=/bin/server \\\r\n  --port 1\r\n":                            false,
-		"[Service]\nExecStart=/bin/server \\\n# --debug \\\n  ; why\n  --port 1\n":           false,
-		"\ufeff[Service]\nEnvironment=A=b#c\n":                                               false,
-		"[Service]\nEnvironment=L=" + long + "\nEnvironment=L=" + long + "\n#" + long + "\n": false,
-		"[Service]\nExecStart=/bin/server \\\n  --port 2\n":                                  true,
-		"[Service]\nUser=redis # is part of the name\n":                                      true,
-		"[Service]\n# a comment does not continue \\\nUser=other\n":                          true,
-		"[Service]\nEnvironment=L=" + long + "\nUser=other\n":                                true,
-		"[Service]\nno setting\nUser=redis\n":                                                true,
-		"[Service\nUser=redis\n":                                                             true,
-		"no unit at all\n":                                                                   true,
-	} {
-		must(t, os.WriteFile(path, []byte(text), 0o644))
-		if got := b.unreadUnitFile() == path; got != matters {
-			t.Errorf("%.70q: want it to matter: %t; got %t", text, matters, got)
-		}
-	}
-}
-
 func TestAUnitDeclaresOnlyWhatItsSettingsName(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "test.service")
 	for text, want := range map[string]bool{
@@ -319,7 +289,9 @@ func TestAUnitDeclaresOnlyWhatItsSettingsName(t *testing.T) {
 
 func TestAStartWithoutTheLatestDataIsALossUnlessTheServerCopiesItBack(t *testing.T) {
 	elsewhere := func(s *server) { s.Data[0].InUse = "/var/lib" }
-	removed := func(s *server) { s.Data[0].Marker, s.Unit.Transient = "", []string{s.dir} }
+	removed := func(s *server) {
+		s.Data[0].Marker, s.Definition.Areas = "", []supervisor.Area{{Path: s.dir, Ends: supervisor.AtNextStart}}
+	}
 	for name, c := range map[string]struct {
 		change           func(*server)
 		want, copiesBack string

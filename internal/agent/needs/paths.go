@@ -148,7 +148,7 @@ func (c *checker) checkPath(p Path) {
 	f := c.describe(p, d)
 	byRights := !machine.IsAbsent(d.err) && !errors.Is(d.err, errMode) && !errors.Is(d.err, errExists)
 	f.fatal = p.Fatal && (!byRights || c.inside.Exact && !c.startsAsRoot())
-	f.changed = errors.Is(d.err, errSandbox) && c.unitMayHaveChanged() || changedSince(c.inside, d.at, c.Started) || changedSince(c.inside, c.target(p.Path), c.Started) || c.usesDetachedMount()
+	f.changed = errors.Is(d.err, errSandbox) && c.definitionMayHaveChanged() || changedSince(c.inside, d.at, c.Started) || changedSince(c.inside, c.target(p.Path), c.Started) || c.usesDetachedMount()
 	c.fail(f)
 }
 
@@ -156,12 +156,12 @@ func (c *checker) checkPath(p Path) {
 // directory that was deleted and made again is no longer writable in it.
 func (c *checker) deny(p Path) *denial {
 	d := probe(c.inside, p)
-	if c.Unit == nil || c.container || p.Access == Absent || d != nil && errors.Is(d.err, machine.ErrHangs) {
+	if c.Definition == nil || c.container || p.Access == Absent || d != nil && errors.Is(d.err, machine.ErrHangs) {
 		return d
 	}
 	closed := c.closedByUnit(p)
 	switch {
-	case d == nil && closed && !c.Managed && c.unitMayHaveChanged():
+	case d == nil && closed && !c.Managed && c.definitionMayHaveChanged():
 		return &denial{p.Path, errSandbox}
 	case d == nil:
 		return nil
@@ -186,7 +186,7 @@ func (c *checker) closedByUnit(p Path) bool {
 		}
 		return deepest
 	}
-	box := c.Unit.Sandbox
+	box := c.Definition.Sandbox
 	open, writes := depth(box.Writable), p.Access != Read && p.Access != execute
 	return depth(box.Hidden) > open || writes && depth(box.ReadOnly) > open
 }
@@ -204,13 +204,13 @@ func (c *checker) target(path string) string {
 	return filepath.Join(c.target(filepath.Dir(path)), filepath.Base(path))
 }
 
-// isMade reports whether systemd or a known wrapper makes the directory anew, or gives it back to the user.
+// isMade reports whether the supervisor or a known wrapper makes the directory anew, or gives it back to the user.
 func (c *checker) isMade(d *denial) bool {
 	related := func(dir string) bool { return within(d.at, dir) || machine.IsAbsent(d.err) && within(dir, d.at) }
 	if machine.IsAbsent(d.err) && slices.ContainsFunc(c.wrappers, func(w Wrapper) bool { return slices.ContainsFunc(w.Makes, related) }) {
 		return true
 	}
-	return c.Unit != nil && (slices.ContainsFunc(c.Unit.Runtime, related) || slices.ContainsFunc(c.Unit.Kept, func(dir string) bool {
+	return c.Definition != nil && (slices.ContainsFunc(c.Definition.Runtime, related) || slices.ContainsFunc(c.Definition.Kept, func(dir string) bool {
 		top, err := c.outside.Stat(dir)
 		return related(dir) && (err != nil || within(dir, d.at) || !machine.IsAbsent(d.err) && ownerOf(top) != c.inside.User.UID)
 	}))
@@ -218,7 +218,7 @@ func (c *checker) isMade(d *denial) bool {
 
 // startsAsRoot reports whether the server changes its user by itself, and so may open a file before that.
 func (c *checker) startsAsRoot() bool {
-	return c.Unit != nil && (c.Unit.DynamicUser || c.Unit.User == "" && c.inside.User.UID != 0 && len(c.wrappers) == 0)
+	return c.Definition != nil && (c.Definition.DynamicUser || c.Definition.User == "" && c.inside.User.UID != 0 && len(c.wrappers) == 0)
 }
 
 // checkUnderNewRules warns if the user gets at a path only through a group that the user has left. AppArmor and SELinux are not modelled.
@@ -239,13 +239,13 @@ func (c *checker) checkUnderNewRules(p Path) {
 // leftGroups names the groups of the process that the user has left in /etc/group since the start, and returns the user without them.
 func (c *checker) leftGroups() (left []string, u machine.User) {
 	u = c.inside.User
-	if c.container || u.UID == 0 || !changedSince(systemView(), "/etc/group", c.Started) {
+	if c.container || u.UID == 0 || !changedSince(machine.System(), "/etc/group", c.Started) {
 		return nil, u
 	}
 	listed := u.ListedGroups()
 	u.Groups = slices.DeleteFunc(slices.Clone(u.Groups), func(gid int) bool {
 		name := machine.GroupName(gid)
-		stays := listed == nil || gid == u.GID || slices.Contains(listed, gid) || name == fmt.Sprint(gid) || c.Unit != nil && slices.Contains(c.Unit.Groups, name)
+		stays := listed == nil || gid == u.GID || slices.Contains(listed, gid) || name == fmt.Sprint(gid) || c.Definition != nil && slices.Contains(c.Definition.Groups, name)
 		if !stays {
 			left = append(left, name)
 		}
@@ -283,8 +283,8 @@ func (c *checker) describe(p Path, d *denial) failure {
 	case errors.Is(d.err, errOwner):
 		f.cause, f.advice = noun+" has an owner that the server rejects", fmt.Sprintf("give it to the user %s, with the mode %04o", c.user, p.usualMode())
 	case errors.Is(d.err, errSandbox):
-		f.cause = fmt.Sprintf("the sandbox of unit %s does not let the server %s %s", c.Unit.Name, verb, noun)
-		f.advice, f.detail = "open the path in a drop-in, for example with ReadWritePaths, and run systemctl daemon-reload", "The path is "+p.Path+"."
+		f.cause = fmt.Sprintf("the sandbox of %s does not let the server %s %s", c.Definition.By, verb, noun)
+		f.advice, f.detail = c.Definition.Sandbox.Advice, "The path is "+p.Path+"."
 	case errors.Is(d.err, unix.EROFS):
 		f.cause, f.advice = noun+" is on a read-only file system", "repair that file system"+orSetting
 	default:

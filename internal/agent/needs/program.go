@@ -22,9 +22,9 @@ func (c *checker) checkProgram() {
 	}
 	c.checked("the program and its libraries")
 	c.result.Watch.addPath(c, program, true)
-	fixed := !c.unitChanged && slices.ContainsFunc(c.wrappers, func(w Wrapper) bool { return w.SameProgram })
-	if fixed || c.FromUnit && machine.Script(c.PID) == "" || !c.hasSuccessor(program) {
-		c.checkPath(Path{Place: Place{Setting: "program"}, Path: program, Access: execute, Fatal: fixed || c.FromUnit, What: "the server's program"})
+	fixed := !c.redefined && slices.ContainsFunc(c.wrappers, func(w Wrapper) bool { return w.SameProgram })
+	if fixed || c.Defined && machine.Script(c.PID) == "" || !c.hasSuccessor(program) {
+		c.checkPath(Path{Place: Place{Setting: "program"}, Path: program, Access: execute, Fatal: fixed || c.Defined, What: "the server's program"})
 	}
 	if !c.result.Unfinished && !c.checkLinked(program) {
 		c.checkLoaded()

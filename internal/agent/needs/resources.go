@@ -1,9 +1,9 @@
 package needs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 	"strconv"
 
@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 // checkMemory compares the need with all memory of the machine. Free memory would mislead, because the server gives its own back first.
@@ -33,7 +34,7 @@ func (c *checker) checkMemory() {
 	}
 	extraPages, _ := strconv.ParseInt(kernelSetting("vm.nr_overcommit_hugepages"), 10, 64)
 	pool := (number(info.HugePagesTotal) + extraPages) * number(info.HugepagesizeBytes)
-	f := failure{Place: m.Place, advice: "lower the setting"}
+	f, limit := failure{Place: m.Place, advice: "lower the setting"}, cmp.Or(c.Definition, &supervisor.Definition{}).MaxMemory
 	switch needs := fmt.Sprintf("it needs %s for %s, and ", size(m.Bytes), m); {
 	case m.HugePages && m.Bytes > pool:
 		f.cause, f.fatal, f.changed = needs+"the machine has too few huge pages", m.Fatal, true
@@ -41,9 +42,9 @@ func (c *checker) checkMemory() {
 	case m.Bytes > number(info.MemTotalBytes)+number(info.SwapTotalBytes):
 		f.cause, f.fatal = needs+"the machine has less memory and swap", m.Fatal && kernelSetting("vm.overcommit_memory") != "1"
 		f.detail = "The machine has " + size(number(info.MemTotalBytes)+number(info.SwapTotalBytes)) + "."
-	case c.Unit != nil && !m.HugePages && uint64(m.Bytes) > c.Unit.MaxMemory && number(info.SwapTotalBytes) == 0:
-		f.cause, f.advice = needs+"unit "+c.Unit.Name+" allows only "+size(int64(c.Unit.MaxMemory)), "raise MemoryMax, or lower the setting"
-		f.changed = changedSince(systemView(), "/etc/systemd/system.control", c.Started)
+	case limit.Max > 0 && !m.HugePages && uint64(m.Bytes) > limit.Max && number(info.SwapTotalBytes) == 0:
+		f.cause, f.advice = needs+c.Definition.By.String()+" allows only "+size(int64(limit.Max)), "raise "+limit.Setting+", or lower the setting"
+		f.changed = limit.Changed.After(c.Started)
 	default:
 		return
 	}
@@ -60,9 +61,10 @@ func (c *checker) checkOpenFiles() {
 		return
 	}
 	c.checked("open files")
-	if limit := c.nextLimit(); limit < max(uint64(open), c.OpenFiles) {
-		c.fail(failure{Place: Place{Setting: "LimitNOFILE"}, changed: true, advice: "raise LimitNOFILE",
-			cause:  fmt.Sprintf("unit %s allows only %d open files, and the server needs more", c.Unit.Name, limit),
+	// Only the hard limit counts, because most servers raise their soft limit by themselves.
+	if u := c.Definition; u != nil && u.Loaded && u.MaxOpenFiles.Max > 0 && u.MaxOpenFiles.Max < max(uint64(open), c.OpenFiles) {
+		c.fail(failure{Place: Place{Setting: u.MaxOpenFiles.Setting}, changed: true, advice: "raise " + u.MaxOpenFiles.Setting,
+			cause:  fmt.Sprintf("%s allows only %d open files, and the server needs more", u.By, u.MaxOpenFiles.Max),
 			detail: fmt.Sprintf("It has %d open now.", open)})
 	}
 	if !c.inside.Exact || c.startsAsRoot() {
@@ -89,12 +91,4 @@ func (c *checker) checkOpenFiles() {
 			return
 		}
 	}
-}
-
-// nextLimit returns the hard limit of open files at the next start. Most servers raise their soft limit by themselves.
-func (c *checker) nextLimit() uint64 {
-	if c.Unit == nil || !c.Unit.Loaded {
-		return math.MaxUint64
-	}
-	return c.Unit.MaxOpenFiles
 }

@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 // Options say what the agent's file says about the node.
 type Options struct {
-	Systemd *units.Manager
+	Boot supervisor.Boot // nil if the machine has no service manager
 	// OwnRestart is true if a command of the user restarts the server. It might repair anything.
 	OwnRestart bool
 	// ManualStart and VolatileData accept a server that is started by hand, and data that a reboot removes.
@@ -74,7 +74,10 @@ func Check(ctx context.Context, o Options, lists ...List) *Result {
 			continue
 		}
 		c := newChecker(ctx, o, l, r)
-		for _, check := range []func(){c.checkUnit, c.checkProgram, c.checkData, c.checkPaths, c.checkKeys, c.checkAddresses, c.checkMemory,
+		if l.unanswered != nil {
+			c.doubt("how it is started: " + l.unanswered.Error())
+		}
+		for _, check := range []func(){c.checkDefinition, c.checkProgram, c.checkData, c.checkPaths, c.checkKeys, c.checkAddresses, c.checkMemory,
 			c.checkOpenFiles, c.checkFaults, c.checkBoot} {
 			r.Unfinished = r.Unfinished || ctx.Err() != nil
 			if !r.Unfinished {
@@ -99,21 +102,21 @@ type checker struct {
 	inside, outside machine.View
 	user            string
 	container       bool
-	unitChanged     bool
+	redefined       bool
 	// wrappers are the known wrappers that the unit uses, and helpers are its unknown commands. Those might repair anything.
 	wrappers []Wrapper
-	helpers  []units.Command
+	helpers  []supervisor.Command
 	// blamed has the paths that have a finding already. What lies in them needs no other.
 	blamed []string
 }
 
 func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
-	c := &checker{List: l, ctx: ctx, options: o, result: r, inside: l.View, container: machine.HasOtherRoot(l.PID), unitChanged: l.UnitChanged()}
-	if l.Unit != nil && !l.Managed {
-		for _, command := range slices.Concat(l.Unit.Before, l.Unit.Start) {
+	c := &checker{List: l, ctx: ctx, options: o, result: r, inside: l.View, container: machine.HasOtherRoot(l.PID), redefined: l.DefinitionChanged()}
+	if l.Definition != nil && !l.Managed {
+		for _, command := range slices.Concat(l.Definition.Before, l.Definition.Start) {
 			if known := c.wrappersOf(command); len(known) > 0 {
 				c.wrappers = append(c.wrappers, known...)
-			} else if command.Key != "ExecStart" || !c.isOwn(command) {
+			} else if command.Role != supervisor.Starts || !c.isOwn(command) {
 				c.helpers = append(c.helpers, command)
 			}
 		}
@@ -131,7 +134,7 @@ func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
 	return c
 }
 
-func (c *checker) wrappersOf(command units.Command) []Wrapper {
+func (c *checker) wrappersOf(command supervisor.Command) []Wrapper {
 	return slices.DeleteFunc(slices.Clone(c.Wrappers), func(w Wrapper) bool { return !strings.Contains(strings.Join(command.Args, " "), w.Mark) })
 }
 
@@ -145,8 +148,8 @@ type failure struct {
 	fatal bool
 	// changed is true if the path or the address has changed since the start. The verdict adds changes of the setting.
 	changed bool
-	// bySystemd is true if systemd has the need, so that the server's wrapper comes too late to repair it.
-	bySystemd bool
+	// bySupervisor is true if the supervisor has the need, so that the server's wrapper comes too late to repair it.
+	bySupervisor bool
 	// losesData is true if the next start would lack data. A command that might repair things does not make up for that.
 	losesData bool
 }
@@ -188,14 +191,14 @@ func (c *checker) report(verdict Verdict, f failure) {
 
 // mayBeRepaired reports whether the next start runs a command that this package does not know.
 func (c *checker) mayBeRepaired(f failure) bool {
-	return c.Unit == nil || c.options.OwnRestart ||
-		slices.ContainsFunc(c.helpers, func(h units.Command) bool { return h.Key != "ExecStart" || !f.bySystemd })
+	return c.Definition == nil || c.options.OwnRestart ||
+		slices.ContainsFunc(c.helpers, func(h supervisor.Command) bool { return h.Role != supervisor.Starts || !f.bySupervisor })
 }
 
 // helperNames reports whether an unknown command of the unit has a path, or one of its directories, among its arguments.
 func (c *checker) helperNames(path string) bool {
-	return path != "" && slices.ContainsFunc(c.helpers, func(h units.Command) bool {
-		return h.Key != "ExecStart" && slices.ContainsFunc(SplitWords(strings.Join(h.Args[min(1, len(h.Args)):], " ")), func(word string) bool {
+	return path != "" && slices.ContainsFunc(c.helpers, func(h supervisor.Command) bool {
+		return h.Role != supervisor.Starts && slices.ContainsFunc(machine.SplitWords(strings.Join(h.Args[min(1, len(h.Args)):], " ")), func(word string) bool {
 			word = strings.TrimRight(word, ";/*")
 			return strings.Count(word, "/") > 1 && (within(path, word) || within(word, path))
 		})
@@ -205,9 +208,9 @@ func (c *checker) helperNames(path string) bool {
 // settingChanged reports whether the file of a setting has changed since the start. A setting without a file may have lost its line.
 func (c *checker) settingChanged(p Place) bool {
 	if p.File != "" {
-		return changedSince(c.View, p.File, c.Started) || c.unitChanged
+		return changedSince(c.View, p.File, c.Started) || c.redefined
 	}
-	return c.unitChanged || slices.ContainsFunc(c.Files, func(path string) bool { return c.View.Changed(path).After(c.Started) })
+	return c.redefined || slices.ContainsFunc(c.Files, func(path string) bool { return c.View.Changed(path).After(c.Started) })
 }
 
 // doubt reports something as not checked.

@@ -33,11 +33,10 @@ const maxWatched = 100
 
 // follow adds the files that decide how the process starts.
 func (w *Watch) follow(c *checker) {
-	if c.Unit == nil || c.Managed {
+	if c.Definition == nil || c.Managed {
 		return
 	}
-	// systemd replaces the output of its generators at each daemon-reload.
-	for _, path := range append(c.unitFiles(), "/etc/systemd/system/multi-user.target.wants", "/run/systemd/generator", "/etc/fstab", "/etc/group") {
+	for _, path := range append([]string{"/etc/fstab", "/etc/group"}, c.Definition.Watch...) {
 		w.add(watchedPath{path, true})
 	}
 }

@@ -27,12 +27,12 @@ func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, e
 			if err != nil {
 				return fmt.Errorf("read unit %s: %w", seen[i], err)
 			}
-			if property[string](all, "LoadState") != "loaded" {
+			if Property[string](all, "LoadState") != "loaded" {
 				continue
 			}
 			starts = all["Id"] == target["Id"]
-			for _, by := range slices.Concat(property[[]string](all, "WantedBy"), property[[]string](all, "RequiredBy"), property[[]string](all, "BoundBy"),
-				property[[]string](all, "UpheldBy"), property[[]string](all, "TriggeredBy")) {
+			for _, by := range slices.Concat(Property[[]string](all, "WantedBy"), Property[[]string](all, "RequiredBy"), Property[[]string](all, "BoundBy"),
+				Property[[]string](all, "UpheldBy"), Property[[]string](all, "TriggeredBy")) {
 				if untilBoot, _ := filepath.Glob("/run/systemd/system/" + by + ".*/" + seen[i]); len(untilBoot) == 0 && !slices.Contains(seen, by) {
 					seen = append(seen, by)
 				}
@@ -68,9 +68,23 @@ func (m *Manager) Mount(ctx context.Context, path string) (mount Mount, err erro
 	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		name := unit.UnitNamePathEscape(path) + ".mount"
 		all, err := conn.GetUnitPropertiesContext(ctx, name)
-		began, ended := property[uint64](all, "InactiveExitTimestampMonotonic"), property[uint64](all, "ActiveEnterTimestampMonotonic")
-		mount = Mount{name, property[string](all, "FragmentPath"), property[string](all, "SourcePath"), time.Duration(ended) * time.Microsecond, began < ended}
+		began, ended := Property[uint64](all, "InactiveExitTimestampMonotonic"), Property[uint64](all, "ActiveEnterTimestampMonotonic")
+		mount = Mount{name, Property[string](all, "FragmentPath"), Property[string](all, "SourcePath"), time.Duration(ended) * time.Microsecond, began < ended}
 		return err
 	})
 	return mount, err
+}
+
+// Idle returns the names of the loaded services that do not run.
+func (m *Manager) Idle(ctx context.Context) (names []string, err error) {
+	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		listed, err := conn.ListUnitsByPatternsContext(ctx, []string{"inactive", "failed", "activating"}, []string{"*.service"})
+		for _, unit := range listed {
+			if unit.LoadState == "loaded" {
+				names = append(names, unit.Name)
+			}
+		}
+		return err
+	})
+	return names, err
 }

@@ -132,47 +132,63 @@ func (u Unit) IsActive() bool {
 func (u Unit) AwaitsRestart() bool { return u.Sub == "auto-restart" || u.Sub == "auto-restart-queued" }
 
 // Unit reads the state of a service. If the service does not exist, Loaded is false.
-func (m *Manager) Unit(ctx context.Context, name string) (u Unit, err error) {
-	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
-		all, err := conn.GetAllPropertiesContext(ctx, name)
-		if err != nil {
+func (m *Manager) Unit(ctx context.Context, name string) (Unit, error) {
+	all, err := m.Properties(ctx, name)
+	if err != nil {
+		return Unit{}, err
+	}
+	return readUnit(all), nil
+}
+
+// Properties reads all properties of a unit.
+func (m *Manager) Properties(ctx context.Context, name string) (all map[string]any, err error) {
+	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) (err error) {
+		if all, err = conn.GetAllPropertiesContext(ctx, name); err != nil {
 			return fmt.Errorf("read unit %s: %w", name, err)
 		}
-		u = readUnit(all)
 		return nil
 	})
-	return u, err
+	return all, err
 }
 
 func readUnit(all map[string]any) Unit {
-	job := property[[]any](all, "Job")
-	u := Unit{Loaded: property[string](all, "LoadState") == "loaded", Masked: property[string](all, "LoadState") == "masked",
-		Active: property[string](all, "ActiveState"), Sub: property[string](all, "SubState"),
-		Busy: len(job) > 0 && job[0] != uint32(0), InvocationID: fmt.Sprintf("%x", property[[]byte](all, "InvocationID")),
-		Group: property[string](all, "ControlGroup"), PID: int(property[uint32](all, "MainPID")),
-		Result: property[string](all, "Result"), ExitStatus: int(property[int32](all, "ExecMainStatus")),
-		Restarts: int(property[uint32](all, "NRestarts"))}
+	job := Property[[]any](all, "Job")
+	u := Unit{Loaded: Property[string](all, "LoadState") == "loaded", Masked: Property[string](all, "LoadState") == "masked",
+		Active: Property[string](all, "ActiveState"), Sub: Property[string](all, "SubState"),
+		Busy: len(job) > 0 && job[0] != uint32(0), InvocationID: fmt.Sprintf("%x", Property[[]byte](all, "InvocationID")),
+		Group: Property[string](all, "ControlGroup"), PID: int(Property[uint32](all, "MainPID")),
+		Result: Property[string](all, "Result"), ExitStatus: int(Property[int32](all, "ExecMainStatus")),
+		Restarts: int(Property[uint32](all, "NRestarts"))}
 	duration := func(name string) time.Duration {
-		if micros := property[uint64](all, name); micros < math.MaxInt64/1000 { // the largest value means infinity
+		if micros := Property[uint64](all, name); micros < math.MaxInt64/1000 { // the largest value means infinity
 			return time.Duration(micros) * time.Microsecond
 		}
 		return 0
 	}
-	u.Type, u.StartTimeout, u.StopTimeout = property[string](all, "Type"), duration("TimeoutStartUSec"), duration("TimeoutStopUSec")
+	u.Type, u.StartTimeout, u.StopTimeout = Property[string](all, "Type"), duration("TimeoutStartUSec"), duration("TimeoutStopUSec")
 	began, ready := duration("ExecMainStartTimestampMonotonic"), duration("ActiveEnterTimestampMonotonic")
 	if began > 0 && ready > began {
 		u.LastStart = ready - began
 	}
-	u.Unprepared = u.Result != "success" && slices.ContainsFunc(property[[][]any](all, "ExecStartPre"), func(c []any) bool {
+	u.Unprepared = u.Result != "success" && slices.ContainsFunc(Property[[][]any](all, "ExecStartPre"), func(c []any) bool {
 		const ignoresFailure, status = 2, 9
-		return !field[bool](c, ignoresFailure) && field[int32](c, status) != 0
+		return !Field[bool](c, ignoresFailure) && Field[int32](c, status) != 0
 	})
 	// A unit that was empty from the start proves nothing, because its script may have started the server elsewhere, for example with su.
 	u.Died = u.Sub == "exited" && u.Type != "oneshot" && duration("StateChangeTimestampMonotonic") > ready
 	return u
 }
 
-func property[T any](all map[string]any, name string) T {
+// Field returns a field of a property that is a structure, or the zero value.
+func Field[T any](row []any, at int) (value T) {
+	if at < len(row) {
+		value, _ = row[at].(T)
+	}
+	return value
+}
+
+// Property returns one of the Properties, or the zero value.
+func Property[T any](all map[string]any, name string) T {
 	value, _ := all[name].(T)
 	return value
 }

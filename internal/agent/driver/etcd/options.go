@@ -48,7 +48,7 @@ func readOptions(p *needs.Process, l needs.Launch) *options {
 	o := &options{values: map[string]option{}}
 	for variable, text := range l.Env {
 		if name, own := strings.CutPrefix(variable, "ETCD_"); own && text != "" && name != "UNSUPPORTED_ARCH" {
-			at := l.Origins[variable]
+			at := l.Origin(variable)
 			at.Setting = variable
 			o.values[strings.ReplaceAll(strings.ToLower(name), "_", "-")] = option{text, at}
 		}

@@ -49,10 +49,10 @@ func describeProcess(found *needs.Process) (process, error) {
 	case machine.HasOtherRoot(found.PID):
 		return process{}, errors.New("the server and the agent have different root directories")
 	}
-	p := process{args: found.Next.Args, env: found.Now.Env, etc: "/etc", view: found.View, asUser: found.Unit != nil && found.Unit.User != "" && found.View.Exact}
+	p := process{args: found.Next.Args, env: found.Now.Env, etc: "/etc", view: found.View, asUser: found.Definition != nil && found.Definition.User != "" && found.View.Exact}
 	const wrapperArgs = "MYSQLD_OPTS" // the units of the packages pass this variable on
-	if next := found.Next.Env[wrapperArgs]; !found.FromUnit && next != found.Now.Env[wrapperArgs] {
-		p.args = needs.SplitWords(next)
+	if next := found.Next.Env[wrapperArgs]; !found.Defined && next != found.Now.Env[wrapperArgs] {
+		p.args = machine.SplitWords(next)
 	}
 	p.edited = func(o option) bool {
 		return o.file == "" && !slices.Equal(p.args, found.Now.Args) || found.Edited(o.file)

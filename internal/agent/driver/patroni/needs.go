@@ -17,7 +17,7 @@ func (p *patroni) listNeeds(ctx context.Context, next *pg.Prediction, postmaster
 	manager, unseen := p.config.Process(ctx, pid)
 	if process, err := p.config.Process(ctx, postmaster); err == nil {
 		if unseen == nil {
-			process.Unit = manager.Unit
+			process.Definition = manager.Definition
 		}
 		l := next.ListNeeds(process, standby)
 		l.Managed = true

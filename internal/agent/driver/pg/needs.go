@@ -230,10 +230,10 @@ func (s *start) addDebian() {
 	s.List.Files = append([]string{at.File}, s.List.Files...)
 	text, _, _ := s.View.ReadFile(at.File) // without the file, the cluster starts at boot
 	switch mode := startMode.FindStringSubmatch(string(text)); {
-	case mode == nil || s.Unit == nil || !strings.HasPrefix(s.Unit.Name, "postgresql@"):
+	case mode == nil || s.Definition == nil || !strings.HasPrefix(s.Definition.Name, "postgresql@"):
 	case mode[1] == "disabled":
 		s.Faults = append(s.Faults, needs.Fault{Place: at, Fatal: true, Cause: at.File + " disables this server", Advice: "write auto into that file"})
-	case len(s.View.Glob("/etc/systemd/system/*.wants/"+s.Unit.Name)) == 0:
+	case len(s.View.Glob("/etc/systemd/system/*.wants/"+s.Definition.Name)) == 0:
 		s.Faults = append(s.Faults, needs.Fault{Place: at, AtBoot: true, Cause: at.File + " says manual, so the server would not start at boot",
 			Advice: "write auto into that file, and run systemctl daemon-reload"})
 	}

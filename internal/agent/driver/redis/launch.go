@@ -69,10 +69,10 @@ func (r *redis) findLaunch(ctx context.Context, own *server) (l launch, err erro
 	if err != nil || p.PID != own.pid() || machine.HasOtherRoot(p.PID) {
 		return l, errOtherFiles
 	}
-	if p.FromUnit {
+	if p.Defined {
 		l = launchWith(own, p.Next.Args, p.Next.Dir)
-		if p.Unit.Stale {
-			l.hidden = "the files of unit " + p.Unit.Name + " have changed; run systemctl daemon-reload"
+		if p.Definition.Stale != "" {
+			l.hidden = "the files of " + p.Definition.By.String() + " have changed; " + p.Definition.Stale
 		}
 	} else {
 		args, size := machine.CommandLine(p.PID)

@@ -113,7 +113,7 @@ func (r *redis) sharesDump(ctx context.Context, p *prediction, next conf.Values)
 		if machine.WorkingDirectory(pid) != next["dir"].Text {
 			continue
 		}
-		other, err := needs.Find(ctx, r.config.Systemd, "", pid)
+		other, err := needs.Find(ctx, r.config.Host, nil, pid)
 		if err != nil {
 			continue
 		}
@@ -150,7 +150,7 @@ func (r *redis) sentinelNeeds(ctx context.Context, version conf.Version) *needs.
 		return nil
 	}
 	pid, _ := machine.Listener(r.sentinel.address) // after an error the PID is 0, which is no process
-	process, err := needs.Find(ctx, r.config.Systemd, "", pid)
+	process, err := needs.Find(ctx, r.config.Host, nil, pid)
 	if err != nil || !runsSentinel(pid) {
 		return nil
 	}
@@ -176,7 +176,7 @@ func (r *redis) sentinelFiles(ctx context.Context, process *needs.Process, versi
 	ctx, cancel := briefContext(ctx)
 	defer cancel()
 	start := conf.Start{Version: version, View: process.View, Dir: process.Next.Dir}
-	if process.FromUnit && len(process.Next.Args) > 0 && !strings.HasPrefix(process.Next.Args[0], "-") {
+	if process.Defined && len(process.Next.Args) > 0 && !strings.HasPrefix(process.Next.Args[0], "-") {
 		start.File = process.Next.Path(process.Next.Args[0])
 	} else if info, err := r.sentinel.client.Info(ctx, "server").Result(); err == nil {
 		start.File = parseFields(info, "\n", ":").text("config_file")

@@ -23,7 +23,7 @@ var usualFiles = []string{"/etc/redis/*.conf", "/etc/valkey/*.conf", "/etc/redis
 // findFiles reads the files of a process without asking it. A server overwrites its command line, so without a unit, the file is the
 // first of the usual ones that has the process's port. The result is empty if there is none.
 func findFiles(p *needs.Process) *conf.Files {
-	if args := p.Next.Args; len(args) > 0 && (p.FromUnit || strings.HasSuffix(args[0], ".conf")) {
+	if args := p.Next.Args; len(args) > 0 && (p.Defined || strings.HasSuffix(args[0], ".conf")) {
 		start := conf.Start{Version: anyVersion, View: p.View, Dir: p.Next.Dir, Options: args}
 		if !strings.HasPrefix(args[0], "-") {
 			start.File, start.Options = args[0], args[1:]

@@ -1,4 +1,4 @@
-// Package service is the generic driver for any server with a systemd unit. It only knows whether the unit is running.
+// Package service is the generic driver for any server with a supervisor, such as a systemd unit. It only knows whether the server runs.
 package service
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -17,7 +17,7 @@ var Kind = driver.Kind{
 	Name:   "service",
 	Rights: func(driver.Config) string { return "" },
 	Open: func(c driver.Config) (driver.Driver, error) {
-		if c.Unit == "" {
+		if c.Supervisor.Ref() == (supervisor.Ref{}) {
 			return nil, errors.New("it needs datastore.unit")
 		}
 		return &service{config: c}, nil
@@ -30,30 +30,28 @@ type service struct {
 }
 
 func (s *service) Status(ctx context.Context) (driver.Facts, error) {
-	unit, err := s.config.Systemd.Unit(ctx, s.config.Unit)
+	state, err := s.config.Supervisor.State(ctx)
 	if err != nil {
 		return driver.Facts{}, err
 	}
-	return judge(s.config.Unit, unit), nil
+	return judge(s.config.Supervisor.String(), state), nil
 }
 
-// judge never sets RestartCures. A unit that a restart can repair is UNAVAILABLE, and runs take such a node first anyway.
-func judge(name string, unit units.Unit) (f driver.Facts) {
-	switch {
-	case !unit.Loaded:
-		f.Mark(driver.Unsupported, reason.New(record.ReasonUnit, "there is no unit %s", name).On("missing"))
-	case !f.Knows("the state of unit "+name, unit.Active, "active", "reloading", "refreshing", "activating", "deactivating", "inactive", "failed", "maintenance"):
-	case unit.Active == "active" && !f.Knows("the substate of unit "+name, unit.Sub, "running", "exited"):
-	case unit.Died:
-		f.Degrade(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "the processes of unit %s have exited", name))
-	case unit.Sub == "exited":
-		f.Mark(driver.Unsupported, reason.New(record.ReasonUnit, "unit %s has no process", name).On("no process").Advise("name the unit that contains the server"))
-	case unit.IsActive():
-		f.Status, f.StartID, f.PID = wire.StatusHealthy, unit.InvocationID, unit.PID
-	case unit.Active == "activating" && !unit.AwaitsRestart():
-		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "unit %s is starting", name))
+// judge never sets RestartCures. A server that a restart can repair is UNAVAILABLE, and runs take such a node first anyway.
+func judge(name string, state supervisor.State) (f driver.Facts) {
+	switch state.Phase {
+	case supervisor.Absent:
+		f.Mark(driver.Unsupported, reason.New(record.ReasonUnit, "there is no %s", name).On("missing"))
+	case supervisor.Unknown:
+		f.NotKnown("the state of "+name, state.Text)
+	case supervisor.Hollow:
+		f.Mark(driver.Unsupported, reason.New(record.ReasonUnit, "%s has no process", name).On("no process").Advise("name the unit that contains the server"))
+	case supervisor.Running:
+		f.Status, f.StartID, f.PID = wire.StatusHealthy, state.RunID, state.PID
+	case supervisor.Starting:
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "%s is starting", name))
 	default:
-		f.Degrade(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "unit %s is %s (%s)", name, unit.Active, unit.Sub))
+		f.Degrade(wire.StatusUnavailable, reason.New(record.ReasonServerDown, "%s is %s", name, state.Text))
 	}
 	return f
 }
