@@ -2,6 +2,7 @@ package datastore
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/units"
 )
 
 // Found describes a server on this machine that one of the drivers supports.
@@ -22,6 +24,8 @@ type Found struct {
 	// the managed server, whose process is SocketPID.
 	Socket    string
 	SocketPID int
+	// Container is the name of the server's container, or "".
+	Container string
 }
 
 // Find returns the servers on this machine that are visible to the current user. It also returns the addresses of helper processes,
@@ -86,6 +90,13 @@ func socketOf(s machine.Server) string {
 		return s.Sockets[at]
 	}
 	return ""
+}
+
+// Name returns the name of the server's container, or else its unit, or else its address.
+func (f Found) Name(ctx context.Context) string {
+	d := Datastore{systemd: &units.Manager{}}
+	defer d.systemd.Close()
+	return cmp.Or(f.Container, d.unitOf(ctx, f.PID), f.Address)
 }
 
 // IsAt reports whether the server listens at an address.
