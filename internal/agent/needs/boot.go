@@ -37,13 +37,16 @@ func (c *checker) checkBoot() {
 		c.doubtAtBoot("the start at boot, because Pacemaker may be in charge of it")
 		return
 	}
-	c.checked("the start at boot")
+	gaps := len(c.result.NotCheckedAtBoot)
 	b := &boot{checker: c, end: end, mounts: mounts()}
 	b.checkStart()
 	b.checkMounts()
 	if end > 0 {
 		b.checkTemporary()
 		b.checkAddresses()
+	}
+	if len(c.result.NotCheckedAtBoot) == gaps {
+		c.checked("the start at boot")
 	}
 	if c.Memory.HugePages && !declared("vm.nr_hugepages", kernelSettings...) && !declared("hugepages", "/proc/cmdline") && !declared("nr_hugepages", scripts...) {
 		c.report(MayFailAtBoot, failure{Place: c.Memory.Place, cause: "it needs huge pages, and no file sets vm.nr_hugepages", advice: "add that setting to /etc/sysctl.d"})
