@@ -50,7 +50,10 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 		predicted := d.predictInPlace(ctx, &status)
 		found.Restart, found.ReplicationLoginSentTo, found.Details = &predicted.StartReport, predicted.ReplicationLoginSentTo, predicted.Details
 		found.Unprivileged = !machine.MayInspect(status.PID)
-		found.Checked, found.NotChecked = predicted.machine.Checked, append(found.NotChecked, predicted.machine.NotCheckedAtBoot...)
+		found.NotChecked = append(found.NotChecked, predicted.machine.NotCheckedAtBoot...)
+		if (predicted.err == nil || !predicted.byDriver) && !predicted.machine.Unfinished { // otherwise the checks have covered only a part
+			found.Checked = predicted.machine.Checked
+		}
 		if predicted.err == nil && predicted.Compared && !found.Unprivileged {
 			found.Checked = append([]string{"its settings against its files"}, found.Checked...)
 		}
