@@ -22,13 +22,17 @@ func inspectCommand() *cobra.Command {
 it would lose data or not come back, also after a reboot. The command needs no config file and no control plane. It changes nothing,
 and writes no file.
 
+If several servers match the flags, the command checks them all, and reports the worst first. It then prompts for nothing. To give
+a login, choose one server with --address.
+
 Run it as root or as the server's user. It logs in as the server's own user at the Unix socket, or with the password in Redis's file.
 If the server needs another login, the command prompts for one at a terminal. The driver may send a login that you give to the other
 members of the cluster, and the report lists them.
 
 The report is no permission to restart. It says what was not checked.
 
-Exit: 0 no problem found, 1 a warning, 2 a harm or an unhealthy server, 3 cannot tell.`,
+Exit: 0 no problem found, 1 a warning, 2 a harm or an unhealthy server, 3 cannot tell. With several servers, the exit code is
+the worst, in the order 2, 1, 3, 0.`,
 		Example: `  sudo repliagent inspect
   sudo repliagent inspect --accept manual_start
   repliagent inspect --address 127.0.0.1:6380 --user monitor --password-file pw -o json`,

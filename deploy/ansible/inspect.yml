@@ -36,13 +36,13 @@
       {{ (inspect_flags.split() if inspect_flags is string else inspect_flags | map('string') | list)
          + (['--password-file', '/dev/stdin'] if replicante_inspect_password is defined else []) + ['--output', 'json'] }}
 
-    # Arguments: the directory, the timeout, "last" or "more", and the flags. After its last use the script removes the program
-    # itself, because Ansible cannot do so if the connection breaks. The output goes to files, which no hung child can hold open.
+    # Arguments: the directory, the timeout, and the flags. The script removes the program itself, because Ansible cannot do so if the
+    # connection breaks. The output goes to files, which no hung child can hold open.
     inspect_script: |
-      directory=$1 limit=$2 use=$3
-      shift 3
-      trap '[ "$use" = more ] || grep -qs "^  \"choices\":" "$directory/out" || rm -rf "$directory"' EXIT
-      trap 'use=last; exit 3' HUP INT PIPE TERM
+      directory=$1 limit=$2
+      shift 2
+      trap 'rm -rf "$directory"' EXIT
+      trap 'exit 3' HUP INT PIPE TERM
       timeout -k 5 "$limit" "$directory/repliagent" inspect "$@" >"$directory/out" 2>"$directory/err"
       code=$?
       cat "$directory/out"
@@ -97,28 +97,12 @@
         # The standard input is always a pipe, so that inspect never prompts. Ansible's timeout ends the wait for a process that cannot be killed.
         - name: Run the program
           ansible.builtin.command:
-            argv: "{{ ['sh', '-c', inspect_script, 'sh', inspect_directory, inspect_timeout | string, 'last'] + inspect_arguments }}"
+            argv: "{{ ['sh', '-c', inspect_script, 'sh', inspect_directory, inspect_timeout | string] + inspect_arguments }}"
             stdin: "{{ replicante_inspect_password | default('none') | string }}"
           when: inspect_place is reachable and inspect_copy is reachable
-          register: inspect_first
+          register: inspect_run
           changed_when: false
-          failed_when: inspect_first.rc is not defined
-          no_log: true
-          timeout: "{{ inspect_timeout | int + 60 }}"
-
-        # A login is meant for one server, and must not go to every process that looks like a datastore.
-        - name: Run the program for each of several servers
-          ansible.builtin.command:
-            argv: >-
-              {{ ['sh', '-c', inspect_script, 'sh', inspect_directory, inspect_timeout | string, 'more'] + inspect_arguments
-                 + ['--driver', item.driver, '--address', item.address] }}
-            stdin: none
-          loop: >-
-            {{ (inspect_first.stdout | from_json).choices | default([])
-               if inspect_first.stdout | default('') is match('(?s)[{].*\n[}]$') and inspect_arguments | select('search', 'password-file') | list == [] else [] }}
-          register: inspect_each
-          changed_when: false
-          failed_when: false
+          failed_when: inspect_run.rc is not defined
           no_log: true
           timeout: "{{ inspect_timeout | int + 60 }}"
 
@@ -153,31 +137,29 @@
             {%- set _ = rows.append({'order': ['CRITICAL', 'WARNING', 'UNKNOWN', 'OK'].index(state), 'state': state, 'machine': inventory_hostname,
                   'server': server, 'finding': finding.split() | join(' ') | truncate(240), 'details': details}) -%}
           {%- endmacro -%}
-          {%- set first = inspect_first | default({}) -%}
-          {%- set lost = [inspect_place | default({}), inspect_copy | default({}), first] | select('unreachable') | list -%}
+          {%- set result = inspect_run | default({}) -%}
+          {%- set lost = [inspect_place | default({}), inspect_copy | default({}), result] | select('unreachable') | list -%}
           {%- if lost -%}
             {{- row('UNKNOWN', '-', 'unreachable: ' ~ lost[0].msg | default('') | regex_replace('(?s)^.*?(via|over) ssh: ', '')) -}}
           {%- elif inspect_failure is defined -%}
             {{- row('UNKNOWN', '-', 'not inspected: ' ~ inspect_failure) -}}
+          {%- elif result.rc | default(-1) in [124, 137] -%}
+            {{- row('UNKNOWN', '-', 'inspect has not ended within ' ~ inspect_timeout ~ ' s, or was killed') -}}
+          {%- elif result.stdout | default('') is not match('(?s)[{].*\n[}]$') -%}
+            {{- row('UNKNOWN', '-', 'not inspected: ' ~ (result.stderr | default('') or result.msg | default('') or 'the program has printed no report')) -}}
           {%- else -%}
-            {%- for result in inspect_each.results | default([]) or [first] -%}
-              {%- set chosen = result.item.driver ~ ' at ' ~ result.item.address if result.item is defined else '-' -%}
-              {%- if result.rc | default(-1) in [124, 137] -%}
-                {{- row('UNKNOWN', chosen, 'inspect has not ended within ' ~ inspect_timeout ~ ' s, or was killed') -}}
-              {%- elif result.stdout | default('') is not match('(?s)[{].*\n[}]$') -%}
-                {{- row('UNKNOWN', chosen, 'not inspected: ' ~ (result.stderr | default('') or result.msg | default('') or 'the program has printed no report')) -}}
-              {%- else -%}
-                {%- set report = result.stdout | from_json -%}
-                {%- set findings = report.findings | rejectattr('explained_by', 'defined') | list -%}
-                {%- set details = report.details.splitlines() if report.details is defined else [] -%}
-                {%- for f in findings -%}
-                  {%- set lines = (f.cause | default([]) + [f.advice | default(''), f.command | default('')]) | select -%}
-                  {%- set _ = details.extend([f.state ~ ': ' ~ f.headline] + lines | map('regex_replace', '^', '  ') | list) -%}
-                {%- endfor -%}
-                {%- set _ = details.extend(report.not_checked | default([]) | map('regex_replace', '^', 'Not checked: ') | list) -%}
-                {{- row(report.state, report.server.product | default(report.server.driver) ~ ' at ' ~ report.server.address if report.server is defined else chosen,
-                        report.summary.rstrip(':') ~ (' (+' ~ (findings | length - 1) ~ ')' if findings | length > 1 else ''), details) -}}
-              {%- endif -%}
+            {%- set machine = result.stdout | from_json -%}
+            {%- for report in machine.servers | default([machine]) -%}
+              {%- set findings = report.findings | rejectattr('explained_by', 'defined') | list -%}
+              {%- set details = report.details.splitlines() if report.details is defined else [] -%}
+              {%- for f in findings -%}
+                {%- set lines = (f.cause | default([]) + [f.advice | default(''), f.command | default('')]) | select -%}
+                {%- set _ = details.extend([f.state ~ ': ' ~ f.headline] + lines | map('regex_replace', '^', '  ') | list) -%}
+              {%- endfor -%}
+              {%- set _ = details.extend(report.not_checked | default([]) | map('regex_replace', '^', 'Not checked: ') | list) -%}
+              {%- set product = ' (' ~ report.server.product | default(report.server.driver) ~ ')' if report.server is defined else '' -%}
+              {{- row(report.state, report.name | default('-') ~ product,
+                      report.summary.rstrip(':') ~ (' (+' ~ (findings | length - 1) ~ ')' if findings | length > 1 else ''), details) -}}
             {%- endfor -%}
           {%- endif -%}
           {%- if inspect_removal is unreachable or inspect_removal is failed -%}

@@ -20,11 +20,7 @@ import (
 
 // printsBraces stands in for inspect on a machine whose socket has a name that Ansible must not evaluate.
 const printsBraces = `#!/bin/sh
-for last; do :; done
-case $last in
-/*) printf '{\n  "state": "WARNING", "summary": "%s", "findings": []\n}\n' "$last" ;;
-*) printf '{\n  "choices": [{"driver": "redis", "address": "/{{ 6*7 }}"}]\n}\n' ;;
-esac
+printf '{\n  "servers": [{"name": "/{{ 6*7 }}", "state": "WARNING", "summary": "/{{ 6*7 }}", "findings": []}]\n}\n'
 `
 
 // Every machine is this one. Each has an --address, so that inspect leaves the servers of other tests alone.
@@ -101,10 +97,10 @@ all:
 	}
 
 	saved := play(2, []string{
-		"CRITICAL k-broken Redis.* at " + broken + " this server would not start again",
-		`WARNING m-braces redis at /\{ \{ 6\*7 }} /\{ \{ 6\*7 }}`,
+		"CRITICAL k-broken " + broken + " .Redis.* this server would not start again",
+		`WARNING m-braces /\{ \{ 6\*7 }} /\{ \{ 6\*7 }}`,
 		"UNKNOWN c-several-with-login - this machine has 2 datastores",
-		"UNKNOWN d-wrong-login - .*WRONGPASS",
+		"UNKNOWN d-wrong-login " + sound + " .*WRONGPASS",
 		"UNKNOWN e-empty - found no ",
 		"UNKNOWN f-hung - inspect has not ended within 1 s",
 		"UNKNOWN g-garbage - not inspected: ",
@@ -112,9 +108,9 @@ all:
 		"UNKNOWN i-read-only - not inspected: no program can be written and run in /proc",
 		"UNKNOWN j-gone - unreachable: .*(Connection refused|Broken pipe)", // ssh may exit before Ansible has written to it
 		"UNKNOWN l-bad-variable - not inspected: .*check replicante_inspect_flags",
-		"OK a-sound Redis.* at " + sound,
-		"OK b-several Redis.* at " + first,
-		"OK b-several Redis.* at " + second,
+		"OK a-sound " + sound + " .Redis",
+		"OK b-several " + first + " .Redis",
+		"OK b-several " + second + " .Redis",
 	})
 	if !strings.Contains(saved, "maxmemory") || strings.Contains(saved, "quoted-secret") {
 		t.Errorf("want the cause in the file, and no value of a variable; got\n%s", saved)

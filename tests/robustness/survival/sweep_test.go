@@ -358,7 +358,8 @@ func TestInspectNeedsNoFlagAndLendsRootToNobody(t *testing.T) {
 			runuser -u postgres -- pg_basebackup -R -c fast -d 'host=127.0.0.1 user=copy password=pw' -D /var/lib/postgresql/15/two
 			systemctl daemon-reload; systemctl start postgresql@15-two`, "--address 127.0.0.1:5433", 0, "the replication with 127.0.0.1:5432", "pg_hba.conf"},
 		{"its primary", "", "--address 127.0.0.1:5432", 0, "HEALTHY, PRIMARY", "replicante"},
-		{"both", "", "", 3, "--address /var/run/postgresql/.s.PGSQL.5433", "127.0.0.1"},
+		{"both", "", "", 0, "== postgresql@15-two ==", "Choose"},
+		{"both, with a login", "", "--user postgres", 3, "--address /var/run/postgresql/.s.PGSQL.5433", "127.0.0.1"},
 		{"a standby that does not stream", `pg "alter role copy password 'other'"; pg 'select pg_terminate_backend(pid) from pg_stat_replication'`,
 			"--address 127.0.0.1:5433", 2, "does not stream", "pg_hba.conf"},
 		{"MariaDB without a port", "systemctl stop postgresql; cnf skip-networking socket=/var/lib/mysql/db.sock; systemctl enable -q --now mariadb", "", 0,

@@ -2,9 +2,10 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"io"
 	"sync"
 	"time"
 
@@ -14,10 +15,56 @@ import (
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
-// Run finds the server, logs in, and reports. It writes no file.
+// Run finds the servers that match the flags, logs in, and reports. It writes no file.
 func Run(ctx context.Context, flags login.Flags, terminal *prompt.Terminal) *Report {
-	var passwords login.Passwords
-	store, err := connect(ctx, flags, terminal, &passwords)
+	dialog, err := newDialog(flags, terminal)
+	if err != nil {
+		return failed(err)
+	}
+	server, err := dialog.FindServer(func(found []datastore.Found) (int, error) { return 0, severalServers(found) })
+	several, isSeveral := errors.AsType[severalServers](err)
+	switch {
+	case isSeveral && !suppliesLogin(flags):
+		return several.inspect(ctx, func(ctx context.Context, server datastore.Found) *Report {
+			own, err := newDialog(flags, &prompt.Terminal{Out: io.Discard}) // it never prompts
+			if err != nil {
+				return failed(err)
+			}
+			own.TakeServer(dialog, server)
+			return inspectServer(ctx, own, &server)
+		})
+	case err != nil:
+		return failed(err)
+	}
+	return summarize([]*Report{inspectServer(ctx, dialog, server)})
+}
+
+// suppliesLogin reports whether the flags have a login. It must not go to every process that looks like a datastore.
+func suppliesLogin(f login.Flags) bool {
+	return cmp.Or(f.User, f.PasswordFile, f.TLS.CertFile, f.TLS.KeyFile, f.Sentinel.User, f.SentinelPasswordFile) != ""
+}
+
+func newDialog(flags login.Flags, terminal *prompt.Terminal) (*login.Dialog, error) {
+	if flags.Driver == "none" || flags.Driver == "service" {
+		return nil, errors.New("--driver must name the driver of a datastore")
+	}
+	block := &config.Datastore{}
+	announce := sync.OnceFunc(func() { // the members are known only after the first login
+		terminal.Say("The login goes to %s, and may go to the other members that this server names.", block.Address)
+	})
+	dialog := &login.Dialog{Terminal: terminal, Block: block, Passwords: &login.Passwords{}, Validate: block.WithDefaults, BeforePrompt: announce,
+		RightsIntro: "An administrator will do, or a user with an agent's rights, of which inspect uses only those that read:"}
+	return dialog, dialog.TakeFlags(flags)
+}
+
+// inspectServer reports on the server in a dialog's block. The argument server is nil if its process was not found.
+func inspectServer(ctx context.Context, dialog *login.Dialog, server *datastore.Found) (r *Report) {
+	name := dialog.Block.Address
+	if server != nil {
+		name = server.Name(ctx)
+	}
+	defer func() { r.Name, r.driver = name, dialog.Block.Driver }()
+	store, err := connect(ctx, dialog, server)
 	if err != nil {
 		return failed(err)
 	}
@@ -26,42 +73,13 @@ func Run(ctx context.Context, flags login.Flags, terminal *prompt.Terminal) *Rep
 	if err != nil {
 		return failed(err)
 	}
-	return judge(found, len(passwords.ByPath) > 0, time.Now())
-}
-
-// severalServers is the error for flags that match more than one server.
-type severalServers []datastore.Found
-
-func (s severalServers) Error() string {
-	return fmt.Sprintf("this machine has %d datastores:%s\nChoose a server by adding its flags to the command", len(s), login.List(s))
+	return judge(found, len(dialog.Passwords.ByPath) > 0, time.Now())
 }
 
 // connect returns a datastore that allows a restart in place, so that the agent's checks of such a restart apply. A server that is
 // down is no error.
-func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, passwords *login.Passwords) (*datastore.Datastore, error) {
-	if flags.Driver == "none" || flags.Driver == "service" {
-		return nil, errors.New("--driver must name the driver of a datastore")
-	}
-	block := &config.Datastore{}
-	announce := sync.OnceFunc(func() { // the members are known only after the first login
-		terminal.Say("The login goes to %s, and may go to the other members that this server names.", block.Address)
-	})
-	dialog := &login.Dialog{Terminal: terminal, Block: block, Passwords: passwords, Validate: block.WithDefaults, BeforePrompt: announce,
-		RightsIntro: "An administrator will do, or a user with an agent's rights, of which inspect uses only those that read:"}
-	if err := dialog.TakeFlags(flags); err != nil {
-		return nil, err
-	}
-	server, err := dialog.FindServer(func(found []datastore.Found) (int, error) {
-		for i, f := range found {
-			if f.Socket != "" && f.SocketPID == f.PID { // the socket may be the only way in
-				found[i].Address = f.Socket
-			}
-		}
-		return 0, severalServers(found)
-	})
-	if err != nil {
-		return nil, err
-	}
+func connect(ctx context.Context, dialog *login.Dialog, server *datastore.Found) (_ *datastore.Datastore, err error) {
+	block := dialog.Block
 	var trial datastore.Trial
 	admitted := false
 	if server != nil && server.IsAt(block.Address) && block.User == "" && block.Password == nil {
@@ -69,7 +87,7 @@ func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, 
 	}
 	if !admitted {
 		if block.Password != nil {
-			announce()
+			dialog.BeforePrompt()
 		}
 		if trial, err = dialog.LogIn(ctx); err != nil && !errors.Is(err, datastore.ErrDown) {
 			return nil, err
@@ -83,5 +101,5 @@ func connect(ctx context.Context, flags login.Flags, terminal *prompt.Terminal, 
 	if err != nil {
 		return nil, err
 	}
-	return login.Open(complete, passwords.Secret, dialog.Borrowed)
+	return login.Open(complete, dialog.Passwords.Secret, dialog.Borrowed)
 }

@@ -32,14 +32,16 @@ const (
 // ExitCode returns the exit code that a monitoring plugin has for the state.
 func (s State) ExitCode() int { return slices.Index([]State{OK, Warning, Critical, Unknown}, s) }
 
-// Report is the result of an inspection, and its form in JSON.
+// Report is the result of an inspection, and its form in JSON. A machine's report is that of its worst server, with Servers and Choices.
 type Report struct {
+	// Name is the server's container, unit or address. It is empty if no server was inspected.
+	Name    string `json:"name,omitempty"`
 	State   State  `json:"state"`
 	Summary string `json:"summary"`
 	// Details continues the summary of an inspection that has failed.
 	Details string `json:"details,omitempty"`
 	Server  Server `json:"server,omitzero"`
-	// Choices lists the servers of a machine that has several. None of them has been inspected.
+	// Choices lists the servers of a machine that has several.
 	Choices []Choice `json:"choices,omitempty"`
 
 	Findings    []Finding              `json:"findings"`
@@ -54,6 +56,11 @@ type Report struct {
 	LoginSentTo  []string `json:"login_sent_to,omitempty"`
 	// ReplicationLoginSentTo lists the members that got the password in the server's own files.
 	ReplicationLoginSentTo []string `json:"replication_login_sent_to,omitempty"`
+
+	// Servers has the report of each inspected server, the worst first.
+	Servers []*Report `json:"servers,omitempty"`
+
+	driver string // known also if the inspection has failed
 }
 
 // Server holds the facts of the inspected server.
@@ -97,12 +104,8 @@ func needsAgent(driver string) []string {
 // failed returns the report of an inspection that has no result.
 func failed(err error) *Report {
 	summary, details, _ := strings.Cut(withoutKeys(err.Error()), "\n")
-	r := &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}}
 	servers, _ := errors.AsType[severalServers](err)
-	for _, s := range servers {
-		r.Choices = append(r.Choices, Choice{s.Driver, s.Address})
-	}
-	return r
+	return &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}, Choices: servers.choices()}
 }
 
 // judge makes the report of an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
@@ -186,6 +189,9 @@ func withoutKeys(message string) string {
 
 // Print writes the report for people. Its first line is that of a monitoring plugin.
 func (r *Report) Print(out io.Writer) error {
+	if len(r.Servers) > 1 {
+		return r.printServers(out)
+	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "%s: %s\n", r.State, r.Summary)
 	if r.Details != "" {

@@ -63,6 +63,11 @@ func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (*datas
 	return &found[chosen], nil
 }
 
+// TakeServer replaces FindServer for one of the servers that another dialog has found.
+func (d *Dialog) TakeServer(finder *Dialog, server datastore.Found) {
+	d.Block.Driver, d.Block.Address, d.sentinels = server.Driver, server.Address, finder.sentinels
+}
+
 func noServer(wanted *config.Datastore) error {
 	what := "datastore that listens on this machine"
 	if wanted.Driver != "" || wanted.Address != "" {

@@ -31,7 +31,12 @@ inspect as_json '"harm": "loses_data"' as_root -o json
 
 systemctl enable -q --now postgresql
 wait_for sql 'SELECT 1'
-inspect several '--driver postgresql --address /var/run/postgresql/.s.PGSQL.5432' as_root
+first_lines() { as_root | sed -n 1,2p; return "${PIPESTATUS[0]}"; }
+inspect several 'CRITICAL redis-server Redis 7.0 this server would not come back well' first_lines
+systemctl kill -s STOP redis-server
+inspect one_hung 'OK postgresql@15-main PostgreSQL 15 no problem found' first_lines
+systemctl kill -s CONT redis-server
+inspect login_for_one '--driver postgresql --address /var/run/postgresql/.s.PGSQL.5432' as_root --user postgres
 inspect no_login 'OK: no problem found' as_root --driver postgresql
 inspect postgresql 'OK: no problem found' as_postgres
 sql "ALTER SYSTEM SET work_mem = '64MB'"
@@ -65,8 +70,15 @@ printf '%s\n' 'port 6380' 'dir /root' 'daemonize yes' 'replicaof 127.0.0.1 6379'
 redis-server /root/replica.conf >/dev/null
 wait_for sh -c 'redis-cli -p 6380 INFO | grep -q master_link_status:up'
 inspect redis_refused 'wants a login of its own' as_root --address 127.0.0.1:6380
+echo "boot_checked_or_not=$(grep -cE 'Checked:.*the start at boot|starts the server at boot' /root/report)"
 REDISCLI_AUTH=pw redis-cli CONFIG SET maxclients 1 >/dev/null
 inspect primary_full 'its primary 127.0.0.1:6379 cannot be queried' as_root --address 127.0.0.1:6380
+
+# The driver does not see a process in another PID namespace. The report must not call that process checked too.
+unshare --pid --fork redis-server --port 6381 --dir /root >/dev/null &
+wait_for redis-cli -p 6381 ping
+echo "checked_or_unseen=$(as_root --address 127.0.0.1:6381 | grep -cE '^Checked:|does not see')"
+redis-cli -p 6381 SHUTDOWN NOSAVE
 
 systemctl stop redis-server
 inspect down 'nothing listens' as_root --driver redis --address 127.0.0.1:6379
