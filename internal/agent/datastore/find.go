@@ -11,7 +11,8 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
-	"github.com/replicante-io/playbooks/internal/agent/units"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
+	"github.com/replicante-io/playbooks/internal/config"
 )
 
 // Found describes a server on this machine that one of the drivers supports.
@@ -94,9 +95,13 @@ func socketOf(s machine.Server) string {
 
 // Name returns the name of the server's container, or else its unit, or else its address.
 func (f Found) Name(ctx context.Context) string {
-	d := Datastore{systemd: &units.Manager{}}
-	defer d.systemd.Close()
-	return cmp.Or(f.Container, d.unitOf(ctx, f.PID), f.Address)
+	on := host.New(&config.Datastore{}, nil)
+	defer on.Close()
+	var unit string
+	if by, _ := on.Of(ctx, f.PID); by != nil { // after an error, the address will do
+		unit = strings.TrimSuffix(by.Ref().Unit, ".service")
+	}
+	return cmp.Or(f.Container, unit, f.Address)
 }
 
 // IsAt reports whether the server listens at an address.
