@@ -36,7 +36,7 @@ type Datastore struct {
 	LogFile    string   `key:"log_file" usage:"the absolute path of the server's log. If the server does not start or is not healthy, the agent searches this file as the server's user, and reports only a known cause and the place of the error"`
 	ShowLog    bool     `key:"show_log" usage:"if the server does not start, adds the log entry that ended it to the error and to the action's output. Logs can contain passwords and data (default: false)"`
 	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
-	Accept     []string `key:"accept" choices:"manual_start volatile_data" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no reboot. Write manual_start if the server is started by hand after a boot, and volatile_data if its data may lie in memory or under /tmp (default: none)"`
+	Accept     []string `key:"accept" choices:"manual_start volatile_data second_primary" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no run. Write manual_start if the server is started by hand after a boot, volatile_data if its data may lie in memory or under /tmp, and second_primary if a Redis under Sentinel may start as a primary for a moment (default: none)"`
 	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
 	AfterStart string   `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
@@ -48,8 +48,9 @@ const PrimaryElected = "elected"
 
 // The values of datastore.accept.
 const (
-	AcceptManualStart  = "manual_start"
-	AcceptVolatileData = "volatile_data"
+	AcceptManualStart   = "manual_start"
+	AcceptVolatileData  = "volatile_data"
+	AcceptSecondPrimary = "second_primary"
 )
 
 // Accepts reports whether datastore.accept has a value.
@@ -150,8 +151,8 @@ func (d *Datastore) check(s *source, a *Agent) {
 		}
 	}
 	for _, word := range d.Accept {
-		if word != AcceptManualStart && word != AcceptVolatileData {
-			s.invalid("datastore.accept", "may contain only %s and %s, not %q", AcceptManualStart, AcceptVolatileData, word)
+		if known := []string{AcceptManualStart, AcceptVolatileData, AcceptSecondPrimary}; !slices.Contains(known, word) {
+			s.invalid("datastore.accept", "may contain only %s, not %q", strings.Join(known, ", "), word)
 		}
 	}
 	if d.Unit != "" && !unitName.MatchString(d.Unit) {

@@ -121,7 +121,7 @@ func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy |
 func newServer(c Config, kind driver.Kind, on *host.Host, notes *pendingFile) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
 		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
-	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options,
+	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, Accept: c.File.Accept,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Supervisor: on.Named, Host: on,
 		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir}
 	s.openLogs(c)

@@ -319,6 +319,8 @@ type Config struct {
 	Memory func() string
 	// CustomHandOver is true if a command from the agent's file replaces the driver's HandOver.
 	CustomHandOver bool
+	// Accept has the values of datastore.accept.
+	Accept []string
 	// LagGrace must be passed to each Measurement. It may be nil in tests.
 	LagGrace *LagGrace
 	// DataDir is the agent's own directory.
