@@ -90,12 +90,14 @@ const (
 	ReasonUnmetNeed      ReasonKey = "unmet_need"        // The machine lacks something that the next start needs, and the start may fail.
 	ReasonNoStartAtBoot  ReasonKey = "no_start_at_boot"  // After a reboot, the server would not be started, or its start may fail.
 	ReasonDataGoneAtBoot ReasonKey = "data_gone_at_boot" // After a reboot, the server's data would be missing.
+	ReasonDataNotKept    ReasonKey = "data_not_kept"     // A new container would not have the server's data.
+	ReasonOtherContainer ReasonKey = "other_container"   // A new container would differ from this one, and may fail.
 	ReasonOtherSeries    ReasonKey = "other_series"      // Another release series is installed, so the next start would be an upgrade or a downgrade.
 )
 
 // OfNextStart reports whether a reason comes from the agent's check of what the next start needs.
 func (k ReasonKey) OfNextStart() bool {
-	return k == ReasonUnmetNeed || k == ReasonOtherSeries || k.OfBoot()
+	return k == ReasonUnmetNeed || k == ReasonOtherSeries || k == ReasonDataNotKept || k == ReasonOtherContainer || k.OfBoot()
 }
 
 // OfBoot reports whether only a reboot or a power cut would show a reason's cause.

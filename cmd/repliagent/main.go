@@ -212,7 +212,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 	if c.Datastore != nil {
 		var err error
 		d, err = datastore.New(datastore.Config{File: *c.Datastore, Secret: secrets.of, Probe: setup.Probe, AskUnit: c.ReadingsReport(),
-			DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
+			RestartCommand: c.Actions[c.Datastore.Replace.Restart].Command, DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
 		if err != nil {
 			return a, nil, err
 		}

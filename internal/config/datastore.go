@@ -29,17 +29,18 @@ type Datastore struct {
 
 	RenamedCommands map[string]string `key:"renamed_commands" usage:"the new names of Redis commands that rename-command has changed on all servers, such as {CONFIG: cfg-7f3a}"`
 
-	Unit       string   `key:"unit" usage:"the systemd unit that runs the server"`
-	Packages   []string `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
-	Allow      []string `key:"allow" empty:"unset" usage:"the built-in actions that runs may use: restart, upgrade, upgrade_series, patch, reboot, hand_over (default: none)"`
-	WatchFiles []string `key:"watch_files" empty:"unset" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file's content has changed since the server started, the node needs a restart"`
-	LogFile    string   `key:"log_file" usage:"the absolute path of the server's log. If the server does not start or is not healthy, the agent searches this file as the server's user, and reports only a known cause and the place of the error"`
-	ShowLog    bool     `key:"show_log" usage:"if the server does not start, adds the log entry that ended it to the error and to the action's output. Logs can contain passwords and data (default: false)"`
-	Primary    string   `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
-	Accept     []string `key:"accept" choices:"manual_start volatile_data second_primary" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no run. Write manual_start if the server is started by hand after a boot, volatile_data if its data may lie in memory or under /tmp, and second_primary if a Redis under Sentinel may start as a primary for a moment (default: none)"`
-	Replace    Replace  `key:"replace" usage:"your own actions to run instead of built-in actions"`
-	BeforeStop string   `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
-	AfterStart string   `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
+	Unit       string     `key:"unit" usage:"the systemd unit that runs the server"`
+	Container  *Container `key:"container" usage:"the container that the server runs in. If a unit or a quadlet runs the container, also name that in unit"`
+	Packages   []string   `key:"packages" usage:"the datastore's packages. The upgrade action installs them, and the patch action leaves them alone. Write [none] if the datastore was not installed from packages"`
+	Allow      []string   `key:"allow" empty:"unset" usage:"the built-in actions that runs may use: restart, upgrade, upgrade_series, patch, reboot, hand_over (default: none)"`
+	WatchFiles []string   `key:"watch_files" empty:"unset" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file's content has changed since the server started, the node needs a restart"`
+	LogFile    string     `key:"log_file" usage:"the absolute path of the server's log. If the server does not start or is not healthy, the agent searches this file as the server's user, and reports only a known cause and the place of the error"`
+	ShowLog    bool       `key:"show_log" usage:"if the server does not start, adds the log entry that ended it to the error and to the action's output. Logs can contain passwords and data (default: false)"`
+	Primary    string     `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
+	Accept     []string   `key:"accept" choices:"manual_start volatile_data second_primary" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no run. Write manual_start if the server is started by hand after a boot, volatile_data if its data may lie in memory or under /tmp, and second_primary if a Redis under Sentinel may start as a primary for a moment (default: none)"`
+	Replace    Replace    `key:"replace" usage:"your own actions to run instead of built-in actions"`
+	BeforeStop string     `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
+	AfterStart string     `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
 }
 
 // PrimaryElected is a value of datastore.primary. It declares that the other members elect a new primary without losing
@@ -58,10 +59,12 @@ func (d *Datastore) Accepts(value string) bool { return slices.Contains(d.Accept
 
 // Sentinel configures the connection to a Redis Sentinel.
 type Sentinel struct {
-	Address  string  `key:"address" need:"write for example address: 127.0.0.1:26379" usage:"the Sentinel's address, as HOST:PORT"`
-	Name     string  `key:"name" usage:"the master name under which Sentinel monitors this server's primary (default: the only name that it monitors)"`
-	User     string  `key:"user" usage:"the user that the driver logs in to Sentinel as"`
-	Password *Secret `key:"password" usage:"where to read the Sentinel password (default: no password)"`
+	Address   string     `key:"address" need:"write for example address: 127.0.0.1:26379" usage:"the Sentinel's address, as HOST:PORT"`
+	Name      string     `key:"name" usage:"the master name under which Sentinel monitors this server's primary (default: the only name that it monitors)"`
+	User      string     `key:"user" usage:"the user that the driver logs in to Sentinel as"`
+	Password  *Secret    `key:"password" usage:"where to read the Sentinel password (default: no password)"`
+	Container *Container `key:"container" usage:"the container that this Sentinel runs in. An upgrade of the server's image moves it too"`
+	Unit      string     `key:"unit" usage:"the systemd unit that runs the Sentinel's container"`
 }
 
 // Replace names the commands that do the work of built-in actions.
@@ -121,9 +124,19 @@ func (d *Datastore) complete(s *source) {
 	if slices.Equal(d.Packages, []string{"none"}) {
 		d.Packages = []string{}
 	}
-	if d.Unit != "" && !strings.HasSuffix(d.Unit, ".service") {
-		d.Unit += ".service"
+	d.Unit = serviceName(d.Unit)
+	d.Container.complete()
+	if d.Sentinel != nil {
+		d.Sentinel.Unit = serviceName(d.Sentinel.Unit)
+		d.Sentinel.Container.complete()
 	}
+}
+
+func serviceName(unit string) string {
+	if unit == "" {
+		return ""
+	}
+	return strings.TrimSuffix(unit, ".service") + ".service"
 }
 
 var (
@@ -158,13 +171,14 @@ func (d *Datastore) check(s *source, a *Agent) {
 	if d.Unit != "" && !unitName.MatchString(d.Unit) {
 		s.invalid("datastore.unit", "%q is not a valid systemd unit name; write for example redis-server", d.Unit)
 	}
+	d.Container.check(s, "datastore.container", d.Unit)
 	d.checkPackages(s)
 	d.checkWatchFiles(s)
 	d.checkRenamedCommands(s)
 	if d.LogFile != "" && !filepath.IsAbs(d.LogFile) {
 		s.invalid("datastore.log_file", "%q is not an absolute path; write for example /var/log/redis/redis-server.log", d.LogFile)
 	}
-	if d.ShowLog && d.LogFile == "" && d.Unit == "" {
+	if d.ShowLog && d.LogFile == "" && !d.Supervised() {
 		s.invalid("datastore.show_log", "the agent does not know where the log is; set datastore.log_file or datastore.unit")
 	}
 	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
@@ -229,6 +243,10 @@ func (d *Datastore) checkConnection(s *source) {
 		if _, _, ok := splitListen(sentinel.Address); !ok {
 			s.invalid("datastore.sentinel", "needs an address such as 127.0.0.1:26379")
 		}
+		sentinel.Container.check(s, "datastore.sentinel.container", sentinel.Unit)
+		if sentinel.Unit != "" && (sentinel.Container == nil || !unitName.MatchString(sentinel.Unit)) {
+			s.invalid("datastore.sentinel.unit", "must be the name of the unit that runs datastore.sentinel.container")
+		}
 		if sentinel.Password != nil {
 			sentinel.Password.check(s, "datastore.sentinel.password", "password")
 		}
@@ -275,6 +293,7 @@ func (d *Datastore) checkPackages(s *source) {
 		}
 	}
 	switch {
+	case d.Container != nil:
 	case d.Upgrades() && d.Replace.Upgrade == "" && len(d.Packages) == 0:
 		s.invalid("datastore.allow", "the upgrade action needs a list of packages to install; set datastore.packages, or replace.upgrade")
 	case d.Allows("patch") && d.Replace.Patch == "" && d.Packages == nil:

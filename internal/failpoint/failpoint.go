@@ -28,8 +28,9 @@ const (
 
 // These are the failpoints of an agent.
 const (
-	HandingOver = "handing over" // a driver is in the middle of a hand-over; one hand-over may pass this point several times
-	Restarted   = "restarted"    // the datastore has restarted, but the action has not ended yet
+	HandingOver      = "handing over"      // a driver is in the middle of a hand-over; one hand-over may pass this point several times
+	ContainerStopped = "container stopped" // the agent has stopped a container, and has not started it again
+	Restarted        = "restarted"         // the datastore has restarted, but the action has not ended yet
 )
 
 // Peers that a process can be cut off from.

@@ -31,6 +31,8 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonAfterStartFailed:   {"after_start has failed", "the after_start action has failed on {Nodes}", "Repair what the action needs. The agent then repeats it."},
 	record.ReasonOtherSeries:        {"restart changes the series", "a restart would move {Nodes} to another release series", ""},
 	record.ReasonUnmetNeed:          {"might not start again", "{Nodes} might not come back well from a restart", ""},
+	record.ReasonDataNotKept:        {"a new container would lack the data", "a new container would lack the data of {Nodes}", ""},
+	record.ReasonOtherContainer:     {"a new container would differ", "a new container of {Nodes} would differ from the present one", ""},
 	record.ReasonDataGoneAtBoot:     {"data would be missing after a reboot", "after a reboot, the data of {Nodes} would be missing", ""},
 }
 

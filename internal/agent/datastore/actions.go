@@ -107,6 +107,7 @@ type attempt struct {
 	underWay bool // true once the action has gone too far to be postponed
 	progress progress
 	target   release.Release     // the zero value unless the action changes the release series
+	image    *imageUpgrade       // nil unless the action moves the server to another image
 	covered  driver.Settings     // what the last start check has predicted; see driver.Prediction
 	foreseen foresight           // likewise
 	compared *record.StartReport // nil until checkStart has passed
@@ -245,9 +246,12 @@ func (a *attempt) restart(ctx context.Context) error {
 }
 
 // restartServer restarts the datastore. Call watchStart first.
-func (a *attempt) restartServer(ctx context.Context) error {
+func (a *attempt) restartServer(ctx context.Context) error { return a.restartBy(ctx, a.orderRestart) }
+
+// restartBy calls order(), and explains its failure.
+func (a *attempt) restartBy(ctx context.Context, order func(context.Context) error) error {
 	a.watch.ordering.Store(true)
-	err := a.orderRestart(ctx)
+	err := order(ctx)
 	a.watch.ordering.Store(false)
 	if err == nil || ctx.Err() != nil {
 		return err
@@ -285,6 +289,12 @@ func (a *attempt) orderRestart(ctx context.Context) error {
 			}
 			return restarter.Restart(ctx)
 		}
-		return a.supervisor.Restart(ctx, supervisor.Order{Action: a.call, PID: status.PID})
+		if !a.supervisor.Traits().Stops {
+			return a.supervisor.Restart(ctx, supervisor.Order{Action: a.call, PID: status.PID})
+		}
+		if err := a.stopRecorded(ctx, a.supervisor, status.PID, false); err != nil {
+			return err
+		}
+		return a.startRecorded(ctx, a.supervisor)
 	})
 }

@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
@@ -19,13 +21,20 @@ type Borrowed struct {
 	// TLS is true if the server speaks TLS. Its certificate is not verified, because the process at the address is known.
 	TLS bool
 
-	server Found
-	as     machine.View // who connects to the socket
+	server  Found
+	as      machine.View // who connects to the socket
+	defined driver.Login // from the definition of the server's container
 }
 
 // Borrow returns the logins to try at a server, the likelier first: as the server's own user at its socket, as the current user there,
 // and at its port.
-func (f Found) Borrow() (logins []*Borrowed) {
+func (f Found) Borrow(ctx context.Context) (logins []*Borrowed) {
+	defined := f.definedLogin(ctx)
+	defer func() {
+		for _, login := range logins {
+			login.defined = defined
+		}
+	}()
 	if view, err := machine.ViewOf(f.SocketPID); err == nil && f.Socket != "" {
 		if os.Geteuid() == 0 && view.User.UID != 0 {
 			logins = append(logins, &Borrowed{server: f, as: view})
@@ -34,10 +43,35 @@ func (f Found) Borrow() (logins []*Borrowed) {
 	}
 	view, err := machine.ViewOf(f.PID)
 	f.Socket = ""
-	if err == nil && (len(logins) == 0 || f.Ports != nil) {
+	if err == nil && (len(logins) == 0 || f.Ports != nil || f.Container != nil) {
 		logins = append(logins, &Borrowed{server: f, as: view})
 	}
 	return logins
+}
+
+// definedLogin returns the login with which the server's container was set up, or the zero value. That login may have changed since.
+func (f Found) definedLogin(ctx context.Context) (login driver.Login) {
+	kind, _ := kindNamed(f.Driver) // a found server has a known driver
+	if f.Container == nil || kind.Logins == nil {
+		return login
+	}
+	on := host.New(&config.Datastore{Container: f.Container}, nil, nil)
+	defer on.Close()
+	process, err := needs.Find(ctx, on, on.Named, f.PID)
+	if err != nil || process.Container() == nil {
+		return login
+	}
+	value := func(name string) string {
+		env := process.Container().Env
+		text, _, _ := process.View.ReadFile(env[name+"_FILE"]) // most variables have no file
+		return cmp.Or(env[name], strings.TrimRight(string(text), "\r\n"))
+	}
+	for _, names := range kind.Logins {
+		if login = (driver.Login{User: cmp.Or(value(names.User), names.DefaultUser), Password: value(names.Password)}); login.Password != "" {
+			break
+		}
+	}
+	return login
 }
 
 // AdmitsSystemUsers reports whether a driver's servers may let a system user log in at their Unix socket.
@@ -48,7 +82,7 @@ func AdmitsSystemUsers(name string) bool {
 
 // Apply gives a block the address and the user of the login.
 func (b *Borrowed) Apply(block *config.Datastore) {
-	user := machine.UserName(b.as.User.UID)
+	user := cmp.Or(b.defined.User, machine.UserName(b.as.User.UID))
 	if _, port, _ := net.SplitHostPort(block.Address); strings.HasSuffix(b.server.Address, ":"+port) { // a name could resolve to another machine
 		block.Address = b.server.Address
 	}
@@ -58,7 +92,7 @@ func (b *Borrowed) Apply(block *config.Datastore) {
 		block.Options["postgresql"] = b.server.Socket
 	case b.server.Socket != "":
 		block.Address, block.User = b.server.Socket, user
-	case AdmitsSystemUsers(b.server.Driver):
+	case AdmitsSystemUsers(b.server.Driver), b.defined.User != "":
 		block.User = user
 	}
 }
@@ -71,16 +105,27 @@ func (b *Borrowed) fill(c *driver.Config, kind driver.Kind) {
 	c.Borrowed = &driver.Borrowed{As: b.as}
 	ownLogin := func(pid int, address string) (login driver.OwnLogin, view machine.View) {
 		process, err := needs.Find(context.Background(), c.Host, nil, pid)
-		if err != nil || kind.OwnLogin == nil || !machine.AloneAt(pid, address) {
+		if err != nil {
 			return login, view
 		}
-		return kind.OwnLogin(process), process.View
+		if process.Container() == nil && !machine.AloneAt(pid, address) {
+			return login, view
+		} else if holder, _ := c.Listener(address); process.Container() != nil && holder != pid {
+			return login, view
+		}
+		if kind.OwnLogin != nil {
+			login = kind.OwnLogin(process)
+		}
+		if pid == b.server.PID {
+			login.Password = cmp.Or(login.Password, b.defined.Password)
+		}
+		return login, process.View
 	}
 	login, view := ownLogin(b.server.PID, c.Address)
 	c.Password = login.Password
 	maps.Copy(c.Keys, login.Keys)
 	if sentinel := c.Keys["sentinel.address"]; sentinel != "" && c.Keys["sentinel.password"] == "" {
-		pid, _ := machine.SocketHolder(sentinel) // after an error the PID is 0, which is no process
+		pid, _ := c.Listener(sentinel) // after an error the PID is 0, which is no process
 		theirs, _ := ownLogin(pid, sentinel)
 		c.Keys["sentinel.password"] = theirs.Password
 	}

@@ -81,7 +81,7 @@ func (d *Datastore) CheckReboot(ctx context.Context) error {
 	file := d.file
 	file.Allow = []string{"reboot"}
 	var problems []error
-	for _, caveat := range (&machineCheck{file: &file, supervisor: d.supervisor}).fresh(ctx, &status) {
+	for _, caveat := range (&machineCheck{file: &file, supervisor: d.supervisor, host: d.host}).fresh(ctx, &status) {
 		problems = append(problems, reason.Wrap(caveat))
 	}
 	return errors.Join(problems...)

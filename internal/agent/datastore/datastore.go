@@ -35,6 +35,8 @@ type Config struct {
 	Probe func(context.Context) (agent.Info, error)
 	// AskUnit makes each status check query systemd first, and call Probe only if File.Unit is active. It has no effect without a unit.
 	AskUnit bool
+	// RestartCommand is the command of the action in File.Replace.Restart, or nil.
+	RestartCommand []string
 	// DataDir may be empty if only Try and Inspect are called.
 	DataDir string
 	Reaper  *agent.Reaper
@@ -89,14 +91,14 @@ func New(c Config) (*Datastore, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, host: host.New(&c.File, c.Reaper), pending: newPendingFile(c.DataDir)}
+	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, host: host.New(&c.File, c.RestartCommand, c.Reaper), pending: newPendingFile(c.DataDir)}
 	d.supervisor, d.probed = d.host.Named, make(chan struct{}, 1)
 	d.installing = installer.Config{Systemd: d.host.Systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
 	d.packages = &installer.Audit{Installer: newInstaller(d.installing)}
 	if c.File.Allows("patch") && c.File.Replace.Patch == "" {
 		d.updates = &installer.Counter{Installer: d.packages.Installer, Packages: c.File.Packages, Unit: c.File.Unit, Log: c.Log}
 	}
-	d.machineCheck = &machineCheck{file: &d.file, supervisor: d.supervisor}
+	d.machineCheck = &machineCheck{file: &d.file, supervisor: d.supervisor, host: d.host}
 	if c.Probe != nil {
 		d.ReplaceProbe(c.Probe)
 		c.Probe = func(ctx context.Context) (agent.Info, error) { return (*d.probe.Load())(ctx) }
@@ -134,9 +136,9 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 		}
 	}
 	switch {
-	case file.Unit != "":
+	case file.Supervised():
 	case file.Restarts() && file.Replace.Restart == "" && !kind.Restarts:
-		problems = append(problems, errors.New("datastore.allow: the agent has no way to restart the datastore; set datastore.unit, or replace.restart to the name of an action"))
+		problems = append(problems, errors.New("datastore.allow: the agent has no way to restart the datastore; set datastore.unit or datastore.container, or replace.restart to the name of an action"))
 	case file.Allows("reboot") && file.Replace.Reboot == "" && !file.Accepts(config.AcceptManualStart):
 		problems = append(problems, errors.New("datastore.allow: before a reboot, the agent must verify that the server starts at boot; set datastore.unit, or replace.reboot"))
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -27,6 +28,7 @@ type editWatch struct {
 
 // edits is what a prediction shows of one server process. Treat it as immutable.
 type edits struct {
+	seen    *needs.Process // as the prediction has seen it; may be nil
 	began   time.Time
 	process start
 	files   []string // see driver.Prediction
@@ -107,11 +109,11 @@ func (w *editWatch) note(began time.Time, status *serverStatus, p *prediction) {
 	if p.failed() {
 		return
 	}
-	earlier, now := w.latest(), edits{began: began, process: status.last, isEdit: map[record.SettingChange]bool{}}
+	earlier, now := w.latest(), edits{seen: p.process, began: began, process: status.last, isEdit: map[record.SettingChange]bool{}}
 	if earlier.process != status.last {
 		earlier = edits{}
 	}
-	changedAt, content, started := readFiles(status.PID, p.Files)
+	changedAt, content, started := readFiles(status.PID, p.process, p.Files)
 	now.text = content
 	edited := content != "" && changedAt.After(started)
 	if len(p.Needs) > 0 && p.Needs[0].Process != nil && content != "" {
@@ -155,11 +157,14 @@ func (w *editWatch) note(began time.Time, status *serverStatus, p *prediction) {
 
 // readFiles returns when the files of a process last changed, a hash of their content, and when the process started. The hash is empty if
 // the agent does not see the process or any file.
-func readFiles(pid int, patterns []string) (changedAt time.Time, content string, started time.Time) {
+func readFiles(pid int, process *needs.Process, patterns []string) (changedAt time.Time, content string, started time.Time) {
 	view, err := machine.ViewOf(pid)
 	startedAt := machine.StartedExactly(pid)
 	if err != nil || startedAt == nil {
 		return changedAt, "", started
+	}
+	if process != nil && process.PID == pid {
+		view = process.NextView()
 	}
 	note := func(path string) time.Time {
 		at := view.Changed(path)
@@ -230,7 +235,7 @@ func (d *Datastore) checkEdits(ctx context.Context, status *serverStatus) edits 
 
 // withoutPrediction returns what is known if a prediction that began at the given time has failed. Files that are as before hide no edit.
 func (e edits) withoutPrediction(began time.Time, status *serverStatus) edits {
-	changedAt, text, started := readFiles(status.PID, e.files)
+	changedAt, text, started := readFiles(status.PID, e.seen, e.files)
 	if e.process != status.last {
 		e = edits{process: status.last, files: e.files}
 	}

@@ -4,10 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -25,20 +30,28 @@ type Found struct {
 	// the managed server, whose process is SocketPID.
 	Socket    string
 	SocketPID int
-	// Container is the name of the server's container, or "".
-	Container string
+	// Container is nil unless the server runs in one, and Unit is the unit that runs that container, or "".
+	Container *config.Container
+	Unit      string
+	// Unreachable says why the server has no address, such as a rootless container, or is nil.
+	Unreachable error
 }
 
-// Find returns the servers on this machine that are visible to the current user. It also returns the addresses of helper processes,
+// Find returns the servers on this machine that are visible to the current user. It also returns the helper processes,
 // such as Redis Sentinel. If a manager such as Patroni runs a server, Find returns only the manager. It skips the servers of the
 // control plane.
-func Find() (found []Found, companions []string, err error) {
-	servers, err := machine.Servers()
+func Find(ctx context.Context) (found, companions []Found, err error) {
+	var programs []string
+	for _, kind := range kinds {
+		programs = slices.Concat(programs, kind.Programs, kind.Companions)
+	}
+	servers, err := machine.Servers(programs...)
 	if err != nil {
 		return nil, nil, fmt.Errorf("look for servers: %w", err)
 	}
 	manages := func(manager, s machine.Server) bool {
-		return kindOfServer(manager).Manages == s.Program && machine.Service(manager.PID) == machine.Service(s.PID)
+		return kindOfServer(manager).Manages == s.Program && machine.Service(manager.PID) == machine.Service(s.PID) &&
+			machine.ContainerOf(manager.PID) == machine.ContainerOf(s.PID)
 	}
 	for _, s := range servers {
 		kind := kindOfServer(s)
@@ -46,7 +59,7 @@ func Find() (found []Found, companions []string, err error) {
 		isCompanion := slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.IsCompanion != nil && k.IsCompanion(s.Program, s.Title) })
 		switch {
 		case isCompanion && len(s.Addresses) > 0:
-			companions = append(companions, s.Addresses[0].String())
+			companions = append(companions, Found{Address: s.Addresses[0].String(), Ports: []uint16{s.Addresses[0].Port()}, PID: s.PID})
 		case !isCompanion && kind.Name != "" && !managed && !machine.OfControlPlane(s.PID):
 			one, behind := describeServer(s, kind), s
 			if theirs := slices.DeleteFunc(slices.Clone(servers), func(other machine.Server) bool { return !manages(s, other) }); len(theirs) == 1 {
@@ -60,10 +73,52 @@ func Find() (found []Found, companions []string, err error) {
 			}
 		}
 	}
+	on := host.New(&config.Datastore{}, nil, nil)
+	defer on.Close()
+	var describing errgroup.Group
+	describing.SetLimit(8)
+	for _, list := range [][]Found{found, companions} {
+		for i := range list {
+			describing.Go(func() error {
+				list[i].addContainer(ctx, on)
+				return nil
+			})
+		}
+	}
+	_ = describing.Wait() // a failure is part of its server
 	slices.SortFunc(found, func(a, b Found) int {
 		return cmp.Or(strings.Compare(a.Driver, b.Driver), slices.Compare(a.Ports, b.Ports), strings.Compare(a.Address, b.Address))
 	})
 	return found, companions, nil
+}
+
+// addContainer asks the engine for the server's container, and replaces the addresses inside it with those that the machine can use.
+func (f *Found) addContainer(ctx context.Context, on *host.Host) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	contained, err := on.Describe(ctx, f.PID)
+	if contained != nil && err == nil {
+		f.Container, f.Unit = &contained.Container, strings.TrimSuffix(contained.Unit, ".service")
+	}
+	inner, notPort := netip.ParseAddrPort(f.Address)
+	if !machine.HasOtherNetwork(f.PID) || notPort != nil && err == nil {
+		return
+	}
+	ports := f.Ports
+	f.Ports = nil
+	if f.Container == nil {
+		f.Address, f.Unreachable = "process "+strconv.Itoa(f.PID), cmp.Or(err, machine.ErrNoProcess)
+		return
+	}
+	for _, port := range ports {
+		if at, published := contained.Published[port]; published {
+			f.Ports = append(f.Ports, at.Port())
+		}
+	}
+	f.Address = net.JoinHostPort(f.Container.Name, strconv.Itoa(int(inner.Port())))
+	if at, published := contained.Published[inner.Port()]; published {
+		f.Address = at.String()
+	}
 }
 
 func kindOfServer(s machine.Server) driver.Kind {
@@ -95,17 +150,24 @@ func socketOf(s machine.Server) string {
 
 // Name returns the name of the server's container, or else its unit, or else its address.
 func (f Found) Name(ctx context.Context) string {
-	on := host.New(&config.Datastore{}, nil)
-	defer on.Close()
-	var unit string
-	if by, _ := on.Of(ctx, f.PID); by != nil { // after an error, the address will do
-		unit = strings.TrimSuffix(by.Ref().Unit, ".service")
+	if f.Container != nil {
+		return f.Container.Name
 	}
-	return cmp.Or(f.Container, unit, f.Address)
+	on := host.New(&config.Datastore{}, nil, nil)
+	defer on.Close()
+	if by, _ := on.Of(ctx, f.PID); by != nil { // after an error, the address will do
+		return strings.TrimSuffix(by.Ref().Unit, ".service")
+	}
+	return f.Address
 }
 
 // IsAt reports whether the server listens at an address.
 func (f Found) IsAt(address string) bool {
-	holder, _ := machine.SocketHolder(address) // after an error, the PID is 0
-	return f.Address == address || holder == f.PID
+	if f.Address == address {
+		return true
+	}
+	on := host.New(&config.Datastore{}, nil, nil)
+	defer on.Close()
+	holder, _ := on.Listener(address) // after an error, the PID is 0
+	return holder == f.PID
 }

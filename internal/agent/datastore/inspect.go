@@ -29,6 +29,8 @@ type Inspection struct {
 	ReplicationLoginSentTo []string
 	// Unprivileged is true if this process runs neither as root nor as the server's user.
 	Unprivileged bool
+	// Unsupervised is true if it is unknown what runs the server, as in a rootless container.
+	Unsupervised bool
 	// Checked names the checks that have run. NotChecked has the gaps beside those of Restart.
 	Checked, NotChecked []string
 	// Details has sentences that add to the harms and reasons, by their CauseID. They name paths, and so must stay on the node.
@@ -50,6 +52,7 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 		predicted := d.predictInPlace(ctx, &status)
 		found.Restart, found.ReplicationLoginSentTo, found.Details = &predicted.StartReport, predicted.ReplicationLoginSentTo, predicted.Details
 		found.Unprivileged = !machine.MayInspect(status.PID)
+		found.Unsupervised = predicted.machine.Unsupervised || machine.IsContainerProxy(status.PID)
 		found.NotChecked = append(found.NotChecked, predicted.machine.NotCheckedAtBoot...)
 		if (predicted.err == nil || !predicted.byDriver) && !predicted.machine.Unfinished { // otherwise the checks have covered only a part
 			found.Checked = predicted.machine.Checked

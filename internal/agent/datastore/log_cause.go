@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -16,7 +17,7 @@ import (
 
 // openLogs prepares the searches in the logs of the server and of its Sentinel.
 func (s *server) openLogs(c Config) {
-	s.log = (&logSearch{named: logPlaces{Ref: s.config.Supervisor.Ref()}, address: c.File.Address, find: s.findLogs, timeout: s.timeout, host: s.config.Host}).open()
+	s.log = (&logSearch{named: logPlaces{Ref: cmp.Or[supervisor.Supervisor](s.config.Supervisor, supervisor.None{}).Ref()}, address: c.File.Address, find: s.findLogs, timeout: s.timeout, host: s.config.Host}).open()
 	if c.File.LogFile != "" {
 		s.log.named.Files = []string{c.File.LogFile}
 	}

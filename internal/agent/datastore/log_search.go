@@ -86,7 +86,7 @@ func (l *logSearch) follow(ctx context.Context, pid int) bool {
 
 // followListener is like follow, for the process that listens at the address.
 func (l *logSearch) followListener(ctx context.Context) bool {
-	pid, _ := machine.Listener(l.address) // after an error, pid is 0
+	pid, _ := l.host.Listener(l.address) // after an error, pid is 0
 	return l.follow(ctx, pid)
 }
 

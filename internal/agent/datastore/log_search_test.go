@@ -133,7 +133,7 @@ func TestAJournalThatHangsDoesNotHoldUpAStatusCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	search := (&logSearch{named: logPlaces{Ref: supervisor.Ref{Unit: "db"}}, host: host.New(&config.Datastore{}, nil), timeout: time.Hour}).open()
+	search := (&logSearch{named: logPlaces{Ref: supervisor.Ref{Unit: "db"}}, host: host.New(&config.Datastore{}, nil, nil), timeout: time.Hour}).open()
 	defer search.close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()

@@ -29,6 +29,7 @@ const (
 type machineCheck struct {
 	file       *config.Datastore
 	supervisor supervisor.Supervisor
+	host       supervisor.Host
 
 	mu    sync.Mutex // no other lock of this package is taken while mu is held
 	pid   int
@@ -43,10 +44,15 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 	if status.PID != s.pid || time.Now().After(s.until) {
 		ctx, cancel := context.WithTimeout(ctx, s.file.Timeout)
 		defer cancel()
-		s.found, s.pid, s.until = s.fresh(ctx, status), status.PID, time.Now().Add(cleanTTL)
+		s.found, s.pid = s.fresh(ctx, status), status.PID
+		ttl := cleanTTL
 		if len(s.found) > 0 {
-			s.until = time.Now().Add(caveatTTL)
+			ttl = caveatTTL
 		}
+		if s.supervisor.Traits().Costly { // each prediction, and so each plan, expires the result anyway
+			ttl *= 20
+		}
+		s.until = time.Now().Add(ttl)
 		s.found = append(s.found, s.risks(ctx, status)...)
 	}
 	return slices.Clone(s.found)
@@ -72,9 +78,13 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, why, record.ActionReboot))
 		}
 	}
-	if s.file.Upgrades() || s.file.Allows("patch", "reboot") {
-		if why := otherInstances(status); why != "" {
-			caveats = append(caveats, driver.Obstacle(record.ObstacleSharedMachine, reason.New(record.ReasonSharedMachine, "%s", why), record.MachineActions...))
+	if s.file.Upgrades() && !s.file.UpgradesImage() || s.file.Allows("patch", "reboot") {
+		actions := record.MachineActions
+		if s.file.UpgradesImage() {
+			actions = []string{record.ActionPatch, record.ActionReboot}
+		}
+		if why := otherInstances(status, s.host.Listener); why != "" {
+			caveats = append(caveats, driver.Obstacle(record.ObstacleSharedMachine, reason.New(record.ReasonSharedMachine, "%s", why), actions...))
 		}
 	}
 	return caveats
@@ -90,7 +100,7 @@ func (s *machineCheck) wrongSupervisor(ctx context.Context, status *serverStatus
 	if err == nil && status.remote && s.supervisor.Ref() != (supervisor.Ref{}) {
 		return reason.Errorf("the server at %s is not on this machine", s.file.Address).Advise("correct datastore.address")
 	}
-	if err != nil && pid != 0 {
+	if err != nil && pid != 0 && s.file.Container == nil {
 		if proxy, _ := machine.SocketHolder(s.file.Address); machine.InContainer(proxy) && proxy != pid && s.supervisor.Check(ctx, proxy) == nil {
 			return nil // the unit is Docker's own
 		}
@@ -128,14 +138,14 @@ func (s *machineCheck) staysDown(ctx context.Context) *reason.Reason {
 }
 
 // otherInstances names the other processes on the machine that run the server's program, or returns "".
-func otherInstances(status *serverStatus) string {
+func otherInstances(status *serverStatus, listener func(address string) (int, error)) string {
 	if status.PID == 0 {
 		return ""
 	}
 	others := slices.DeleteFunc(machine.Instances(status.PID), machine.OfControlPlane) // see risks
 	for _, address := range status.Companions {
 		if len(others) > 0 {
-			pid, _ := machine.Listener(address) // after an error pid is 0, which matches no process
+			pid, _ := listener(address) // after an error pid is 0, which matches no process
 			others = slices.DeleteFunc(others, func(other int) bool { return other == pid })
 		}
 	}

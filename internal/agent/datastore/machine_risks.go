@@ -64,6 +64,10 @@ func (s *machineCheck) timeouts(limits supervisor.Limits, status *serverStatus) 
 		why = reason.New(record.ReasonLosesData, "it has no successor, and would lose the writes since its last save: %w", why)
 		caveats, limits.Stop.After = append(caveats, driver.Obstacle(record.ObstacleDataLoss, why.On("TimeoutStopSec"), record.StopActions...)), 0
 	}
+	if why := killedWhileSaving(limits.Unattended, &status.Facts); !why.Empty() && status.SaveIsOnlyCopy {
+		why = reason.New(record.ReasonUnmetNeed, "a stop that no run orders may lose the writes since its last save: %w", why)
+		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("stop timeout"), record.ActionLeave))
+	}
 	// MariaDB asks systemd for more time when it needs more.
 	if why := timeoutRisk(limits, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))

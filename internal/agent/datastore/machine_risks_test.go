@@ -89,10 +89,10 @@ func TestTheMongodOfTheControlPlaneIsNoOtherInstanceButSharesItsProgram(t *testi
 		t.Error("want no warning without a control plane")
 	}
 	start("/etc/replicante/mongodb/replicore-mongod.conf")
-	if others := otherInstances(&status); others != "" || !sharesProgramWithControlPlane(status.PID) {
+	if others := otherInstances(&status, machine.Listener); others != "" || !sharesProgramWithControlPlane(status.PID) {
 		t.Errorf("want only a warning; got %q", others)
 	}
-	if start(); otherInstances(&status) == "" {
+	if start(); otherInstances(&status, machine.Listener) == "" {
 		t.Error("want another server of the user named")
 	}
 }

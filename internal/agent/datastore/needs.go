@@ -55,8 +55,15 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 			p.Details[p.Harms[slices.IndexFunc(p.Harms, sameSetting)].CauseID()] = f.Detail
 		case f.Verdict == needs.Refuses:
 			a.harms = append(a.harms, harmOf(record.HarmUnmetNeed, f, p.Details))
-		case len(a.caveats) < maxNeedCaveats || f.Verdict == needs.StaysDown || f.Verdict == needs.LosesAtBoot:
+		case len(a.caveats) < maxNeedCaveats || f.Verdict == needs.StaysDown || f.Verdict == needs.LosesAtBoot || f.Verdict == needs.LosesAtCreation:
 			a.caveats, p.Details[why.Value().CauseID()] = append(a.caveats, d.caveatOf(f.Verdict, why)), f.Detail
+		}
+	}
+	if len(lists) > 0 {
+		p.process = lists[0].Process
+		if c := lists[0].Container(); c != nil && c.NoNewImage != nil && d.file.UpgradesImage() && d.file.Upgrades() {
+			why := reason.New(record.ReasonUnit, "%s", c.NoNewImage.Cause).Advise("%s", c.NoNewImage.Advice)
+			a.caveats = append(a.caveats, driver.Obstacle(record.ObstacleUnsupported, why, record.ActionUpgrade, record.ActionUpgradeSeries))
 		}
 	}
 	d.checkNextVersion(ctx, status, p, lists, &a)
@@ -80,6 +87,10 @@ func reasonOf(f needs.Finding) *reason.Reason {
 		key = record.ReasonNoStartAtBoot
 	case needs.LosesAtBoot, needs.DataGoneAtBoot:
 		key = record.ReasonDataGoneAtBoot
+	case needs.LosesAtCreation:
+		key = record.ReasonDataNotKept
+	case needs.DiffersAtCreation:
+		key = record.ReasonOtherContainer
 	}
 	if f.Verdict == needs.StaysDown {
 		subject = f.Setting
@@ -90,7 +101,9 @@ func reasonOf(f needs.Finding) *reason.Reason {
 // caveatOf says what an unmet need that is no harm means for a run.
 func (d *Datastore) caveatOf(verdict needs.Verdict, why *reason.Reason) record.NodeReason {
 	switch {
-	case verdict == needs.Warns:
+	case verdict == needs.LosesAtCreation:
+		return driver.Obstacle(record.ObstacleDataLoss, why, record.ActionUpgrade, record.ActionUpgradeSeries)
+	case verdict == needs.Warns, verdict == needs.DiffersAtCreation:
 		return driver.Obstacle(record.ObstacleRisk, why, record.StopActions...)
 	case verdict == needs.LosesAtBoot:
 		return driver.Obstacle(record.ObstacleDataLoss, why, record.ActionReboot)

@@ -1,6 +1,7 @@
 package datastore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -26,11 +28,20 @@ func (d *Datastore) running(status *serverStatus) release.Release {
 func (d *Datastore) checkNextVersion(ctx context.Context, status *serverStatus, p *prediction, lists []needs.List, a *machineAnswer) {
 	now := d.running(status)
 	next, changed := d.nextRelease(ctx, now, p, lists)
+	what, restore := "the server's program", "install "+now.String()+" again"
+	if image := imageChange(lists); image != nil {
+		next, changed = now.At(cmp.Or(versionByFacts(image.Now, image.Next, now.Version), versionByTag(image.Now, image.Next, now.Version))), true
+		what, restore = "its image", "let its definition name an image with "+now.SeriesName()+" again"
+		if image.When == supervisor.AtCreation {
+			d.checkLaterImage(ctx, status, image.Next.Name, next, a)
+			return
+		}
+	}
 	switch {
 	case !changed, next.Product == now.Product && release.Compare(next.Version, now.Version) == 0 && next.Version != "":
 		return
 	case next.Series() == "" || now.Series() == "":
-		p.AddNotChecked("the server's program has changed, and the agent cannot tell which version the next start runs")
+		p.AddNotChecked(what + " has changed, and the agent cannot tell which version the next start runs")
 		return
 	}
 	p.NextProduct, p.NextVersion = next.Product, next.Version
@@ -42,7 +53,7 @@ func (d *Datastore) checkNextVersion(ctx context.Context, status *serverStatus, 
 	if certain, is := errors.AsType[*driver.WontStartError](err); is {
 		why := certain.Why.Value()
 		a.harms = append(a.harms, record.Harm{Kind: record.HarmOtherVersion, Setting: "version",
-			Cause: record.AsSentence(change) + " That start would fail, because " + why.Cause + ".", Advice: record.AsSentence(fmt.Sprintf("install %s again%s", now, optional("; ", why.Advice)))})
+			Cause: record.AsSentence(change) + " That start would fail, because " + why.Cause + ".", Advice: record.AsSentence(restore + optional("; ", why.Advice))})
 		return
 	}
 	if err != nil {
@@ -56,9 +67,30 @@ func (d *Datastore) checkNextVersion(ctx context.Context, status *serverStatus, 
 		back = "that is a downgrade"
 	}
 	why := reason.New(record.ReasonOtherSeries, "%s%s", change, optional("; ", back)).
-		Advise("if that is not intended, install %s again; otherwise see docs/tasks/upgrade-series.md", now)
+		Advise("if that is not intended, %s; otherwise see docs/tasks/upgrade-series.md", restore)
 	stops := slices.DeleteFunc(slices.Clone(record.StopActions), func(kind string) bool { return kind == record.ActionUpgradeSeries })
 	a.caveats = append(a.caveats, driver.Obstacle(record.ObstacleRisk, why, stops...))
+}
+
+func imageChange(lists []needs.List) *supervisor.ImageChange {
+	if len(lists) == 0 || lists[0].Container() == nil {
+		return nil
+	}
+	return lists[0].Container().Image
+}
+
+// checkLaterImage warns if a new container would have another series. A restart keeps the container, and an upgrade has its own checks.
+func (d *Datastore) checkLaterImage(ctx context.Context, status *serverStatus, name string, next release.Release, a *machineAnswer) {
+	now := d.running(status)
+	if !now.OtherSeries(next) {
+		return
+	}
+	why := reason.New(record.ReasonOtherContainer, "it runs %s, but its image %s now has %s", now, name, next)
+	if certain, is := errors.AsType[*driver.WontStartError](d.startsAs(ctx, status, next)); is {
+		why = reason.New(record.ReasonOtherContainer, "%w; a new container would not start, because %s", why, certain.Why.Value().Cause)
+	}
+	why = why.Advise("if that is not intended, let its definition name an image with %s", now.SeriesName())
+	a.caveats = append(a.caveats, driver.Obstacle(record.ObstacleRisk, why.On("image"), record.ActionRestart, record.ActionReboot, record.ActionLeave, record.ActionUpgrade))
 }
 
 func optional(separator, text string) string {

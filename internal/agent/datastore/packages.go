@@ -63,6 +63,8 @@ func (a *attempt) planUpgrade(ctx context.Context) (installer.Plan, error) {
 func (a *attempt) prepareUpgrade(ctx context.Context) error {
 	if a.file.Replace.Upgrade != "" {
 		return a.prepareCommand(ctx)
+	} else if a.file.UpgradesImage() {
+		return a.prepareImage(ctx)
 	}
 	plan, payload, err := a.download(ctx, a.planUpgrade)
 	if err != nil {
@@ -118,6 +120,8 @@ func (a *attempt) installByCommand(ctx context.Context, name string) error {
 func (a *attempt) upgrade(ctx context.Context) error {
 	if name := a.file.Replace.Upgrade; name != "" {
 		return a.upgradeByCommand(ctx, name)
+	} else if a.file.UpgradesImage() {
+		return a.upgradeImage(ctx)
 	}
 	plan, err := a.planUpgrade(ctx)
 	if err != nil {
@@ -236,7 +240,7 @@ func (a *attempt) checkVersion(plan installer.Plan, before, after *serverStatus)
 // the datastore reported before the upgrade.
 func (a *attempt) wrongVersion(plan installer.Plan, before, after *serverStatus) error {
 	now, asked := a.upgradable(after), a.args.Version
-	ofServer := a.file.Replace.Upgrade != "" || a.target.Series() != ""
+	ofServer := a.file.Replace.Upgrade != "" || a.file.UpgradesImage() || a.target.Series() != ""
 	for name, version := range plan.Versions {
 		ofServer = ofServer || release.OfPackage(name, version).Name() == now.Name() && installer.IsVersion(version, asked)
 	}

@@ -30,6 +30,10 @@ type pendingWork struct {
 	// Upgrade lists the package changes of the last upgrade that changed anything. A retry of that upgrade finds nothing to
 	// install, but must still check that these changes took effect.
 	Upgrade []installer.Change `json:"upgrade,omitempty"`
+	// Image is the last upgrade of the server's image that has passed its checks.
+	Image *imageUpgrade `json:"image,omitempty"`
+	// Stopped has the containers that the agent has yet to start again.
+	Stopped []stopped `json:"stopped,omitempty"`
 	// Series is the last step to another release series that has passed its check.
 	Series *checkedStep `json:"series,omitempty"`
 	// Runtime is set while the update of a container runtime waits for a restart.

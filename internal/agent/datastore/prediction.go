@@ -10,6 +10,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -54,7 +55,8 @@ type prediction struct {
 	timedOut bool  // true if the driver has run out of time
 	err      error // why the driver has not predicted; NotChecked or a harm says the same
 	machine  machineAnswer
-	programs []string // the files of the server's program; unlike Files, they hold no settings
+	process  *needs.Process // of the server; nil if it is unknown
+	programs []string       // the files of the server's program; unlike Files, they hold no settings
 }
 
 // noteUnread reports each certificate that could not be read as not checked.
@@ -169,7 +171,7 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 	harms := slices.DeleteFunc(predicted.HandingOverTo(a.args.To).HarmsOf(a.kind), func(h record.Harm) bool {
 		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow && h.Kind != record.HarmDropsDuty
 	})
-	a.foreseen = foresight{Harms: harms, MayStartEmpty: predicted.machine.MayStartEmpty}
+	a.foreseen = foresight{Harms: harms, MayStartEmpty: predicted.machine.MayStartEmpty || a.image != nil && predicted.machine.EmptyAtCreation}
 	return cmp.Or(ctx.Err(), a.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))
 }
 

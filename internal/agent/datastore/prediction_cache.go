@@ -86,6 +86,9 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 		o.predicted, o.process = o.predicted || len(p.Undecided) == 0, status.last
 	}
 	if files := slices.Concat(p.Files, p.programs); len(files) > 0 {
+		for i := 0; p.process != nil && p.process.Container() != nil && i < len(files); i++ {
+			files[i] = p.process.Reach(files[i])
+		}
 		o.files = files
 	}
 	interval := usualInterval

@@ -21,6 +21,7 @@ const afterStartPause = 15 * time.Second
 // Probe returns the facts of the node. If the datastore answers and no action is running, Probe first completes any pending work.
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	began := time.Now()
+	d.startStopped(ctx)
 	status, err := d.server.check(ctx)
 	failedStart := d.followStart(ctx, &status)
 	d.server.explain(ctx, &status)

@@ -23,7 +23,10 @@ func (a *attempt) reboot(ctx context.Context) error {
 	if err := a.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return err
 	}
-	var err error
+	err := a.stopRecorded(ctx, a.supervisor, a.server.latest.Load().PID, true) // at a shutdown, the engine would give the server only seconds
+	if err != nil {
+		return errors.Join(err, a.forgetStop())
+	}
 	if name := a.file.Replace.Reboot; name != "" {
 		err = a.call.Command(ctx, name)
 	} else {

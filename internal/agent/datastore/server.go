@@ -393,7 +393,7 @@ func (s *server) hangsHere(err error) bool {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
-	_, err = machine.SocketHolder(s.config.Address)
+	_, err = s.config.Listener(s.config.Address)
 	return err == nil
 }
 
@@ -403,11 +403,18 @@ func (s *server) refusesConnections(ctx context.Context) bool {
 	if s.kind.Address == "" || s.kind.Manager {
 		return false
 	}
-	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, driver.Network(s.config.Address), s.config.Address)
-	if err == nil {
-		_ = conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	conn, err := s.config.Connect(ctx, s.config.Address)
+	if err != nil {
+		return driver.NothingListens(err)
 	}
-	return driver.NothingListens(err)
+	_ = conn.Close()
+	if proxy, _ := machine.SocketHolder(s.config.Address); !machine.IsContainerProxy(proxy) {
+		return false
+	}
+	_, err = s.config.Listener(s.config.Address) // a proxy accepts connections for a container whose server does not listen
+	return errors.Is(err, machine.ErrNoListener)
 }
 
 // findProcess adds the server's PID to the status. It caches the PID until the server restarts.
@@ -417,7 +424,7 @@ func (s *server) findProcess(status *serverStatus) {
 		return
 	}
 	if p := s.process; p.startID != status.StartID || p.remote || machine.Gone(p.pid) {
-		pid, err := machine.Listener(address)
+		pid, err := s.config.Listener(address)
 		s.process = process{status.StartID, pid, errors.Is(err, machine.ErrNoListener)}
 	}
 	status.PID, status.remote = s.process.pid, s.process.remote && status.Status == wire.StatusHealthy

@@ -120,7 +120,7 @@ func (s *startWatch) followProcess(o *observation) {
 	case status.PID != 0:
 		s.follow(status.PID)
 	case !s.searched && !o.managed && s.d.file.Address != "": // a recovering PostgreSQL does not report its process
-		pid, _ := machine.Listener(s.d.file.Address) // after an error, pid is 0
+		pid, _ := s.d.host.Listener(s.d.file.Address) // after an error, pid is 0
 		s.searched = true
 		s.follow(pid)
 	}

@@ -87,11 +87,13 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 		t.Warnings = append(t.Warnings, caveat.String())
 	}
 	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
-	own, _ := machine.Listener(d.file.Address)
+	own, _ := d.host.Listener(d.file.Address)
 	if by, _ := d.host.Of(ctx, own); by != nil { // after an error, the user has to name it
 		t.Unit = strings.TrimSuffix(by.Ref().Unit, ".service")
 	}
-	t.Packages = d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
+	if !machine.HasOtherRoot(own) {
+		t.Packages = d.packages.Installer.Family(ctx, programOf(own), programOf(status.PID))
+	}
 	t.LogFile = d.server.log.known().lastingFile()
 	return t, nil
 }

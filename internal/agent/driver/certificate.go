@@ -27,13 +27,13 @@ func (c Config) Presented(ctx context.Context, port string, startTLS func(net.Co
 	if config == nil {
 		return nil
 	}
-	return []Presented{{Port: port, Chain: ReadChain(ctx, c.Address, config, startTLS)}}
+	return []Presented{{Port: port, Chain: c.ReadChain(ctx, c.Address, config, startTLS)}}
 }
 
 // ReadChain returns the certificates that a server presents, or nil. It verifies nothing, and therefore sends nothing after the
 // handshake. If the protocol begins in plain text, startTLS asks the server to switch to TLS. Otherwise startTLS is nil.
-func ReadChain(ctx context.Context, address string, config *tls.Config, startTLS func(net.Conn) error) (chain []*x509.Certificate) {
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+func (c Config) ReadChain(ctx context.Context, address string, config *tls.Config, startTLS func(net.Conn) error) (chain []*x509.Certificate) {
+	conn, err := c.Connect(ctx, address)
 	if err != nil {
 		return nil
 	}

@@ -253,6 +253,8 @@ type Kind struct {
 	LogName *regexp.Regexp
 	// LocalLogin is true if the driver sends its password only to the node's own server.
 	LocalLogin bool
+	// Logins are the variables of a container that may hold a login, the likeliest first. See Borrowed.
+	Logins []LoginVariables
 	// Programs are the process, script or class names by which repliagent join finds the server.
 	Programs []string
 	// OtherPortsFirst is true if a starting server may listen on other ports long before its address, as Galera does for a state transfer.
@@ -260,6 +262,8 @@ type Kind struct {
 	// ReleaseIn returns the release of a program, given the texts with a version that are compiled into it. The result has no version if
 	// the texts do not tell. It may be nil.
 	ReleaseIn func(texts []string) release.Release
+	// Companions are the names of helper programs besides Programs.
+	Companions []string
 	// IsCompanion reports whether the process with this program name and title is a helper process and not a server. It may be nil.
 	IsCompanion func(program, title string) bool
 	// Manages names the program that the manager runs, such as Patroni's postgres. It applies only if Manager is true. Processes of
@@ -297,6 +301,12 @@ type OwnLogin struct {
 	Password         string
 	Certificate, Key string // the paths of the server's own files, for a server that demands a client's certificate
 	Keys             map[string]string
+}
+
+// LoginVariables names the variables with which an image sets up a login. The same name with _FILE names a file with the value.
+type LoginVariables struct {
+	User, Password string
+	DefaultUser    string // if there is no variable for the user, or it is not set
 }
 
 // Login is an address with the credentials for it.
@@ -374,12 +384,8 @@ func (c Config) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // DialPlain is Dial for a protocol that turns TLS on by itself.
-func (c Config) DialPlain(ctx context.Context, address string) (conn net.Conn, err error) {
-	if c.Borrowed != nil && Network(address) == "unix" {
-		conn, err = c.Borrowed.As.Dial(address)
-	} else {
-		conn, err = (&net.Dialer{}).DialContext(ctx, Network(address), address)
-	}
+func (c Config) DialPlain(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := c.Connect(ctx, address)
 	return Track(address, conn), err
 }
 

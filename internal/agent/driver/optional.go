@@ -96,3 +96,10 @@ type LogFinder interface {
 	// a pattern with *, of which the newest file counts. The agent asks once for each process.
 	LogFile(ctx context.Context, p *needs.Process) string
 }
+
+// CompanionSparer is a Driver whose companion, such as a Sentinel, may be created anew from another image.
+type CompanionSparer interface {
+	Driver
+	// SpareCompanion returns why the companion must not be replaced now, as a clause, or nil.
+	SpareCompanion(ctx context.Context) error
+}

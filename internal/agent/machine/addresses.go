@@ -38,6 +38,17 @@ func HasAddress(pid int, ip netip.Addr) bool {
 	return err != nil
 }
 
+// FirstAddress returns the first IPv4 address besides loopback in the network namespace of a process. It is invalid if there is none.
+func FirstAddress(pid int) netip.Addr {
+	table, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/fib_trie", pid))
+	for _, leaf := range localRoute.FindAllStringSubmatch(string(table), -1) {
+		if ip, err := netip.ParseAddr(leaf[1]); err == nil && !ip.IsLoopback() && strings.Contains(leaf[2], "/32 host LOCAL") {
+			return ip
+		}
+	}
+	return netip.Addr{}
+}
+
 // Listeners returns the TCP addresses on which a process listens, and those on which the other processes of its network namespace do.
 func Listeners(pid int) (own, others []netip.AddrPort, err error) {
 	fs, err := procfs.NewFS(fmt.Sprintf("/proc/%d", pid))

@@ -2,7 +2,6 @@ package machine
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -221,7 +220,10 @@ var ErrNoListener = errors.New("no process on this machine listens at that addre
 // Listener returns the process that serves an address. It is like SocketHolder, but follows Docker's published ports to the container.
 func Listener(address string) (int, error) {
 	pid, err := SocketHolder(address)
-	return cmp.Or(behindProxy(pid), pid), err
+	if err != nil {
+		return 0, err
+	}
+	return behindProxy(pid)
 }
 
 // SocketHolder returns the PID of the oldest process, other than PID 1, that listens at an address. The address is HOST:PORT or a socket
@@ -255,14 +257,19 @@ func oldestHolder(all procfs.Procs, sockets []string) int {
 	return oldest.PID
 }
 
-// AnyRuns reports whether a process has one of the names.
-func AnyRuns(names ...string) bool {
+// Named returns the processes that have one of the names.
+func Named(names ...string) (pids []int) {
 	all, _ := procfs.AllProcs()
-	return slices.ContainsFunc(all, func(p procfs.Proc) bool {
-		name, _ := p.Comm()
-		return slices.Contains(names, name)
-	})
+	for _, p := range all {
+		if name, _ := p.Comm(); slices.Contains(names, name) {
+			pids = append(pids, p.PID)
+		}
+	}
+	return pids
 }
+
+// AnyRuns reports whether a process has one of the names.
+func AnyRuns(names ...string) bool { return Named(names...) != nil }
 
 // StartedBetween returns the running processes with one of the names that have started between two times. It skips workers, whose
 // parent has such a name too.
@@ -292,7 +299,7 @@ func Listens(pid int) bool {
 
 // Instances returns the other processes that run the same program as pid. It skips workers, whose parent runs that program too.
 func Instances(pid int) (others []int) {
-	if isContainerProxy(pid) { // its other instances belong to any port or container
+	if IsContainerProxy(pid) { // its other instances belong to any port or container
 		return nil
 	}
 	own := identity(pid)

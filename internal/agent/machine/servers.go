@@ -23,8 +23,9 @@ type Server struct {
 	Sockets   []string // the paths of its Unix sockets
 }
 
-// Servers returns the servers that this user may inspect, oldest first. It omits processes that only inherited their sockets.
-func Servers() ([]Server, error) {
+// Servers returns the servers that this user may inspect, oldest first. It omits processes that only inherited their sockets. In the
+// networks of containers, it looks only at processes with one of the programs, and their addresses are those inside the container.
+func Servers(programs ...string) ([]Server, error) {
 	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return nil, err
@@ -46,9 +47,22 @@ func Servers() ([]Server, error) {
 	}
 	slices.SortFunc(all, func(a, b procfs.Proc) int { return cmp.Or(cmp.Compare(started[a.PID], started[b.PID]), a.PID-b.PID) })
 	var servers []Server
+	otherSockets, otherPaths := map[string]map[string]netip.AddrPort{}, map[string]map[string]string{}
 	for _, p := range all {
 		if p.PID == 1 && Name(1) == "systemd" { // systemd holds sockets on behalf of services
 			continue
+		}
+		sockets, paths := sockets, paths
+		if HasOtherNetwork(p.PID) {
+			if !slices.Contains(programs, programOf(p.PID)) || ContainerOf(p.PID) == (Container{}) {
+				continue
+			}
+			network := namespace(p.PID, "net")
+			if theirs, err := procfs.NewFS(fmt.Sprintf("/proc/%d", p.PID)); err == nil && otherSockets[network] == nil {
+				otherSockets[network], _ = tcpListeners(theirs) // after an error, the process has no ports
+				otherPaths[network] = unixListeners(theirs)
+			}
+			sockets, paths = otherSockets[network], otherPaths[network]
 		}
 		var addresses []netip.AddrPort
 		var own []string
@@ -63,11 +77,13 @@ func Servers() ([]Server, error) {
 		}
 		if len(addresses)+len(own) > 0 {
 			args, _ := p.CmdLine()
-			servers = append(servers, Server{p.PID, filepath.Base(cmp.Or(Script(p.PID), Name(p.PID))), strings.Join(args, " "), nearest(addresses), own})
+			servers = append(servers, Server{p.PID, programOf(p.PID), strings.Join(args, " "), nearest(addresses), own})
 		}
 	}
 	return servers, nil
 }
+
+func programOf(pid int) string { return filepath.Base(cmp.Or(Script(pid), Name(pid))) }
 
 // Script returns the script or class that an interpreter runs, or "" for another program.
 func Script(pid int) string {

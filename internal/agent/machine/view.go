@@ -31,6 +31,40 @@ type View struct {
 	Exact bool
 	// Foreign is true if the View has other rights than the process, because this process is neither root nor the same user.
 	Foreign bool
+	// sources has the path on the machine of each mount whose source has been replaced or removed.
+	sources map[string]string
+}
+
+// Remounted returns the View that a container would have after a restart, given the source of each of its mounts. A running container
+// still shows a file that has been replaced on the machine.
+func (v View) Remounted(sources map[string]string) View {
+	replaced := map[string]string{}
+	v.sources = nil
+	for target, source := range sources {
+		inside, _ := v.As(User{}).Stat(target)
+		if outside, err := System().Stat(source); inside != nil && (IsAbsent(err) || err == nil && !os.SameFile(inside, outside)) {
+			replaced[target] = source
+		}
+	}
+	if len(replaced) > 0 {
+		v.sources = map[string]string{}
+		for target := range sources {
+			v.sources[target] = replaced[target] // another mount may lie inside a replaced one
+		}
+	}
+	return v
+}
+
+// locate returns the directory or file in which a path begins, and the rest of the path.
+func (v View) locate(path string) (root, rest string) {
+	for target := filepath.Clean(path); len(v.sources) > 0 && len(target) > 1; target = filepath.Dir(target) {
+		if source, mounted := v.sources[target]; mounted && source != "" {
+			return System().root + source, strings.TrimPrefix(filepath.Clean(path), target)
+		} else if mounted {
+			break
+		}
+	}
+	return cmp.Or(v.root, "/"), path
 }
 
 // ErrNoProcess means that the agent does not see the server's process.
@@ -42,7 +76,14 @@ func ViewOf(pid int) (View, error) {
 	if err != nil {
 		return View{}, ErrNoProcess
 	}
-	v, self := View{root: fmt.Sprintf("/proc/%d/root", pid), User: u.withListedGroups(), Exact: hasNewCalls() && !u.Privileged}, os.Geteuid()
+	if HasOtherRoot(pid) { // the machine's groups do not count there
+		return viewAs(pid, u), nil
+	}
+	return viewAs(pid, u.withListedGroups()), nil
+}
+
+func viewAs(pid int, u User) View {
+	v, self := View{root: fmt.Sprintf("/proc/%d/root", pid), User: u, Exact: hasNewCalls() && !u.Privileged}, os.Geteuid()
 	if self != 0 {
 		own, _ := os.Getgroups()
 		own = append(own, os.Getegid())
@@ -52,7 +93,7 @@ func ViewOf(pid int) (View, error) {
 	if _, err := os.Stat(v.root + "/"); err != nil {
 		v.root, v.Exact = "", false
 	}
-	return v, nil
+	return v
 }
 
 // hasNewCalls reports whether the kernel has openat2 and faccessat2, as it has from Linux 5.8.
@@ -67,7 +108,7 @@ var hasNewCalls = sync.OnceValue(func() bool {
 
 // Outside returns the View that the same user has outside the sandbox of a unit. It lasts when the process has ended.
 func (v View) Outside() View {
-	v.root = ""
+	v.root, v.sources = "", nil
 	if _, err := os.Stat("/proc/1/root/"); err == nil && !HasOtherRoot(1) {
 		v.root = "/proc/1/root"
 	}
@@ -86,14 +127,22 @@ func (v View) As(u User) View {
 // ask opens a path as the user, and calls use, which runs with the user's rights too.
 func ask[T any](v View, path string, flags int, use func(*os.File) (T, error)) (T, error) {
 	return UnlessHung(filepath.Dir(path), func() (result T, err error) {
-		root, err := unix.Open(cmp.Or(v.root, "/"), unix.O_PATH|unix.O_CLOEXEC, 0)
-		if err != nil {
+		top, rest := v.locate(path)
+		root, err := unix.Open(top, unix.O_PATH|unix.O_CLOEXEC, 0) // an engine opens the source of a mount as root too
+		if err != nil && rest != path {
+			return result, &fs.PathError{Op: "open", Path: path, Err: err}
+		} else if err != nil {
 			return result, ErrNoProcess
 		}
 		defer unix.Close(root)
 		do := func() {
 			var file *os.File
-			if file, err = openIn(root, path, flags|unix.O_CLOEXEC); err != nil {
+			if rest == "" && path != "" { // the user's rights to the source itself still count
+				file, err = os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", root), flags&^unix.O_NOFOLLOW, 0)
+			} else {
+				file, err = openIn(root, rest, flags|unix.O_CLOEXEC)
+			}
+			if err != nil {
 				return
 			}
 			defer file.Close()
@@ -195,6 +244,9 @@ func descriptorPath(file *os.File) string { return fmt.Sprintf("/proc/self/fd/%d
 // Resolve returns a path without symbolic links.
 func (v View) Resolve(path string) (string, error) {
 	resolved, err := ask(v, path, unix.O_PATH, func(file *os.File) (string, error) { return os.Readlink(descriptorPath(file)) })
+	if _, rest := v.locate(path); rest != path && err == nil {
+		return path, nil
+	}
 	if root, _ := os.Readlink(v.root); err == nil && len(root) > 1 { // the process runs in a chroot
 		resolved = cmp.Or(strings.TrimPrefix(resolved, root), "/")
 	}

@@ -19,8 +19,8 @@ import (
 // finished, and nothing on the disk declares it. That is silent about an initrd, LVM or cloud-init, without knowing them.
 
 func (c *checker) checkBoot() {
-	if c.container {
-		c.doubtAtBoot("a reboot, because the server runs in a container")
+	if c.Hidden() {
+		c.doubtAtBoot("a reboot, because the server runs in a container that the agent cannot ask about")
 		return
 	}
 	c.checkDataAtBoot()
@@ -41,7 +41,7 @@ func (c *checker) checkBoot() {
 	b := &boot{checker: c, end: end, mounts: mounts()}
 	b.checkStart()
 	b.checkMounts()
-	if end > 0 {
+	if end > 0 && !c.container {
 		b.checkTemporary()
 		b.checkAddresses()
 	}
@@ -67,7 +67,7 @@ func (c *checker) checkDataAtBoot() {
 		switch {
 		case c.inMemory(d.Dir):
 			f.cause = d.noun() + " is on a memory file system (tmpfs)"
-		case c.options.Boot != nil && emptiedWithTmp(c.target(d.Dir), mounts()):
+		case c.options.Boot != nil && emptiedWithTmp(c.onMachine(d.Dir), mounts()):
 			f.cause, f.advice = d.noun()+" is under /tmp, which the system empties", "move the data elsewhere"
 		default:
 			continue
@@ -131,7 +131,7 @@ func (b *boot) checkStart() {
 		}
 	}
 	for _, f := range cmp.Or(b.Definition, &supervisor.Definition{}).Faults {
-		if f.AtBoot {
+		if f.When == supervisor.AtBoot {
 			b.report(MayFailAtBoot, failure{Place: Place{Setting: f.Setting}, cause: f.Cause, advice: f.Advice})
 		}
 	}

@@ -105,9 +105,7 @@ func (c *checker) checkVolume(d Data) {
 		enoughBytes  = 64 << 20
 		enoughInodes = 16
 	)
-	if area := c.areaOf(d.Dir); area.Ends == supervisor.AtNextStart && !c.acceptsVolatile() {
-		c.fail(failure{Place: d.Place, path: d.Dir, changed: true, losesData: c.losesWithout(d), cause: area.Cause, advice: area.Advice, detail: "The path is " + d.Dir + "."})
-	}
+	c.checkArea(d)
 	volume, err := c.inside.Volume(d.Dir)
 	free := volume.Bavail
 	if c.inside.User.UID == 0 {

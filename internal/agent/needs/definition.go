@@ -17,10 +17,17 @@ import (
 
 func (c *checker) checkDefinition() {
 	u := c.Definition
-	if u == nil || !u.Loaded || c.Managed || c.container {
+	if u == nil || !u.Loaded || c.Managed && c.Container() == nil {
 		return
 	}
-	c.checked("its unit")
+	if c.Container() != nil {
+		c.checked("its container")
+	} else {
+		c.checked("its unit")
+	}
+	for _, doubt := range u.Doubts {
+		c.doubt(doubt)
+	}
 	for _, command := range slices.Concat(u.Before, u.Start, u.After) {
 		if command.Role == supervisor.Starts || !command.MayFail && command.Role != supervisor.CleansUp {
 			c.needForSupervisor(supervisor.Path{Key: command.Key, Path: command.Program}, execute)
@@ -36,10 +43,15 @@ func (c *checker) checkDefinition() {
 			c.needForSupervisor(p, Read)
 		}
 	}
-	c.checkAccounts()
-	for _, f := range u.Faults {
-		if !f.AtBoot {
-			c.fail(failure{Place: Place{Setting: f.Setting}, changed: true, bySupervisor: true, cause: f.Cause, advice: f.Advice})
+	if c.Container() == nil {
+		c.checkAccounts()
+	}
+	for _, fault := range u.Faults {
+		f := failure{Place: Place{Setting: fault.Setting}, changed: true, bySupervisor: true, fatal: fault.Certain, cause: fault.Cause, advice: fault.Advice, detail: fault.Detail}
+		if fault.When == supervisor.AtNextStart {
+			c.fail(f)
+		} else if fault.When == supervisor.AtCreation {
+			c.report(DiffersAtCreation, f)
 		}
 	}
 }
@@ -114,7 +126,7 @@ func (c *checker) adoptUser() {
 // nextProgram returns the path of the program that the next start runs, as far as that is known.
 func (p *Process) nextProgram() string {
 	program, _ := machine.Program(p.PID)
-	if p.Defined && machine.Script(p.PID) == "" && filepath.IsAbs(p.Definition.Start[0].Program) {
+	if p.Defined && p.Container() == nil && machine.Script(p.PID) == "" && filepath.IsAbs(p.Definition.Start[0].Program) {
 		return p.Definition.Start[0].Program
 	} else if program == machine.Unnamed {
 		return ""

@@ -48,7 +48,7 @@ func runningProgram(pid int) string { return fmt.Sprintf("/proc/%d/exe", pid) }
 
 // VersionTexts returns the ends of the texts in a program that have a digit on both sides of a dot. It does not run the program.
 func (p *Process) VersionTexts(path string) ([]string, error) {
-	return machine.Read(p.View, path, func(file *os.File, _ fs.FileInfo) ([]string, error) { return versionTexts(file) })
+	return machine.Read(p.View, path, func(file *os.File, _ fs.FileInfo) ([]string, error) { return VersionTextsOf(file) })
 }
 
 // RunningVersionTexts is like VersionTexts for the program that a process runs, even if its file has been replaced.
@@ -58,10 +58,11 @@ func RunningVersionTexts(pid int) ([]string, error) {
 		return nil, err
 	}
 	defer file.Close()
-	return versionTexts(file)
+	return VersionTextsOf(file)
 }
 
-func versionTexts(file io.ReaderAt) (texts []string, err error) {
+// VersionTextsOf is like VersionTexts for an open file.
+func VersionTextsOf(file io.ReaderAt) (texts []string, err error) {
 	const maxRead, maxTexts, maxLength = 256 << 20, 50_000, 200
 	defer func() {
 		if recover() != nil { // package elf is not hardened against a malformed file

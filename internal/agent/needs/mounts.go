@@ -33,8 +33,8 @@ func (b *boot) isMountPoint(path string) bool { return b.mounts[path] != "" }
 func (b *boot) checkMounts() {
 	judged := map[string]bool{}
 	for i, p := range b.usedPaths() {
-		path := b.target(p.Path)
-		for point := path; point != "/" && !within(path, b.blamed...); point = filepath.Dir(point) {
+		path := b.onMachine(p.Path)
+		for point := path; len(point) > 1 && !within(path, b.blamed...); point = filepath.Dir(point) {
 			if !b.isMountPoint(point) || judged[point] || b.mountsItself(point) {
 				continue
 			}
@@ -49,6 +49,15 @@ func (b *boot) checkMounts() {
 			}
 		}
 	}
+}
+
+// mountPoint resolves a path of the machine.
+func (b *boot) mountPoint(path string) string {
+	if !b.container {
+		return b.target(filepath.Clean(path))
+	}
+	resolved, _ := machine.System().Resolve(path) // after an error, nothing is mounted there
+	return resolved
 }
 
 // mountsItself reports whether ZFS or an automounter is in charge of a mount point.
@@ -69,7 +78,7 @@ func (b *boot) whyUnmounted(point string) (why, advice string) {
 	// systemd learns of a new line only at a daemon-reload, but the next boot reads it in any case.
 	for _, line := range slices.Backward(linesOf(table)) {
 		fields := append(strings.Fields(line), "", "", "", "")
-		if fields[1] == "" || b.target(filepath.Clean(unescapeMount(fields[1]))) != point {
+		if fields[1] == "" || b.mountPoint(unescapeMount(fields[1])) != point {
 			continue
 		}
 		options := strings.Split(fields[3], ",")

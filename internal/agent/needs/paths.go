@@ -147,9 +147,18 @@ func (c *checker) checkPath(p Path) {
 	}
 	f := c.describe(p, d)
 	byRights := !machine.IsAbsent(d.err) && !errors.Is(d.err, errMode) && !errors.Is(d.err, errExists)
+	f.mendable = !machine.IsAbsent(d.err) && within(d.at, c.dataDirs()...) || machine.IsAbsent(d.err) && p.Access != Read && p.Access != Update && p.Access != execute
 	f.fatal = p.Fatal && (!byRights || c.inside.Exact && !c.startsAsRoot())
 	f.changed = errors.Is(d.err, errSandbox) && c.definitionMayHaveChanged() || changedSince(c.inside, d.at, c.Started) || changedSince(c.inside, c.target(p.Path), c.Started) || c.usesDetachedMount()
 	c.fail(f)
+}
+
+// dataDirs returns the directories that an entrypoint gives to the server's user.
+func (c *checker) dataDirs() (dirs []string) {
+	for _, d := range c.Data {
+		dirs = append(dirs, d.Dir)
+	}
+	return dirs
 }
 
 // deny asks inside the sandbox of the running process, and corrects the answer by the unit as it is now. The sandbox can be outdated: a
@@ -218,7 +227,7 @@ func (c *checker) isMade(d *denial) bool {
 
 // startsAsRoot reports whether the server changes its user by itself, and so may open a file before that.
 func (c *checker) startsAsRoot() bool {
-	return c.Definition != nil && (c.Definition.DynamicUser || c.Definition.User == "" && c.inside.User.UID != 0 && len(c.wrappers) == 0)
+	return c.Definition != nil && c.Container() == nil && (c.Definition.DynamicUser || c.Definition.User == "" && c.inside.User.UID != 0 && len(c.wrappers) == 0)
 }
 
 // checkUnderNewRules warns if the user gets at a path only through a group that the user has left. AppArmor and SELinux are not modelled.
@@ -228,6 +237,9 @@ func (c *checker) checkUnderNewRules(p Path) {
 			c.fail(failure{Place: p.Place, path: d.at, changed: true, cause: fmt.Sprintf("the user %s has left a group that it needs for %s", c.user, p.noun()),
 				advice: "add the user to " + strings.Join(left, " or ") + " again", detail: c.stateOf(d.at)})
 		}
+	}
+	if c.container { // the engine's profile restricts no paths of the server
+		return
 	}
 	profile, _ := os.ReadFile(fmt.Sprintf("/proc/%d/attr/current", c.PID))
 	confined := strings.Contains(string(profile), "(enforce)") || strings.Contains(string(profile), "_t:") && !strings.Contains(string(profile), "unconfined")

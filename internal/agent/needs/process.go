@@ -21,6 +21,8 @@ type Process struct {
 	Now, Next Launch
 	// Defined is true if the definition starts the program without a wrapper, so that Next is known.
 	Defined bool
+	// MoreArgs is the size of the unknown arguments that a wrapper adds to those in Next, with one byte before each.
+	MoreArgs int
 	// Definition is nil unless a supervisor is known to start the process.
 	Definition *supervisor.Definition
 
@@ -47,7 +49,9 @@ func Find(ctx context.Context, host supervisor.Host, named supervisor.Supervisor
 	if host != nil {
 		p.Definition, p.unanswered = host.Definition(ctx, named, pid)
 	}
-	if p.Definition != nil && p.Definition.Launch != nil {
+	if p.Container() != nil {
+		p.adoptContainer()
+	} else if p.Definition != nil && p.Definition.Launch != nil {
 		p.adopt()
 	}
 	return p, nil
@@ -80,12 +84,9 @@ func (p *Process) adopt() {
 	p.Next = next
 }
 
-// Origin returns the place of a variable that comes from an environment file, or the zero value.
+// Origin returns the place of a variable.
 func (l Launch) Origin(name string) Place {
-	if at, known := l.Origins[name]; known {
-		return Place{name, at.File, at.Number}
-	}
-	return Place{}
+	return Place{name, l.Origins[name].File, l.Origins[name].Number}
 }
 
 // Path makes a path absolute as the next start would. It stays relative if the working directory is unknown, and "" stays empty.

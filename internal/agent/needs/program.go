@@ -24,7 +24,7 @@ func (c *checker) checkProgram() {
 	c.result.Watch.addPath(c, program, true)
 	fixed := !c.redefined && slices.ContainsFunc(c.wrappers, func(w Wrapper) bool { return w.SameProgram })
 	if fixed || c.Defined && machine.Script(c.PID) == "" || !c.hasSuccessor(program) {
-		c.checkPath(Path{Place: Place{Setting: "program"}, Path: program, Access: execute, Fatal: fixed || c.Defined, What: "the server's program"})
+		c.checkPath(Path{Place: Place{Setting: "program"}, Path: program, Access: execute, Fatal: fixed || c.Defined && !c.container, What: "the server's program"})
 	}
 	if !c.result.Unfinished && !c.checkLinked(program) {
 		c.checkLoaded()

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -24,7 +25,7 @@ type Options struct {
 // Verdict is what a failed need means.
 type Verdict int
 
-// The verdicts about a restart, and about a reboot.
+// The verdicts about a restart, a reboot, and a new container.
 const (
 	Refuses   Verdict = iota // The start would certainly fail.
 	LosesData                // The start would not find the data.
@@ -34,6 +35,9 @@ const (
 	MayFailAtBoot  // The start at boot might fail.
 	LosesAtBoot    // After a reboot, the server would lack data that it does not copy back.
 	DataGoneAtBoot // The data would be missing after a reboot, but the server copies it back, or may do without it.
+
+	LosesAtCreation   // The next container would lack data that the server does not copy back. A restart keeps this container.
+	DiffersAtCreation // The next container would differ in another way.
 )
 
 // Finding is a need that the machine does not meet.
@@ -55,11 +59,15 @@ type Result struct {
 	NotChecked, NotCheckedAtBoot []string
 	// Checked names the checks that have run.
 	Checked []string
+	// Unsupervised is true if it is unknown what runs the server, as in a rootless container.
+	Unsupervised bool
 	// Unfinished is true if a check has timed out, so that a missing finding proves nothing.
 	Unfinished bool
 	// MayStartEmpty is true if a start or a reboot is known to leave the server without its data, and that is no loss: the server copies the
 	// data back, or the agent's file accepts volatile data.
 	MayStartEmpty bool
+	// EmptyAtCreation is the same for the next container.
+	EmptyAtCreation bool
 	// Chains has the certificates with which the server would start.
 	Chains [][]*x509.Certificate
 	Watch  Watch
@@ -75,7 +83,8 @@ func Check(ctx context.Context, o Options, lists ...List) *Result {
 		}
 		c := newChecker(ctx, o, l, r)
 		if l.unanswered != nil {
-			c.doubt("how it is started: " + l.unanswered.Error())
+			c.doubt("how it is started, because " + l.unanswered.Error())
+			r.Unsupervised = r.Unsupervised || l.Companion == ""
 		}
 		for _, check := range []func(){c.checkDefinition, c.checkProgram, c.checkData, c.checkPaths, c.checkKeys, c.checkAddresses, c.checkMemory,
 			c.checkOpenFiles, c.checkFaults, c.checkBoot} {
@@ -101,7 +110,7 @@ type checker struct {
 	// inside is the View of the next start, as far as the running process shows it. outside lacks the unit's sandbox.
 	inside, outside machine.View
 	user            string
-	container       bool
+	container       bool // true if the server has a root directory of its own
 	redefined       bool
 	// wrappers are the known wrappers that the unit uses, and helpers are its unknown commands. Those might repair anything.
 	wrappers []Wrapper
@@ -112,7 +121,9 @@ type checker struct {
 
 func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
 	c := &checker{List: l, ctx: ctx, options: o, result: r, inside: l.View, container: machine.HasOtherRoot(l.PID), redefined: l.DefinitionChanged()}
-	if l.Definition != nil && !l.Managed {
+	if l.Container() != nil {
+		c.container = true
+	} else if l.Definition != nil && !l.Managed {
 		for _, command := range slices.Concat(l.Definition.Before, l.Definition.Start) {
 			if known := c.wrappersOf(command); len(known) > 0 {
 				c.wrappers = append(c.wrappers, known...)
@@ -127,7 +138,7 @@ func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
 	}
 	c.outside, c.user = c.inside.Outside(), machine.UserName(c.inside.User.UID)
 	if c.container {
-		c.outside = c.inside
+		c.outside, c.user = c.inside, strconv.Itoa(c.inside.User.UID) // the machine may give that number another name
 	}
 	c.Data = slices.DeleteFunc(slices.Clone(c.Data), func(d Data) bool { return d.Linked && !c.standsApart(d.Dir) })
 	r.Watch.follow(c)
@@ -150,6 +161,8 @@ type failure struct {
 	changed bool
 	// bySupervisor is true if the supervisor has the need, so that the server's wrapper comes too late to repair it.
 	bySupervisor bool
+	// mendable is true if a directory is missing, or rights are.
+	mendable bool
 	// losesData is true if the next start would lack data. A command that might repair things does not make up for that.
 	losesData bool
 }
@@ -173,7 +186,7 @@ func (c *checker) fail(f failure) {
 		return
 	case c.Companion != "":
 		verdict = MayFailAtBoot
-	case c.container:
+	case c.Hidden():
 	case f.losesData:
 		verdict = LosesData
 	case f.fatal && !c.Managed && !c.mayBeRepaired(f):
@@ -191,6 +204,9 @@ func (c *checker) report(verdict Verdict, f failure) {
 
 // mayBeRepaired reports whether the next start runs a command that this package does not know.
 func (c *checker) mayBeRepaired(f failure) bool {
+	if container := c.Container(); container != nil { // a user's command has no way into it
+		return container.Prepares && f.mendable
+	}
 	return c.Definition == nil || c.options.OwnRestart ||
 		slices.ContainsFunc(c.helpers, func(h supervisor.Command) bool { return h.Role != supervisor.Starts || !f.bySupervisor })
 }

@@ -50,11 +50,15 @@ func (w *Watch) add(p watchedPath) {
 	}
 }
 
-func rootOf(c *checker) string {
-	if c.container {
-		return fmt.Sprintf("/proc/%d/root", c.PID)
+// Reach returns the path by which root reaches what the next start finds at a path.
+func (p *Process) Reach(path string) string {
+	switch area := p.areaOf(path); {
+	case area.Source != "":
+		return filepath.Join(area.Source, strings.TrimPrefix(path, area.Path))
+	case filepath.IsAbs(path) && machine.HasOtherRoot(p.PID):
+		return fmt.Sprintf("/proc/%d/root%s", p.PID, path)
 	}
-	return ""
+	return path
 }
 
 // addPath also watches the owner and the mode of the directory, unless that is one of the system's own.
@@ -62,14 +66,14 @@ func (w *Watch) addPath(c *checker, path string, content bool) {
 	if info, err := c.inside.Stat(path); err == nil && info.IsDir() {
 		content = false
 	}
-	w.add(watchedPath{rootOf(c) + path, content})
+	w.add(watchedPath{c.Reach(path), content})
 	if dir := filepath.Dir(path); strings.Count(dir, "/") > 1 && !within(dir, "/usr") {
-		w.add(watchedPath{rootOf(c) + dir, false})
+		w.add(watchedPath{c.Reach(dir), false})
 	}
 }
 
 // addDirectory watches the names in a directory.
-func (w *Watch) addDirectory(c *checker, dir string) { w.add(watchedPath{rootOf(c) + dir, true}) }
+func (w *Watch) addDirectory(c *checker, dir string) { w.add(watchedPath{c.Reach(dir), true}) }
 
 func (w *Watch) addAddress(c *checker, ip netip.Addr) {
 	if !ip.IsLoopback() && !ip.IsUnspecified() && len(w.addresses) < maxWatched {

@@ -39,6 +39,25 @@ type Definition struct {
 
 	// Faults are those that the supervisor has found in the definition by itself.
 	Faults []Fault
+	// Doubts has what could not be checked, as clauses that may leave the node.
+	Doubts []string
+
+	// Container is nil unless the server runs in a container. The commands and Launch are then empty.
+	Container *Container
+}
+
+// Container is the part of a Definition that only a container has.
+type Container struct {
+	Env map[string]string
+	Dir string
+	// Args is the server's command line as the definition gives it, with the program first, or nil. An entrypoint may add to it.
+	Args []string
+	// Prepares is true if a script runs as root before the server, and so may make directories and change owners.
+	Prepares bool
+	// Image is nil if the next container would have the same image.
+	Image *ImageChange
+	// NoNewImage says why the container cannot be created anew, or is nil.
+	NoNewImage *Fault
 }
 
 // Command is a command of a definition. Its variables are not expanded.
@@ -85,18 +104,25 @@ type Path struct {
 // Area is a directory or a file, as the server sees it.
 type Area struct {
 	Path string
-	Ends End
+	// Source is the path on the machine that is mounted there, or "".
+	Source string
+	// Ends says when the server would no longer find its content. Moved is true if an edit of the definition is the cause.
+	Ends  When
+	Moved bool
 	// Cause is a clause that says why the server's data would not last there, and Advice is another.
 	Cause, Advice string
 }
 
-// End says what removes the content of an Area.
-type End int
+// When is the start that would show something.
+type When int
 
-// The ends of an Area.
+// The starts.
 const (
-	Never End = iota
+	Never When = iota
 	AtNextStart
+	AtBoot
+	AtCreation // of the next container, which a restart does not cause
+	AtRemoval  // of a container whose successor would otherwise get its volumes
 )
 
 // Sandbox has the parts of the file system that a supervisor closes to its processes.
@@ -115,8 +141,11 @@ type Resource struct {
 // Fault is what may keep a supervisor from starting a server. Cause and Advice are clauses, which may leave the node.
 type Fault struct {
 	Setting, Cause, Advice string
-	// AtBoot is true if only a reboot shows the fault.
-	AtBoot bool
+	When                   When
+	// Certain is true if the start would fail.
+	Certain bool
+	// Detail has whole sentences, which stay on the node.
+	Detail string
 }
 
 // Boot is what a machine's service manager knows of the next boot. The text of an error is a clause that can follow "because".

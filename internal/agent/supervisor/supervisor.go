@@ -5,6 +5,7 @@ package supervisor
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"time"
 )
 
@@ -26,7 +27,7 @@ type Supervisor interface {
 
 	// Restart restarts the server, or starts it if it is down. The caller has to check that the server comes up.
 	Restart(ctx context.Context, o Order) error
-	// Stop returns when the server has ended. It gives the server all the time that a save may take. See Traits.Stops.
+	// Stop returns when the server has ended. It kills the server only after StopTimeout. See Traits.Stops.
 	Stop(ctx context.Context, o Order) error
 	// Start starts a server that is down, and does nothing otherwise.
 	Start(ctx context.Context) error
@@ -43,6 +44,9 @@ type Supervisor interface {
 	// LogCommand returns a shell command that prints the end of that log, or "".
 	LogCommand() string
 }
+
+// StopTimeout is how long Stop lets a server save its data.
+const StopTimeout = time.Hour
 
 // Ref identifies a supervisor across restarts of the agent. The zero value is none. The agent stores it.
 type Ref struct {
@@ -120,7 +124,9 @@ type Process struct {
 // Limits are the times after which a supervisor kills a server.
 type Limits struct {
 	Start, Stop Limit
-	LastStart   time.Duration // how long the last start has taken; 0 if unknown
+	// Unattended is the limit of a stop that the agent does not order, if that is another.
+	Unattended Limit
+	LastStart  time.Duration // how long the last start has taken; 0 if unknown
 }
 
 // Limit is a timeout. The zero value is none.
@@ -145,14 +151,17 @@ type Log struct {
 
 // Host knows the supervisors of a machine.
 type Host interface {
-	// Of returns the supervisor that runs a process, or nil if there is none. A service such as cron, which contains more than it starts,
-	// is none.
-	Of(ctx context.Context, pid int) (Supervisor, error)
 	// Definition describes the next start of a process, or returns nil. It asks the given supervisor first, unless that is nil.
 	Definition(ctx context.Context, first Supervisor, pid int) (*Definition, error)
 	Open(Ref) Supervisor
 	// Boot returns nil if the machine has no service manager.
 	Boot() Boot
+
+	// Lookup resolves a name that only the server's container knows. The address is invalid for any other name. The error wraps
+	// syscall.ECONNREFUSED if the name is that of a container which does not run.
+	Lookup(ctx context.Context, name string) (netip.Addr, error)
+	// Listener is like machine.Listener, but also finds a process in a container.
+	Listener(address string) (pid int, err error)
 }
 
 // None is the supervisor of a server of which the agent does not know how it is run. Other supervisors embed it for what they cannot do.

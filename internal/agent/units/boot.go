@@ -15,7 +15,16 @@ import (
 
 // StartsAtBoot reports whether the default target depends on a unit, directly or indirectly. For example, Debian starts
 // postgresql@15-main through postgresql.service. A socket or a timer that would start the unit counts too.
-func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, err error) {
+func (m *Manager) StartsAtBoot(ctx context.Context, name string) (bool, error) {
+	return m.startsBy(ctx, name, "WantedBy", "RequiredBy", "BoundBy", "UpheldBy", "TriggeredBy")
+}
+
+// StartsUnasked is like StartsAtBoot, but does not count a socket or a timer.
+func (m *Manager) StartsUnasked(ctx context.Context, name string) (bool, error) {
+	return m.startsBy(ctx, name, "WantedBy", "RequiredBy", "BoundBy", "UpheldBy")
+}
+
+func (m *Manager) startsBy(ctx context.Context, name string, relations ...string) (starts bool, err error) {
 	err = m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		target, err := conn.GetUnitPropertiesContext(ctx, "default.target")
 		if err != nil {
@@ -31,8 +40,11 @@ func (m *Manager) StartsAtBoot(ctx context.Context, name string) (starts bool, e
 				continue
 			}
 			starts = all["Id"] == target["Id"]
-			for _, by := range slices.Concat(Property[[]string](all, "WantedBy"), Property[[]string](all, "RequiredBy"), Property[[]string](all, "BoundBy"),
-				Property[[]string](all, "UpheldBy"), Property[[]string](all, "TriggeredBy")) {
+			var others []string
+			for _, relation := range relations {
+				others = append(others, Property[[]string](all, relation)...)
+			}
+			for _, by := range others {
 				if untilBoot, _ := filepath.Glob("/run/systemd/system/" + by + ".*/" + seen[i]); len(untilBoot) == 0 && !slices.Contains(seen, by) {
 					seen = append(seen, by)
 				}

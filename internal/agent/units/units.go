@@ -250,6 +250,25 @@ func (m *Manager) Launch(ctx context.Context, name, description, log string, arg
 	})
 }
 
+// Serve starts a command as a transient service outside the agent's sandbox, unless that service runs. The processes that it starts
+// outlive it.
+func (m *Manager) Serve(ctx context.Context, name, description string, argv ...string) error {
+	value := func(name string, v any) dbus.Property { return dbus.Property{Name: name, Value: godbus.MakeVariant(v)} }
+	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
+		_, err := conn.StartTransientUnitContext(ctx, name, "fail", []dbus.Property{dbus.PropDescription(description), dbus.PropExecStart(argv, false),
+			value("KillMode", "process"), value("Delegate", true), value("CollectMode", "inactive-or-failed")}, nil)
+		if refusal, is := errors.AsType[godbus.Error](err); is && refusal.Name == "org.freedesktop.systemd1.UnitExists" {
+			_, err = conn.StartUnitContext(ctx, name, "replace", nil) // a process that it has left keeps it loaded
+		}
+		return err
+	})
+}
+
+// Reload makes systemd read its unit files again.
+func (m *Manager) Reload(ctx context.Context) error {
+	return m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error { return conn.ReloadContext(ctx) })
+}
+
 // Remove stops a finished service that Launch started. systemd unloads it once its last process has ended.
 func (m *Manager) Remove(ctx context.Context, name string) error {
 	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync"
 	"time"
@@ -21,7 +22,7 @@ func Run(ctx context.Context, flags login.Flags, terminal *prompt.Terminal) *Rep
 	if err != nil {
 		return failed(err)
 	}
-	server, err := dialog.FindServer(func(found []datastore.Found) (int, error) { return 0, severalServers(found) })
+	server, err := dialog.FindServer(ctx, func(found []datastore.Found) (int, error) { return 0, severalServers(found) })
 	several, isSeveral := errors.AsType[severalServers](err)
 	switch {
 	case isSeveral && !suppliesLogin(flags):
@@ -80,6 +81,12 @@ func inspectServer(ctx context.Context, dialog *login.Dialog, server *datastore.
 // down is no error.
 func connect(ctx context.Context, dialog *login.Dialog, server *datastore.Found) (_ *datastore.Datastore, err error) {
 	block := dialog.Block
+	if server != nil && server.Unreachable != nil {
+		return nil, fmt.Errorf("not checked, because %w", server.Unreachable)
+	}
+	if server != nil && server.Container != nil { // whoever has started it has chosen the files that its labels name
+		block.Container = &config.Container{Name: server.Container.Name, Engine: server.Container.Engine}
+	}
 	var trial datastore.Trial
 	admitted := false
 	if server != nil && server.IsAt(block.Address) && block.User == "" && block.Password == nil {
@@ -94,8 +101,8 @@ func connect(ctx context.Context, dialog *login.Dialog, server *datastore.Found)
 		}
 	}
 	block.Primary = "in_place"
-	if trial.Unit != "" {
-		block.Unit, block.Allow = trial.Unit, []string{"restart"}
+	if block.Unit = cmp.Or(block.Unit, trial.Unit); block.Supervised() {
+		block.Allow = []string{"restart"}
 	}
 	complete, err := block.WithDefaults()
 	if err != nil {

@@ -133,7 +133,7 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	for _, f := range condition.JudgeServer(n, now) {
 		codes[f.ID] = f.Code
 		state := Warning
-		if f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy {
+		if f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy || f.Data["key"] == string(record.ReasonDataNotKept) {
 			state = Critical
 		}
 		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], explain(&f, found.Details, now), f.Data})
@@ -144,6 +144,8 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 		r.State, r.Summary = r.Findings[0].State, r.Findings[0].Headline
 	case len(r.NotChecked) > 0 && found.Unprivileged:
 		r.State, r.Summary = Unknown, "cannot tell what a restart would do; run this command as root, or as the server's user"
+	case found.Unsupervised:
+		r.State, r.Summary = Unknown, "cannot tell what a restart would do, because it is not checked how the server is run"
 	case len(r.NotChecked) > 0:
 		r.Summary += ", but a restart was not fully checked"
 	}

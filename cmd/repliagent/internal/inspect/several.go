@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/escape"
+	"github.com/replicante-io/playbooks/record"
 )
 
 const (
@@ -81,7 +83,7 @@ func summarize(reports []*Report) *Report {
 func (r *Report) printServers(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, s := range r.Servers {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", s.State, escape.Text(s.Name), escape.Text(cmp.Or(s.Server.Product, s.driver)), escape.Text(s.Summary))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", s.State, escape.Text(s.Name), escape.Text(cmp.Or(s.Server.Product, s.driver)), escape.Text(s.gist()))
 	}
 	err := w.Flush()
 	for _, s := range r.Servers {
@@ -89,4 +91,13 @@ func (r *Report) printServers(out io.Writer) error {
 		err = cmp.Or(err, s.Print(out))
 	}
 	return err
+}
+
+// gist is the summary, or the cause if the worst finding is about the next start. The headlines of those are all alike.
+func (r *Report) gist() string {
+	if len(r.Findings) > 0 && slices.Contains([]record.FindingCode{record.FindingBadStart, record.FindingBadBoot, record.FindingRestartRisky}, r.Findings[0].Code) {
+		cause, _ := r.Findings[0].Data["cause"].(string)
+		return cmp.Or(strings.TrimSuffix(cause, "."), r.Summary)
+	}
+	return r.Summary
 }

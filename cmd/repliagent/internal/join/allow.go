@@ -31,7 +31,7 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 		}
 		return nil
 	}
-	if store.Restarts() && store.Unit == "" && i.file.restart == "" && !trial.Restarts {
+	if store.Restarts() && !store.Supervised() && i.file.restart == "" && !trial.Restarts {
 		if err := i.askForRestartCommand(ctx); err != nil {
 			return err
 		}
@@ -55,14 +55,16 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 // askForActions asks about each built-in action that can work on this machine.
 func (i *interview) askForActions(ctx context.Context) error {
 	store := &i.file.datastore
-	managed := os.Geteuid() == 0 && store.Unit != ""
+	managed := os.Geteuid() == 0 && store.Supervised()
+	contained := managed && store.Container != nil
 	for _, q := range []struct {
 		word, question string
 		possible       bool
 	}{
 		{"restart", "Allow restarts?", true},
 		{"upgrade", "Allow upgrades of these packages?", managed && len(store.Packages) > 0},
-		{"patch", "Allow updates of the system's other packages?", managed && store.Packages != nil},
+		{"upgrade", "Allow upgrades to the image that its definition names?", contained && store.Unit+store.Container.Service != ""},
+		{"patch", "Allow updates of the system's other packages?", managed && store.Packages != nil || contained},
 		{"reboot", "Allow reboots?", managed},
 	} {
 		if !q.possible {
@@ -82,7 +84,7 @@ func (i *interview) askForActions(ctx context.Context) error {
 // askToShowLog asks whether the error of a failed start may leave the node, if a run can start the server and its log is known.
 func (i *interview) askToShowLog(ctx context.Context) error {
 	store := &i.file.datastore
-	known := store.Unit != "" || store.LogFile != ""
+	known := store.Supervised() || store.LogFile != ""
 	switch {
 	case i.ShowLog != nil && *i.ShowLog && !known:
 		return errors.New("--show-log: the server has no unit, and its log was not found\n  Join without that flag, then set datastore.log_file and show_log")

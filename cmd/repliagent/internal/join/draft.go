@@ -51,6 +51,20 @@ func (d *draft) text() string {
 			fmt.Fprintf(&b, "%s: {file: %s}\n", key, quote(s.File))
 		}
 	}
+	container := func(indent string, c *config.Container) {
+		if c == nil {
+			return
+		}
+		fmt.Fprintf(&b, "%scontainer:\n", indent)
+		for _, pair := range [][2]string{{"name", c.Name}, {"engine", c.Engine}, {"project", c.Project}, {"service", c.Service}, {"directory", c.Directory}} {
+			line(indent+"  "+pair[0], pair[1])
+		}
+		for i, paths := range [][]string{c.Files, c.EnvFiles} {
+			if len(paths) > 0 {
+				fmt.Fprintf(&b, "%s  %s: [%s]\n", indent, []string{"files", "env_files"}[i], quote(paths...))
+			}
+		}
+	}
 	files := d.tls()
 	fmt.Fprintf(&b, "# Written by repliagent join. To test a change, run: repliagent check --config FILE\n"+
 		"# After changing the datastore block, restart the agent while no action runs.\n"+
@@ -80,6 +94,8 @@ func (d *draft) text() string {
 		line("    name", s.Name)
 		line("    user", s.User)
 		secret("    password", s.Password)
+		line("    unit", s.Unit)
+		container("    ", s.Container)
 	}
 	if len(store.Options) > 0 {
 		b.WriteString("  options:\n")
@@ -88,6 +104,7 @@ func (d *draft) text() string {
 		line("    "+quote(name), store.Options[name])
 	}
 	line("  unit", store.Unit)
+	container("  ", store.Container)
 	line("  log_file", store.LogFile)
 	if store.ShowLog {
 		b.WriteString("  show_log: true\n")

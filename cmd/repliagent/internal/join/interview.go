@@ -46,7 +46,10 @@ func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) 
 	if err := cmp.Or(dialog.TakeFlags(i.Flags), i.takeActionFlags()); err != nil {
 		return trial, err
 	}
-	if _, err = dialog.FindServer(func(found []datastore.Found) (int, error) { return i.askWhich(ctx, found) }); err == nil {
+	server, err := dialog.FindServer(ctx, func(found []datastore.Found) (int, error) { return i.askWhich(ctx, found) })
+	if err == nil && server != nil && server.Unreachable != nil {
+		err = fmt.Errorf("the server cannot be managed, because %w\n  To join it all the same, give --driver, --address and --restart-command", server.Unreachable)
+	} else if err == nil {
 		trial, err = dialog.LogIn(ctx)
 	}
 	switch {
@@ -117,6 +120,12 @@ func (i *interview) show(trial *datastore.Trial) {
 	text := "found " + trial.Product
 	if store.Address != "" {
 		text += " on " + store.Address
+	}
+	if c := store.Container; c != nil {
+		text += ", container " + c.Name
+		if c.Service != "" {
+			text += " of " + strings.Join(c.Files, " and ")
+		}
 	}
 	if store.Unit != "" {
 		text += ", unit " + store.Unit

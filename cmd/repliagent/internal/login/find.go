@@ -2,6 +2,7 @@ package login
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -20,12 +22,13 @@ var ErrNoServer = errors.New("found no")
 
 // FindServer fills in a missing driver or address by detecting the servers that run on this machine. If several servers match, it
 // calls choose, which returns the index of one. The result is nil if the flags name a server whose process was not found.
-func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (*datastore.Found, error) {
-	found, sentinels, err := datastore.Find()
+func (d *Dialog) FindServer(ctx context.Context, choose func([]datastore.Found) (int, error)) (*datastore.Found, error) {
+	found, sentinels, err := datastore.Find(ctx)
 	store := d.Block
 	d.sentinels = sentinels
 	if store.Driver == "service" || store.Driver != "" && store.Address != "" {
 		if at := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Driver == store.Driver && f.IsAt(store.Address) }); at >= 0 {
+			d.takeContainer(found[at])
 			return &found[at], nil
 		}
 		return nil, nil
@@ -45,7 +48,7 @@ func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (*datas
 	}
 	number, _ := strconv.ParseUint(port, 10, 16)
 	found = slices.DeleteFunc(found, func(f datastore.Found) bool {
-		return cmp.Or(store.Driver, f.Driver) != f.Driver || store.Address != "" && !slices.Contains(f.Ports, uint16(number))
+		return cmp.Or(store.Driver, f.Driver) != f.Driver || store.Address != "" && store.Address != f.Address && !slices.Contains(f.Ports, uint16(number))
 	})
 	if same := slices.IndexFunc(found, func(f datastore.Found) bool { return f.Address == store.Address }); same >= 0 {
 		found = found[same : same+1]
@@ -60,12 +63,37 @@ func (d *Dialog) FindServer(choose func([]datastore.Found) (int, error)) (*datas
 		}
 	}
 	store.Driver, store.Address = found[chosen].Driver, cmp.Or(store.Address, found[chosen].Address)
+	if found[chosen].IsAt(store.Address) {
+		d.takeContainer(found[chosen])
+	}
 	return &found[chosen], nil
 }
 
 // TakeServer replaces FindServer for one of the servers that another dialog has found.
 func (d *Dialog) TakeServer(finder *Dialog, server datastore.Found) {
 	d.Block.Driver, d.Block.Address, d.sentinels = server.Driver, server.Address, finder.sentinels
+	d.takeContainer(server)
+}
+
+// takeContainer names the server's container in the block, unless the flags name another unit than the one that runs it.
+func (d *Dialog) takeContainer(server datastore.Found) {
+	if unit := strings.TrimSuffix(d.Block.Unit, ".service"); server.Container != nil && (unit == "" || unit == server.Unit) {
+		d.Block.Container, d.Block.Unit, d.project = server.Container, server.Unit, server.Container.Project
+	}
+	if at := slices.IndexFunc(d.sentinels, func(f datastore.Found) bool { return d.sentinel.Address != "" && f.IsAt(d.sentinel.Address) }); at >= 0 {
+		d.sentinel.Container, d.sentinel.Unit = d.sentinels[at].Container, d.sentinels[at].Unit
+	}
+}
+
+// nearSentinel returns the only Sentinel of the machine, or else the first of the server's Compose project, or nil.
+func (d *Dialog) nearSentinel() *datastore.Found {
+	at := slices.IndexFunc(d.sentinels, func(f datastore.Found) bool {
+		return f.Unreachable == nil && (len(d.sentinels) == 1 || f.Container != nil && d.project != "" && f.Container.Project == d.project)
+	})
+	if at < 0 {
+		return nil
+	}
+	return &d.sentinels[at]
 }
 
 func noServer(wanted *config.Datastore) error {

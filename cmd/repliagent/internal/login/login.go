@@ -37,8 +37,9 @@ type Dialog struct {
 	// Borrowed adds to the login in Block. It may be nil.
 	Borrowed *datastore.Borrowed
 
-	sentinel  config.Sentinel // from the flags, which may lack the address
-	sentinels []string        // addresses of the Redis Sentinels on this machine
+	sentinel  config.Sentinel   // from the flags, which may lack the address
+	sentinels []datastore.Found // the Redis Sentinels on this machine
+	project   string            // the Compose project of the server, or ""
 }
 
 // errBlock marks an error in the block itself. Prompting for other credentials would not help.
@@ -76,7 +77,7 @@ func Open(file config.Datastore, secret func(*config.Secret) func() (string, err
 // Borrow tries the logins that a server itself offers, and reports whether one works. Otherwise it leaves the block as it was.
 func (d *Dialog) Borrow(ctx context.Context, server datastore.Found) (trial datastore.Trial, admitted bool) {
 	before := *d.Block
-	for _, login := range server.Borrow() {
+	for _, login := range server.Borrow(ctx) {
 		d.Borrowed = login
 		login.Apply(d.Block)
 		if before.TLS != nil && filepath.IsAbs(d.Block.Address) && !filepath.IsAbs(before.Address) { // the flags ask for the port
@@ -179,8 +180,8 @@ func (d *Dialog) askForLogin(ctx context.Context, ofSentinel bool) (err error) {
 // findSentinel adds a Sentinel to the block. It uses the local Sentinel if there is exactly one, and otherwise prompts for an
 // address. If it gets no address, it returns the error in the argument "missing".
 func (d *Dialog) findSentinel(ctx context.Context, missing error) error {
-	if len(d.sentinels) == 1 {
-		d.sentinel.Address = d.sentinels[0]
+	if near := d.nearSentinel(); near != nil {
+		d.sentinel.Address, d.sentinel.Container, d.sentinel.Unit = near.Address, near.Container, near.Unit
 	} else if !d.Interactive {
 		return missing
 	}

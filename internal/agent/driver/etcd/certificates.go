@@ -42,7 +42,7 @@ func (e *etcd) readPeerPort(ctx context.Context, address string, hasPeers bool) 
 		}
 		return new(tls.Certificate), nil
 	}
-	chain := driver.ReadChain(ctx, address, config, nil)
+	chain := e.config.ReadChain(ctx, address, config, nil)
 	if !demanded && len(chain) == 1 && chain[0].Subject.String() == "O=etcd" {
 		return nil // --peer-auto-tls has made this certificate, and its expiry has no effect
 	}

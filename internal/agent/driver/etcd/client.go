@@ -106,7 +106,7 @@ func (c *client) connect() (*session, error) {
 			if dialed.Swap(true) {
 				return nil, errors.New("the connection has been closed")
 			}
-			return (&net.Dialer{}).DialContext(ctx, driver.Network(c.address), c.address)
+			return c.config.Connect(ctx, c.address)
 		}))
 	if err != nil {
 		return nil, err
@@ -250,7 +250,7 @@ func (c *client) members(ctx context.Context) ([]*pb.Member, error) {
 // the start time in /metrics. The fallback is less reliable: that time shifts when the clock is set, and a member may serve its
 // metrics at another address.
 func (c *client) readStartID(ctx context.Context) (string, error) {
-	pid, _ := machine.Listener(c.address) // after an error pid is 0, for which StartID returns ""
+	pid, _ := c.config.Listener(c.address) // after an error pid is 0, for which StartID returns ""
 	if id := machine.StartID(pid); id != "" {
 		return id, nil
 	}

@@ -48,9 +48,7 @@ func readOptions(p *needs.Process, l needs.Launch) *options {
 	o := &options{values: map[string]option{}}
 	for variable, text := range l.Env {
 		if name, own := strings.CutPrefix(variable, "ETCD_"); own && text != "" && name != "UNSUPPORTED_ARCH" {
-			at := l.Origin(variable)
-			at.Setting = variable
-			o.values[strings.ReplaceAll(strings.ToLower(name), "_", "-")] = option{text, at}
+			o.values[strings.ReplaceAll(strings.ToLower(name), "_", "-")] = option{text, l.Origin(variable)}
 		}
 	}
 	for i, arg := range l.Args {

@@ -86,7 +86,7 @@ func (k *kafka) ask(ctx context.Context) (a answers, err error) {
 	}
 	if err != nil {
 		a.loseController(err)
-		a.SilentVoters = silentVoters(ctx, a.Node)
+		a.SilentVoters = silentVoters(ctx, k.config, a.Node)
 		return a, nil
 	}
 

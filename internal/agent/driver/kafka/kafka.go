@@ -110,7 +110,7 @@ func (k *kafka) identify(ctx context.Context) (*node, error) {
 	if n.Broker, err = isBroker(keys); err != nil {
 		return nil, err
 	}
-	n.PID, _ = machine.Listener(k.config.Address) // after an error the PID is 0, for which StartID returns ""
+	n.PID, _ = k.config.Listener(k.config.Address) // after an error the PID is 0, for which StartID returns ""
 	n.StartID, n.Version = machine.StartID(n.PID), versionOf(n.PID)
 	if n.StartID == "" {
 		return nil, reason.Errorf("the agent sees no process that listens at %s", k.config.Address).

@@ -113,12 +113,12 @@ func (k *kafka) readQuorum(ctx context.Context, n *node, cluster *kmsg.DescribeC
 }
 
 // silentVoters returns the other voters whose listeners accept no connection. It needs no login, which a broker's driver may lack there.
-func silentVoters(ctx context.Context, n *node) (silent []int32) {
+func silentVoters(ctx context.Context, c driver.Config, n *node) (silent []int32) {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(n.Voters)), func(id int32) bool { return id == n.ID })
 	for i, silence := range driver.Each(others, func(id int32) error {
-		conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", n.Voters[id].String())
+		conn, err := c.Connect(ctx, n.Voters[id].String())
 		if err == nil {
 			_ = conn.Close()
 		}

@@ -77,8 +77,8 @@ func (c *client) connect() (s *session, fresh bool, err error) {
 	if config := c.config.TLSFor(c.address); config != nil {
 		settings.SetTLSConfig(config).SetDisableOCSPEndpointCheck(true)
 	}
-	if c.login && c.config.User != "" {
-		settings.SetAuth(options.Credential{AuthSource: authSource(c.config), Username: c.config.User, Password: c.config.Password})
+	if user, password := c.config.LoginFor(c.address); c.login && user != "" {
+		settings.SetAuth(options.Credential{AuthSource: authSource(c.config), Username: user, Password: password})
 	}
 	if s.client, err = mongo.Connect(settings); err != nil {
 		return nil, false, err

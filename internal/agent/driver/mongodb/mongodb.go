@@ -17,7 +17,9 @@ import (
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"},
 	LogName: regexp.MustCompile(`\.log$`),
-	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin, ReleaseIn: releaseIn,
+	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin,
+	Logins:     []driver.LoginVariables{{User: "MONGO_INITDB_ROOT_USERNAME", Password: "MONGO_INITDB_ROOT_PASSWORD"}},
+	ReleaseIn:  releaseIn,
 	Individual: []string{"net.port", "net.bindIp"}}
 
 const actions = `["replSetGetStatus", "replSetGetConfig", "replSetStateChange", "getCmdLineOpts", "getDefaultRWConcern"]`

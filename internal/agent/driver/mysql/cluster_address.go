@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/machine"
 )
 
 // The options that decide whether a Galera node joins its cluster or bootstraps a new cluster.
@@ -70,7 +69,7 @@ func (m *mysql) adoptNextAddress(ctx context.Context, own *server) {
 	}
 	known := m.listener.Load()
 	if known == nil || known.startID != own.startID() {
-		pid, _ := machine.Listener(m.config.Address) // after an error the PID is 0, which is no process
+		pid, _ := m.config.Listener(m.config.Address) // after an error the PID is 0, which is no process
 		known = &listener{own.startID(), pid}
 		m.listener.Store(known)
 	}

@@ -23,7 +23,9 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketName, AdmitsSystemUsers: true, Programs: []string{"mysqld", "mariadbd"},
+var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketName, AdmitsSystemUsers: true,
+	Logins:          []driver.LoginVariables{{Password: "MARIADB_ROOT_PASSWORD", DefaultUser: "root"}, {Password: "MYSQL_ROOT_PASSWORD", DefaultUser: "root"}},
+	Programs:        []string{"mysqld", "mariadbd"},
 	OtherPortsFirst: true,
 	Options:         []string{"shard", "size"}, Rights: rights, IsFull: isFull, Open: open, ReleaseIn: releaseIn,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
@@ -108,7 +110,8 @@ func open(c driver.Config) (driver.Driver, error) {
 func (m *mysql) settingsFor(address string) *gomysql.Config {
 	settings := gomysql.NewConfig()
 	settings.Net, settings.Addr, settings.TLS = driver.Network(address), address, m.config.TLSFor(address)
-	settings.User, settings.Passwd = cmp.Or(m.config.User, defaultUser), m.config.Password
+	user, password := m.config.LoginFor(address)
+	settings.User, settings.Passwd = cmp.Or(user, defaultUser), password
 	settings.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {
 		return m.config.DialPlain(ctx, address)
 	}

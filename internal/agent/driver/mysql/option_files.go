@@ -46,7 +46,7 @@ func describeProcess(found *needs.Process) (process, error) {
 	switch {
 	case found.View.Foreign || !slices.Contains(Kind.Programs, machine.Name(found.PID)):
 		return process{}, errors.New("the agent cannot inspect the server's process")
-	case machine.HasOtherRoot(found.PID):
+	case found.Hidden():
 		return process{}, errors.New("the server and the agent have different root directories")
 	}
 	p := process{args: found.Next.Args, env: found.Now.Env, etc: "/etc", view: found.View, asUser: found.Definition != nil && found.Definition.User != "" && found.View.Exact}

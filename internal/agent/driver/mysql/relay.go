@@ -6,7 +6,6 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -38,7 +37,7 @@ func (m *mysql) askNextRelay(ctx context.Context, own *server) nextRelay {
 	if replicas, _ := own.replicas(ctx); len(replicas) == 0 { // after an error, the next status check asks again
 		return relayStaysOff
 	}
-	pid, _ := machine.Listener(m.config.Address) // without a PID, findProcess tries the unit
+	pid, _ := m.config.Listener(m.config.Address) // without a PID, findProcess tries the unit
 	_, p, err := m.findProcess(ctx, pid)
 	if err != nil {
 		return relayUnknown

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"regexp"
 	"sync/atomic"
@@ -61,7 +62,8 @@ func open(c driver.Config) (driver.Driver, error) {
 		return nil, fmt.Errorf("options.allocation_timeout must be a duration from 10s to 24h, not %q", c.Options["allocation_timeout"])
 	}
 	return &opensearch{config: c, allocationTimeout: timeout, client: http.Client{
-		Transport:     &http.Transport{TLSClientConfig: c.TLSFor(c.Address), TLSHandshakeTimeout: callTimeout, DisableCompression: true},
+		Transport: &http.Transport{DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return c.Connect(ctx, address) },
+			TLSClientConfig: c.TLSFor(c.Address), TLSHandshakeTimeout: callTimeout, DisableCompression: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
 }

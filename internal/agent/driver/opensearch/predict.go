@@ -142,7 +142,7 @@ func (o *opensearch) Certificates(ctx context.Context) []driver.Presented {
 	defer cancel()
 	ports := o.config.Presented(asking, driver.ClientPort, nil)
 	if id, state := o.ownID.Load(), o.cached.Load(); id != nil && state != nil && o.secureTransport.Load() {
-		chain := driver.ReadChain(ctx, state.Nodes[*id].Address, &tls.Config{MinVersion: tls.VersionTLS12}, nil)
+		chain := o.config.ReadChain(ctx, state.Nodes[*id].Address, &tls.Config{MinVersion: tls.VersionTLS12}, nil)
 		ports = append(ports, driver.Presented{Port: "transport port", Chain: chain, PeersVerify: len(state.Nodes) > 1})
 	}
 	return ports

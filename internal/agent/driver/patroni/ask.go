@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -17,7 +16,6 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -62,7 +60,7 @@ func (p *patroni) askAsStoppedLeader(ctx context.Context, a *answers) {
 }
 
 func (p *patroni) findPostmaster(address string) int {
-	pid, _ := machine.Listener(address) // after an error pid is 0, which has no files in /proc
+	pid, _ := p.config.Listener(address) // after an error pid is 0, which has no files in /proc
 	p.pid.Store(int64(pid))
 	return pid
 }
@@ -212,7 +210,7 @@ func (p *patroni) confirmDown(ctx context.Context, why string) (*answers, error)
 		return nil, reason.Errorf("%s, and PostgreSQL may still be serving clients", why).
 			Advise("to let the driver find out, set datastore.options.postgresql")
 	}
-	conn, err := (&net.Dialer{}).DialContext(ctx, driver.Network(p.listens), p.listens)
+	conn, err := p.config.Connect(ctx, p.listens)
 	switch {
 	case err == nil:
 		_ = conn.Close()

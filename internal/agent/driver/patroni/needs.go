@@ -7,13 +7,12 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver/flatyaml"
 	"github.com/replicante-io/playbooks/internal/agent/driver/pg"
-	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 )
 
 // listNeeds returns what the next starts of PostgreSQL and of Patroni need. A run restarts only PostgreSQL, but a reboot restarts both.
 func (p *patroni) listNeeds(ctx context.Context, next *pg.Prediction, postmaster int, standby bool) (lists []needs.List) {
-	pid, _ := machine.Listener(p.config.Address) // after an error the PID is 0, which is no process
+	pid, _ := p.config.Listener(p.config.Address) // after an error the PID is 0, which is no process
 	manager, unseen := p.config.Process(ctx, pid)
 	if process, err := p.config.Process(ctx, postmaster); err == nil {
 		if unseen == nil {

@@ -33,7 +33,7 @@ func (p *patroni) newSQL(address string) (_ *pg.Client, err error) {
 		return nil, errNoLogin
 	}
 	login := sqlConfig(p.config)
-	login.Borrowed = p.config.Borrowed
+	login.Borrowed, login.Host = p.config.Borrowed, p.config.Host
 	if login.Borrowed != nil && driver.Network(address) != "unix" {
 		return nil, errNoLogin
 	}
@@ -134,7 +134,7 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	own, wanted := c.self.status, c.settings.limits()
-	pid, _ := machine.Listener(p.addressOf(c, c.self)) // after an error pid is 0, which has no files
+	pid, _ := p.config.Listener(p.addressOf(c, c.self)) // after an error pid is 0, which has no files
 	err := p.withSQL(c, c.self, func(client *pg.Client) error {
 		s, err := client.Inspect(ctx, pid)
 		if err == nil {

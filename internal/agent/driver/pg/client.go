@@ -129,7 +129,8 @@ func (c *Client) connect(ctx context.Context, session map[string]string) (*pgcon
 	if config.Host, config.Port, err = SplitAddress(c.Address); err != nil {
 		return nil, err
 	}
-	config.User, config.Password, config.TLSConfig = User(c.config), c.config.Password, c.config.TLSFor(c.Address)
+	_, config.Password = c.config.LoginFor(c.Address)
+	config.User, config.TLSConfig = User(c.config), c.config.TLSFor(c.Address)
 	config.Database = Database(c.config)
 	config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil } // sessions are counted by address
 	config.DialFunc = func(ctx context.Context, _, address string) (net.Conn, error) {

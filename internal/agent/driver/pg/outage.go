@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"strings"
 	"syscall"
 
@@ -18,7 +17,7 @@ import (
 
 // Ping returns nil if the server at an address would check a login now. Like pg_isready, it sends no password.
 func Ping(ctx context.Context, c driver.Config, address string) error {
-	conn, err := (&net.Dialer{}).DialContext(ctx, driver.Network(address), address)
+	conn, err := c.Connect(ctx, address)
 	if err != nil {
 		return err
 	}

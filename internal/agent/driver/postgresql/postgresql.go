@@ -21,7 +21,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: pg.SocketName, AdmitsSystemUsers: true, ReleaseIn: pg.ReleaseIn,
+var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: pg.SocketName, AdmitsSystemUsers: true,
+	Logins: []driver.LoginVariables{{User: "POSTGRES_USER", Password: "POSTGRES_PASSWORD", DefaultUser: "postgres"}}, ReleaseIn: pg.ReleaseIn,
 	Programs: []string{"postgres", "postmaster"},
 	Options:  []string{"database", "peers", "shard"}, Rights: rights, IsFull: pg.IsFull, Open: open,
 	Rewrites:   []string{"postgresql.auto.conf"},

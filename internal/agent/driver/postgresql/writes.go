@@ -45,7 +45,7 @@ func (p *postgresql) watchShutdown(message string) *pg.Shutdown {
 		return nil
 	}
 	if machine.StartID(p.stopping) == "" {
-		p.stopping, _ = machine.Listener(p.config.Address) // after an error the PID is 0, which has no children
+		p.stopping, _ = p.config.Listener(p.config.Address) // after an error the PID is 0, which has no children
 	}
 	return new(pg.WatchShutdown(p.stopping))
 }

@@ -189,7 +189,7 @@ func (p *prediction) expectRewrite() {
 			p.next[name] = p.now[name]
 		}
 	}
-	if names := changedNames(p.changes()); len(names) > 0 && !mayReplace(path) {
+	if names := changedNames(p.changes()); len(names) > 0 && (!mayReplace(path) || p.launch.process.Container() != nil) {
 		p.addNotChecked("the failover rewrites %s, and would undo the change of %s; let the agent replace that file", path, machine.Some(names))
 		p.next = conf.Values{}
 	}
@@ -200,7 +200,7 @@ func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	p, err := r.compareFiles(ctx)
-	if errors.Is(err, errSettingsRefused) || errors.Is(err, errOtherFiles) {
+	if errors.Is(err, errSettingsRefused) || errors.Is(err, errOtherFiles) || err == nil && p.launch.process.Container() != nil { // its path is not the machine's
 		return nil
 	} else if err != nil {
 		return err

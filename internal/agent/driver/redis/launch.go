@@ -31,7 +31,7 @@ func (s *server) version() conf.Version {
 
 func (s *server) pid() int { return int(s.Info.number("process_id")) }
 
-var errOtherFiles error = driver.UnableError("the agent does not see the server's process or files; the server may run in a container")
+var errOtherFiles error = driver.UnableError("the agent does not see the server's process or files; it may run in a container that the agent cannot ask about")
 
 // knownProcess is the process behind one run of a server.
 type knownProcess struct {
@@ -46,8 +46,8 @@ func (r *redis) process(own *server) knownProcess {
 	if known := r.known.Load(); known != nil && known.runID == own.Info.text("run_id") && (known.process.PID == 0 || known.process.Runs()) {
 		return *known
 	}
-	pid, _ := machine.Listener(r.config.Address) // after an error the PID is 0
-	if name := machine.Name(own.pid()); pid != own.pid() && name != "" && strings.HasPrefix(filepath.Base(own.Info.text("executable")), name) {
+	pid, _ := r.config.Listener(r.config.Address) // after an error the PID is 0
+	if name := machine.Name(own.pid()); pid != own.pid() && machine.ContainerOf(pid) == (machine.Container{}) && name != "" && strings.HasPrefix(filepath.Base(own.Info.text("executable")), name) {
 		holder, unseen := machine.UserOf(pid)
 		named, _ := machine.UserOf(own.pid())
 		if os.Geteuid() != 0 || unseen == nil && !machine.InContainer(pid) && (holder.UID == 0 || holder.UID == named.UID) {
@@ -66,13 +66,15 @@ func (r *redis) process(own *server) knownProcess {
 // as the agent.
 func (r *redis) findLaunch(ctx context.Context, own *server) (l launch, err error) {
 	p, err := r.config.Process(ctx, r.process(own).process.PID)
-	if err != nil || p.PID != own.pid() || machine.HasOtherRoot(p.PID) {
+	if err != nil || p.Hidden() || p.PID != own.pid() && p.Container() == nil {
 		return l, errOtherFiles
 	}
 	if p.Defined {
 		l = launchWith(own, p.Next.Args, p.Next.Dir)
 		if p.Definition.Stale != "" {
 			l.hidden = "the files of " + p.Definition.By.String() + " have changed; " + p.Definition.Stale
+		} else if p.Container() != nil && p.DefinitionChanged() {
+			l.hidden = "the definition of " + p.Definition.By.String() + " has changed, and its entrypoint may make anything of that"
 		}
 	} else {
 		args, size := machine.CommandLine(p.PID)

@@ -3,16 +3,19 @@ package redis
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/internal/agent/reason"
 )
 
 // listNeeds returns what the next starts of the server and of its Sentinel need.
@@ -149,7 +152,7 @@ func (r *redis) sentinelNeeds(ctx context.Context, version conf.Version) *needs.
 	if r.sentinel == nil {
 		return nil
 	}
-	pid, _ := machine.Listener(r.sentinel.address) // after an error the PID is 0, which is no process
+	pid, _ := r.config.Listener(r.sentinel.address) // after an error the PID is 0, which is no process
 	process, err := needs.Find(ctx, r.config.Host, nil, pid)
 	if err != nil || !runsSentinel(pid) {
 		return nil
@@ -170,6 +173,28 @@ func (r *redis) sentinelNeeds(ctx context.Context, version conf.Version) *needs.
 	}
 	return &l
 }
+
+// SpareCompanion implements driver.CompanionSparer. A Sentinel without its file would come back with another ID, and the others would count
+// it twice.
+func (r *redis) SpareCompanion(ctx context.Context) error {
+	l := r.sentinelNeeds(ctx, anyVersion)
+	if l == nil {
+		return errors.New("it does not run")
+	}
+	if _, path := r.sentinelFiles(ctx, l.Process, anyVersion); !l.Lasts(path) {
+		return reason.Text("its file is on no volume").Advise("mount a directory with that file")
+	}
+	g, err := r.sentinel.group(ctx)
+	if err != nil {
+		return err
+	}
+	if up := slices.DeleteFunc(slices.Clone(g.Sentinels), isDown); len(up) < g.needed() {
+		return fmt.Errorf("a failover needs %d Sentinels, and only %d others run", g.needed(), len(up))
+	}
+	return g.obstacle()
+}
+
+var _ driver.CompanionSparer = (*redis)(nil)
 
 // sentinelFiles reads the files of this node's Sentinel, and returns the path of the main one.
 func (r *redis) sentinelFiles(ctx context.Context, process *needs.Process, version conf.Version) (*conf.Files, string) {

@@ -123,16 +123,17 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 	if err != nil {
 		return nil, err
 	}
-	started := machine.Started(own.pid())
+	pid := p.launch.process.PID // the server knows only its PID in its container
+	started := machine.Started(pid)
 	unedited := started != nil && p.files.Changed.Before(*started)
-	_, replaced := machine.Program(own.pid())
+	_, replaced := machine.Program(pid)
 	if replaced {
 		p.addNotChecked("the server's program has been replaced, and may have other settings and defaults")
 	}
 	outcome := p.files.Evaluate(conf.Server{Settings: known, Modules: own.modules,
 		Lenient: replaced || unedited && len(p.launch.Options) == 0 && p.launch.File == own.Info.text("config_file")})
-	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(own.pid()))
-	p.reportOpaque(recall(r.config).Loaded, machine.StartedExactly(own.pid()))
+	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(pid))
+	p.reportOpaque(recall(r.config).Loaded, machine.StartedExactly(pid))
 	return p, nil
 }
 
@@ -166,6 +167,7 @@ func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles ui
 		}
 	}
 	p.dropAdjusted(untouched, maxOpenFiles)
+	p.dropAdded(untouched)
 	names := changedNames(p.changes())
 	if p.launch.inferred && outcome.Exact && untouched && slices.ContainsFunc(names, func(name string) bool { return name != "replicaof" && name != "loadmodule" }) {
 		p.launch.hidden = "the server seems to have arguments; move them into its file"
@@ -203,6 +205,18 @@ func (p *prediction) dropAdjusted(untouched bool, maxOpenFiles uint64) {
 	if p.now["maxclients"].Text == fmt.Sprint(maxOpenFiles-reservedFiles) && number(p.next["maxclients"].Text) > number(p.now["maxclients"].Text) &&
 		(untouched || !p.next["maxclients"].Set) {
 		delete(p.next, "maxclients")
+	}
+}
+
+// dropAdded leaves out the settings that the entrypoint of a container adds, such as the modules of Redis 8. It will add them again.
+func (p *prediction) dropAdded(untouched bool) {
+	if p.launch.process == nil || p.launch.process.MoreArgs == 0 {
+		return
+	}
+	for _, name := range changedNames(p.changes()) {
+		if name == "loadmodule" || untouched && name != "replicaof" || len(" --"+name+" "+p.now[name].Text) == p.launch.process.MoreArgs {
+			delete(p.next, name)
+		}
 	}
 }
 

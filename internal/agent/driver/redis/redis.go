@@ -26,7 +26,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms, Socket: regexp.MustCompile(``), OwnLogin: ownLogin, ReleaseIn: releaseIn,
+var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms, Companions: []string{"redis-sentinel", "valkey-sentinel"},
+	Socket: regexp.MustCompile(``), OwnLogin: ownLogin, ReleaseIn: releaseIn,
 	IsCompanion: isSentinel, Options: []string{"shard"}, Section: "sentinel", Rights: rights, IsFull: isFull, Open: open,
 	Rewrites: []string{"nodes*.conf", "sentinel.conf"},
 	Individual: []string{"primary", "replicaof", "bind", "bind-source-addr", "port", "tls-port", "cluster-port", "cluster-announce-ip", "cluster-announce-port",

@@ -24,7 +24,7 @@ func (s *Supervisor) StaysDown(ctx context.Context) (*supervisor.Fault, error) {
 	} else if err == nil && !u.Loaded {
 		state, verb = "is gone or has an error, and "+state, "see systemctl status"
 	}
-	return &supervisor.Fault{Setting: s.Name, Cause: s.String() + " " + state, Advice: verb + " " + escape.Shell(s.Name), AtBoot: true}, nil
+	return &supervisor.Fault{Setting: s.Name, Cause: s.String() + " " + state, Advice: verb + " " + escape.Shell(s.Name), When: supervisor.AtBoot}, nil
 }
 
 // Boot implements supervisor.Boot.

@@ -54,7 +54,7 @@ func (s *Supervisor) Define(ctx context.Context, service *Service) *supervisor.D
 		d.Stale = "run systemctl daemon-reload"
 		if file := service.unreadFile(dropIns); file != "" {
 			d.Faults = append(d.Faults, supervisor.Fault{Setting: "unit files", Cause: file + " has changed, and systemd reads that at the next boot",
-				Advice: "check the change, and " + d.Stale, AtBoot: true})
+				Advice: "check the change, and " + d.Stale, When: supervisor.AtBoot})
 		}
 	}
 	return d
@@ -73,7 +73,7 @@ func (s *Supervisor) missingUnits(ctx context.Context, service *Service) (faults
 			if other.Masked {
 				state = "masked"
 			}
-			faults = append(faults, supervisor.Fault{Setting: "Requires", Advice: "restore that unit, or remove the requirement",
+			faults = append(faults, supervisor.Fault{Setting: "Requires", When: supervisor.AtNextStart, Advice: "restore that unit, or remove the requirement",
 				Cause: fmt.Sprintf("%s requires %s, which is %s", s, name, state)})
 		}
 	}

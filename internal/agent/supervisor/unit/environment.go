@@ -11,9 +11,22 @@ import (
 
 // launch returns nil unless the service has one command, and its environment files can be read.
 func (s *Service) launch() *supervisor.Launch {
-	if len(s.Start) != 1 {
+	l, complete := s.surroundings()
+	if len(s.Start) != 1 || !complete {
 		return nil
 	}
+	args := s.Start[0].Args
+	l.Args = Expand(args[min(1, len(args)):], l.Env)
+	return l
+}
+
+// Variables returns the environment of the service, as far as it can be read.
+func (s *Service) Variables() map[string]string {
+	l, _ := s.surroundings()
+	return l.Env
+}
+
+func (s *Service) surroundings() (_ *supervisor.Launch, complete bool) {
 	l := &supervisor.Launch{Env: map[string]string{}, Dir: s.Dir, Origins: map[string]supervisor.Line{}}
 	for _, assignment := range s.Environment {
 		name, value, _ := strings.Cut(assignment, "=")
@@ -23,14 +36,12 @@ func (s *Service) launch() *supervisor.Launch {
 		for _, path := range machine.System().Glob(file.Path) {
 			text, _, err := machine.System().ReadFile(path)
 			if err != nil {
-				return nil
+				return l, false
 			}
 			readVariables(l, path, string(text))
 		}
 	}
-	args := s.Start[0].Args
-	l.Args = Expand(args[min(1, len(args)):], l.Env)
-	return l
+	return l, true
 }
 
 // variable matches what systemd expands in an argument.

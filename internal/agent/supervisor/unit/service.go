@@ -14,6 +14,8 @@ import (
 // Service says how systemd will start a service the next time, according to the unit files that systemd has read.
 type Service struct {
 	Name   string
+	PID    int    // the current main process, or 0
+	Source string // the file from which a generator has made the unit, or ""
 	Loaded bool
 	Group  string // the unit's cgroup, or ""
 	// Files are the unit's own file and its drop-ins. Stale is true if some unit file has changed since systemd read it.
@@ -21,7 +23,7 @@ type Service struct {
 	Stale bool
 
 	// Before has ExecStopPost and ExecStartPre, which run between a stop and the next start. After has ExecStartPost.
-	Before, Start, After []supervisor.Command
+	Before, Start, After, Stop []supervisor.Command
 	// Dir is the working directory, or "" if it is the user's home.
 	Dir string
 	// Environment has assignments of the form NAME=VALUE. The files override them.
@@ -60,6 +62,7 @@ func readService(name string, all map[string]any) *Service {
 		return dirs
 	}
 	s := &Service{Name: name, Loaded: units.Property[string](all, "LoadState") == "loaded",
+		PID: int(units.Property[uint32](all, "MainPID")), Source: units.Property[string](all, "SourcePath"), Stop: commands(all, "ExecStop"),
 		Group: units.Property[string](all, "ControlGroup"), Stale: units.Property[bool](all, "NeedDaemonReload"),
 		Files:  append([]string{units.Property[string](all, "FragmentPath")}, texts("DropInPaths")...),
 		Before: commands(all, "ExecStopPost", "ExecStartPre"), Start: commands(all, "ExecStart"), After: commands(all, "ExecStartPost"),

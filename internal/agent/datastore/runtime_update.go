@@ -88,7 +88,12 @@ func (a *attempt) restartWithRuntime(ctx context.Context, update *runtimeUpdate)
 		}
 	}
 	if _, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
-		return a.installAndRestart(ctx, before, func() error { return a.install(ctx, plan) })
+		return a.installAndRestart(ctx, before, func() error {
+			if err := a.stopRecorded(ctx, a.supervisor, before.PID, false); err != nil { // the engine would give the server only seconds
+				return err
+			}
+			return a.install(ctx, plan)
+		})
 	}); err != nil {
 		return err
 	}
