@@ -136,6 +136,7 @@
     - {part: apt-dnf, budget: 21m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt, internal/agent/installer/dnf/edited_test.go]}
     - {part: systemd, budget: 14m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
     - {part: survival, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
+    - {part: containers, budget: 12m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/containers]}
     - {part: packages, budget: 8m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
       budget: 10m

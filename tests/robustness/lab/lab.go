@@ -21,6 +21,8 @@ type Lab struct {
 	DiskSize int64
 	// Programs are directories of the host that the machines can read, at the same path.
 	Programs []string
+	// Engines lets the machines run Docker and Podman.
+	Engines bool
 
 	dir      string // holds all files that are not on a machine's disk
 	base     string // root directory that all machines begin with

@@ -81,6 +81,16 @@ func (m *Machine) PowerOn(ctx context.Context) error {
 	for _, dir := range m.lab.Programs {
 		start += " --bind-ro=" + dir
 	}
+	if m.lab.Engines {
+		start += " --capability=CAP_NET_ADMIN --system-call-filter=@keyring --system-call-filter=bpf"
+		for _, name := range []string{"docker", "containers"} { // the engines cannot put their overlays on the root's overlay
+			dir := filepath.Join(m.disk(), name)
+			if err := os.MkdirAll(dir, 0o755); err != nil {
+				return err
+			}
+			start += " --bind=" + dir + ":/var/lib/" + name
+		}
+	}
 	var err error
 	m.process, err = cluster.StartProcess(filepath.Join(m.lab.dir, m.Name+".console"), []string{"SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1", "SYSTEMD_NSPAWN_API_VFS_WRITABLE=network"},
 		"unshare", "--mount", "/bin/sh", "-c", start)
