@@ -30,7 +30,7 @@ func TestAWrongDatastoreIsRefusedWithItsCure(t *testing.T) {
 		"datastore: {driver: service}":                         "needs datastore.unit",
 		"datastore: {driver: redis, address: 'u:hunter2@h:1'}": "is not a valid address",
 		redis + "password: hunter2}":                           "must give the location of the secret",
-		redis + "allow: [restart]}":                            "set datastore.unit, or replace.restart",
+		redis + "allow: [restart]}":                            "set datastore.unit or datastore.container, or replace.restart",
 		redis + "log_file: redis.log}":                         "is not an absolute path",
 		redis + "show_log: true}":                              "set datastore.log_file or datastore.unit",
 		redis + "unit: r, allow: [upgrade]}":                   "set datastore.packages",

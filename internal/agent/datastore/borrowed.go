@@ -67,7 +67,8 @@ func (f Found) definedLogin(ctx context.Context) (login driver.Login) {
 		return cmp.Or(env[name], strings.TrimRight(string(text), "\r\n"))
 	}
 	for _, names := range kind.Logins {
-		if login = (driver.Login{User: cmp.Or(value(names.User), names.DefaultUser), Password: value(names.Password)}); login.Password != "" {
+		login = driver.Login{User: cmp.Or(value(names.User), names.DefaultUser), Password: value(names.Password)}
+		if login.Password != "" {
 			break
 		}
 	}

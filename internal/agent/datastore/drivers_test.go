@@ -14,7 +14,7 @@ import (
 func TestEachDriverAssertsTheOptionalInterfacesThatItImplements(t *testing.T) {
 	optional := []reflect.Type{reflect.TypeFor[driver.Switcher](), reflect.TypeFor[driver.Restarter](), reflect.TypeFor[driver.Predictor](),
 		reflect.TypeFor[driver.Snapshotter](), reflect.TypeFor[driver.Cleaner](), reflect.TypeFor[driver.LogFinder](),
-		reflect.TypeFor[driver.Upgrader](), reflect.TypeFor[driver.SuccessorChecker](), reflect.TypeFor[driver.Mender]()}
+		reflect.TypeFor[driver.Upgrader](), reflect.TypeFor[driver.SuccessorChecker](), reflect.TypeFor[driver.Mender](), reflect.TypeFor[driver.CompanionSparer]()}
 	source := func(path string) string {
 		text, err := os.ReadFile("../driver/" + path + ".go")
 		if err != nil {

@@ -101,7 +101,8 @@ func connect(ctx context.Context, dialog *login.Dialog, server *datastore.Found)
 		}
 	}
 	block.Primary = "in_place"
-	if block.Unit = cmp.Or(block.Unit, trial.Unit); block.Supervised() {
+	block.Unit = cmp.Or(block.Unit, trial.Unit)
+	if block.Supervised() {
 		block.Allow = []string{"restart"}
 	}
 	complete, err := block.WithDefaults()

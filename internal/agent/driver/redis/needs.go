@@ -194,8 +194,6 @@ func (r *redis) SpareCompanion(ctx context.Context) error {
 	return g.obstacle()
 }
 
-var _ driver.CompanionSparer = (*redis)(nil)
-
 // sentinelFiles reads the files of this node's Sentinel, and returns the path of the main one.
 func (r *redis) sentinelFiles(ctx context.Context, process *needs.Process, version conf.Version) (*conf.Files, string) {
 	ctx, cancel := briefContext(ctx)

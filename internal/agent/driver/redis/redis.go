@@ -80,6 +80,7 @@ type redis struct {
 
 var (
 	_ driver.Switcher         = (*redis)(nil)
+	_ driver.CompanionSparer  = (*redis)(nil)
 	_ driver.Mender           = (*redis)(nil)
 	_ driver.LogFinder        = (*redis)(nil)
 	_ driver.Predictor        = (*redis)(nil)

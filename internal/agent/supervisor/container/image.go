@@ -146,7 +146,8 @@ func (s *Supervisor) Images(ctx context.Context, last string) (now supervisor.Im
 	if err != nil {
 		return now, "", err
 	}
-	if wanted = imageInFiles(service, cmp.Or(now.Name, last)); wanted == "" {
+	wanted = imageInFiles(service, cmp.Or(now.Name, last))
+	if wanted == "" {
 		return now, "", reason.Errorf("the agent does not find the name of the image in %s", s.Unit).Advise("write it there, or name a command in replace.upgrade")
 	}
 	return now, wanted, nil

@@ -91,7 +91,8 @@ func (n *Network) find(ctx context.Context, name string) (endpoint, error) {
 		other, _ := n.own.Engine.inspect(ctx, summary.ID) // it may be gone by now
 		if names := other.names(own); slices.Contains(names, strings.ToLower(name)) || notOnMachine != nil && slices.Contains(names, short) {
 			var e endpoint
-			if e, stopped = other.endpoint(own); stopped == nil {
+			e, stopped = other.endpoint(own)
+			if stopped == nil {
 				return e, nil
 			}
 		}

@@ -90,7 +90,8 @@ func (e *Engine) readUnit(ctx context.Context, name string, c *container) *start
 	for _, command := range slices.Concat(service.Before, service.Start) {
 		for _, o := range ordersIn(unit.Expand(command.Args, env)) {
 			dir := c.Config.Labels[labelDirectory]
-			switch found.order = o; {
+			found.order = o
+			switch {
 			case o.compose && o.verb == "up" && dir != "" && (service.Dir == dir || strings.Contains(strings.Join(o.args, " "), dir)):
 				found.verb = brings
 			case o.compose:

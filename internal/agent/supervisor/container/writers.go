@@ -28,7 +28,8 @@ func otherWriter(path, socket string) string {
 			owner, group := machine.User{UID: int(stat.Uid)}, int(stat.Gid)
 			// In a directory such as /tmp, others can only add what is missing.
 			kept := info.Mode()&fs.ModeSymlink != 0 || exists && info.Mode()&fs.ModeSticky != 0
-			switch exists = true; {
+			exists = true
+			switch {
 			case owner.UID != 0 && (engineGroup == 0 || !slices.Contains(owner.ListedGroups(), engineGroup)):
 				return "the user " + machine.UserName(owner.UID)
 			case kept:
