@@ -95,6 +95,12 @@ func TestRedisWithSentinelIsUpgradedUnderComposeWithoutALoss(t *testing.T) {
 		err = client.SMembers(t.Context(), "numbers").ScanSlice(&all)
 		return all, err
 	}
+	wantVersion := func(version string) {
+		t.Helper()
+		for _, m := range s { // of Redis and of its Sentinel
+			m.want("{ version; PORT=26379 version; } | grep -c ^"+version, "2")
+		}
+	}
 	whileWriting(t, write, written, func() {
 		c := join(allowAll, s...)
 		const edit = "sed -i s/7.2.8/7.2.11/ $home/compose.yaml"
@@ -102,10 +108,12 @@ func TestRedisWithSentinelIsUpgradedUnderComposeWithoutALoss(t *testing.T) {
 		c.wantRefusal("builtin.upgrade", s...) // the nodes would get different images
 		s[2].do(edit)
 		s.upgrade(c)
+		wantVersion("7.2.11")
+
+		s.do("sed -i s/7.2.11/8.8/ $home/compose.yaml")
+		c.await(c.start("builtin.upgrade-series -p from=7.2 -p to=8.8"), done)
+		wantVersion("8.8")
 	})
-	for _, m := range s {
-		m.want("version; PORT=26379 version", "7.2.11\n7.2.11")
-	}
 }
 
 func TestMongoDBIsUpgradedUnderQuadletsWithoutALoss(t *testing.T) {

@@ -15,23 +15,21 @@ const (
 
 // upgrades begin with Redis 7.2.8.
 var upgrades = []struct {
-	name     string
-	kinds    []kind
-	stage    string
-	then     string // happens after the join
-	playbook string
-	version  string // empty if the run must be refused
-	harm     string // the outcome if the user creates the container again in spite of the refusal; empty if that is not tried
+	name    string
+	kinds   []kind
+	stage   string
+	then    string // happens after the join
+	version string // empty if the run must be refused
+	harm    string // the outcome if the user creates the container again in spite of the refusal; empty if that is not tried
 }{
-	{"edited tag", defined, "start", editTag, "builtin.upgrade", "7.2.11", ""},
-	{"moved tag", defined, "IMAGE=redis:7.2; start", "move-tag redis 7.2 7.2.11", "builtin.upgrade", "7.2.11", ""},
-	{"tag moved to another series", defined, "IMAGE=redis:7.2; start", "move-tag redis 7.2 8.8", "builtin.upgrade", "", ""},
-	{"requested series", defined, "start", "IMAGE=redis:8.8; define", "builtin.upgrade-series -p from=7.2 -p to=8.8", "8.8.", ""},
-	{"changed data mount", defined, "start", "mkdir $home/other; MOUNTS=$home/other:/data; " + editTag, "builtin.upgrade", "", "lost"},
-	{"variable in a file", []kind{compose}, withLimit + "mkdir $home; echo LIMIT=1gb >$home/.env; start", editTag, "builtin.upgrade", "7.2.11", ""},
-	{"unset variable", []kind{compose}, withLimit + "LIMIT=1gb start", editTag, "builtin.upgrade", "", "down"},
-	{"file that others may write", []kind{compose}, "start", editTag + "; chmod o+w $home/compose.yaml", "builtin.upgrade", "", ""},
-	{"no definition", []kind{docker}, "IMAGE=redis:7.2; start", "move-tag redis 7.2 7.2.11", "builtin.upgrade", "", ""},
+	{"edited tag", defined, "start", editTag, "7.2.11", ""},
+	{"moved tag", defined, "IMAGE=redis:7.2; start", "move-tag redis 7.2 7.2.11", "7.2.11", ""},
+	{"tag moved to another series", defined, "IMAGE=redis:7.2; start", "move-tag redis 7.2 8.8", "", ""},
+	{"changed data mount", defined, "start", "mkdir $home/other; MOUNTS=$home/other:/data; " + editTag, "", "lost"},
+	{"variable in a file", []kind{compose}, withLimit + "mkdir $home; echo LIMIT=1gb >$home/.env; start", editTag, "7.2.11", ""},
+	{"unset variable", []kind{compose}, withLimit + "LIMIT=1gb start", editTag, "", "down"},
+	{"file that others may write", []kind{compose}, "start", editTag + "; chmod o+w $home/compose.yaml", "", ""},
+	{"no definition", []kind{docker}, "IMAGE=redis:7.2; start", "move-tag redis 7.2 7.2.11", "", ""},
 }
 
 func TestAnUpgradeMovesToTheImageThatTheDefinitionNames(t *testing.T) {
@@ -48,19 +46,19 @@ func TestAnUpgradeMovesToTheImageThatTheDefinitionNames(t *testing.T) {
 				m.do(u.then)
 
 				images := m.do(localImages)
-				plan, exit := c.core.try("replictl plan " + u.playbook + " -c " + c.name)
+				plan, exit := c.core.try("replictl plan builtin.upgrade -c " + c.name)
 				if exit != 0 && u.version != "" {
 					m.t.Errorf("want a plan that is ready; got:\n%s", plan)
 				}
 				m.want(localImages, images)
 
 				if u.version == "" {
-					c.wantRefusal(u.playbook, m)
+					c.wantRefusal("builtin.upgrade", m)
 					// If the local tag had moved, a crash would start the refused image.
 					m.want("$engine image inspect -f '{{.Id}}' "+tag, old)
 				} else {
-					c.run(u.playbook, done)
-					m.want("version | grep -oF "+u.version, u.version)
+					c.run("builtin.upgrade", done)
+					m.want("version", u.version)
 					m.want("$engine image inspect -f '{{.Id}}' "+old, old)
 				}
 				m.want("outcome", "kept")

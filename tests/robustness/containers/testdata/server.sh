@@ -35,6 +35,8 @@ install_product() {
   systemd-sysusers
   systemd-tmpfiles --create
   systemctl -q unmask systemd-logind
+  # No name server listens there, so an unknown name fails at once. Redis would hang while it waits for an answer.
+  printf '%s\n' "nameserver $ADDRESS" 'options timeout:1 attempts:1' >/etc/resolv.conf
   if [[ $engine == docker ]]; then
     systemctl -q enable --now docker.socket docker
   else # Only Docker turns this filter on, unless the kernel has it built in. It keeps Podman's containers from their own published ports.
