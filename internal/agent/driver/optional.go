@@ -81,7 +81,7 @@ type Cleaner interface {
 	CleanUp(ctx context.Context) error
 }
 
-// Mender is a Driver whose server may damage its own files when another node hands its role over.
+// Mender is a Driver whose server may damage its own files when another node hands its role over, or start in an outdated role.
 type Mender interface {
 	Driver
 	// Mend undoes such damage. The agent calls it after periodic status checks, also of a server that is down or held, unless the agent's
