@@ -137,7 +137,7 @@ func (f *Fleet) StartAgentOf(s *Server) {
 	if s.OwnRestart {
 		replace = ""
 	}
-	if accepted := acceptedHere(); accepted != "" {
+	if accepted := strings.TrimPrefix(acceptedHere()+s.Accept, ","); accepted != "" {
 		replace += ", accept: [" + accepted + "]"
 	}
 	agent, err := f.StartAgent(f.T.Context(), cmp.Or(s.Cluster, ClusterID), s.Name, "a", fmt.Sprintf(

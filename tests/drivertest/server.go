@@ -23,9 +23,9 @@ type Server struct {
 	// Datastore holds the keys of the agent's datastore section, in YAML flow style. The suite adds max_lag, interval, allow and
 	// replace. If Datastore is empty, the server gets no agent.
 	Datastore string
-	// Actions, Replace and Allow add entries to actions, datastore.replace and datastore.allow in the agent's config file. Each
-	// entry must be preceded by a comma.
-	Actions, Replace, Allow string
+	// Actions, Replace, Allow and Accept add entries to actions, and to replace, allow and accept under datastore in the agent's config
+	// file. Each entry must be preceded by a comma.
+	Actions, Replace, Allow, Accept string
 	// Cluster is the cluster of the server's node. The default is ClusterID.
 	Cluster string
 	// More adds top-level keys to the agent's config file.

@@ -171,7 +171,7 @@ func explain(f *record.ClusterFinding, details map[string]string, now time.Time)
 
 var (
 	// agentKey matches a key of an agent's file, or a flag for such a key that only repliagent join has.
-	agentKey  = regexp.MustCompile(`\b(datastore|replace)\.[a-z_]+|primary: in_place|--(unit|packages|allow|primary|restart-command)\b|repliagent check`)
+	agentKey  = regexp.MustCompile(`\b(datastore|replace)\.[a-z_]+|primary: in_place|accept: \[|--(unit|packages|allow|primary|restart-command)\b|repliagent check`)
 	clause    = regexp.MustCompile(`.*?(; |\. |\n|$)`)
 	aside     = regexp.MustCompile(` \([^()]*\)`)
 	asCommand = strings.NewReplacer("datastore.options.peers", "--option peers=ADDRESS,…", "the agent ", "this command ", "the driver does", "this command does")

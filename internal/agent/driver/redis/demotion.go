@@ -3,17 +3,22 @@ package redis
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
 
-// After a hand-over under Sentinel, the old primary must start as a replica. Otherwise it accepts writes until Sentinel demotes it,
-// and then drops them.
+// Under Sentinel, a former primary must start as a replica. Otherwise it accepts writes until it is demoted, and then drops them. This
+// file foresees such a start, and restore_role.go cuts it short.
 
-// demotion remembers that the driver has handed its server's role over.
+// demotion remembers that the driver has made its server a replica.
 type demotion struct {
 	RunID string
 	Saved bool // true if the server or the driver has written the successor into the file
@@ -22,7 +27,7 @@ type demotion struct {
 // noteDemotion holds the last demotion as JSON.
 const noteDemotion = driver.PersistentPrefix + "demotion"
 
-// noteDemoted is set while a server that would start as a second primary is being stopped.
+// noteDemoted is set while a replica is being stopped.
 const noteDemoted = "demoted"
 
 // saveRole writes the successor into the old primary's file.
@@ -41,32 +46,39 @@ func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Not
 	if !isRefusal(err) {
 		return err
 	}
-	if r.secondPrimary(ctx, own, false) == nil {
-		return nil
+	if why, _ := r.secondPrimary(ctx, own, false); why != nil {
+		return driver.Warn(notes, reason.Errorf("CONFIG REWRITE has failed (%s), so %w", err, why))
 	}
-	return driver.Warn(notes, reason.Errorf("CONFIG REWRITE has failed (%s), so the server starts as a second primary until Sentinel corrects that", err).
-		Advise("add replicaof to its configuration file"))
+	return nil
 }
 
-// secondPrimary returns why the server would start as a primary, or nil. Any replicaof will do, because a replica takes no writes, and
-// Sentinel corrects its source. The argument saved decides if the agent cannot read the server's file.
-func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) error {
+// secondPrimary returns why the server would start as a primary, or nil if it would not, or if the agent's file accepts that. Any replicaof
+// will do, because a replica takes no writes. The argument saved decides if the agent cannot read the server's file. The result seen is true if
+// the agent knows the server's arguments.
+func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) (why *reason.Reason, seen bool) {
+	if slices.Contains(r.config.Accept, config.AcceptSecondPrimary) {
+		return nil, false
+	}
 	title := r.own().ConfigGet(ctx, "set-proc-title").Val() // after an error, the arguments count as hidden
 	if launch, err := r.findLaunch(ctx, &server{Info: own.Info, Settings: title}); err == nil {
 		files := conf.Read(launch.Start)
 		source := files.FirstWord("replicaof", "slaveof")
-		saved = source != "" && source != "no" || saved && len(files.Paths) == 0
+		saved, seen = source != "" && source != "no" || saved && len(files.Paths) == 0, launch.hidden == ""
 	}
-	const harm = "it would start as a second primary after the hand-over, and lose the writes of clients that do not ask Sentinel"
+	const harm = "start as a second primary, and lose the writes of clients that do not ask Sentinel"
+	accept := fmt.Sprintf("if all clients ask Sentinel, add %s to datastore.accept (the line is accept: [%s])", config.AcceptSecondPrimary,
+		strings.Join(append(slices.Clip(r.config.Accept), config.AcceptSecondPrimary), ", "))
 	switch file := own.Info.text("config_file"); {
 	case saved:
-		return nil
-	case file == "":
-		return errors.New(harm + "; it has no configuration file in which to save replicaof")
-	default:
-		return reason.Text(harm).
-			Advise("add replicaof %s %s to %s", own.Info.text("master_host"), own.Info.text("master_port"), file)
+		return nil, seen
+	case file != "":
+		return reason.Text("it would "+harm).
+			Advise("add replicaof %s %s to %s; or, %s", own.Info.text("master_host"), own.Info.text("master_port"), file, accept), seen
+	case seen:
+		return reason.Text("it would "+harm+"; it has neither --replicaof nor a configuration file").Advise("%s", accept), seen
 	}
+	return reason.Text("it may "+harm+"; it has no configuration file, and the agent cannot see its arguments").
+		Advise("start it with --replicaof and --set-proc-title no; or, %s", accept), seen
 }
 
 // demoted returns nil unless the driver has made this very process a replica.
@@ -79,41 +91,33 @@ func (r *redis) demoted(own *server) *demotion {
 
 // addReturnCaveat reports a server that would start as a second primary. The hand-over itself is harmless, so only stops are refused.
 func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Facts) {
-	var why error
-	if d := r.demoted(own); d != nil {
-		why = r.secondPrimary(ctx, own, d.Saved)
-	} else if r.handsOver(f) && own.Info.text("config_file") == "" {
-		why = r.secondPrimary(ctx, own, false)
+	const recheckAfter = 30 * time.Second // before a stop, a new driver checks again
+	var why *reason.Reason
+	var seen bool
+	switch d := r.demoted(own); {
+	case d != nil:
+		why, _ = r.secondPrimary(ctx, own, d.Saved)
+	case r.handsOver(f) && own.Info.text("config_file") == "":
+		why, _ = r.secondPrimary(ctx, own, false)
+	case !own.isPrimary() && time.Since(r.returnChecked) > recheckAfter:
+		if why, seen = r.secondPrimary(ctx, own, false); why == nil || !seen { // most replicas have started with replicaof
+			why, r.returnChecked = nil, time.Now()
+		}
 	}
 	if why != nil {
 		f.Mark(record.ObstacleDataLoss, reason.New(record.ReasonLosesData, "%w", why).On("second primary"), record.StopActions...)
 	}
 }
 
-// prepareReturn notes that Finish has to demote the server. That is needed only if a person has overridden the caveat.
-func (r *redis) prepareReturn(ctx context.Context, own *server, notes driver.Notes) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if d := r.demoted(own); d == nil || r.secondPrimary(ctx, own, d.Saved) == nil {
-		return nil
+// judgeRole judges the replicaof with which the server would start. Call it after the source has been judged.
+func (r *redis) judgeRole(p *prediction, inPlace bool) {
+	next := p.next["replicaof"]
+	// Without an agent, the restart is a crash, after which Sentinel fails over. The status reports a replicaof in a file.
+	if inPlace && next.Text != "" && next.File == "" && (r.sentinel == nil || r.config.DataDir != "") {
+		p.harm(record.HarmLosesData, "replicaof", "It is a primary, and --replicaof in its arguments would make it a replica.",
+			"Hand the role over first, or remove that argument.")
 	}
-	return notes.Set(noteDemoted, "yes")
-}
-
-// demoteReturned makes a server that has started as a primary follow its successor, many seconds sooner than Sentinel would. Call it
-// only for a server that this agent has handed over. If anything is unclear, it leaves the server to Sentinel.
-func (r *redis) demoteReturned(ctx context.Context, own *server) error {
-	if r.sentinel == nil || !own.isPrimary() || len(own.replicas()) > 0 {
-		return nil
+	if r.sentinel != nil && !slices.ContainsFunc(p.report.Harms, func(h record.Harm) bool { return h.Setting == "replicaof" }) { // restoreRole corrects it
+		p.report.Changes = slices.DeleteFunc(p.report.Changes, func(c record.SettingChange) bool { return c.Name == "replicaof" })
 	}
-	asking, cancel := briefContext(ctx)
-	defer cancel()
-	v := r.sentinel.view(asking)
-	if v.err != nil || v.named == v.group.Primary.address() && flagged(v.group.Primary, "failover_in_progress", "s_down") {
-		return nil // Sentinel may be promoting this server
-	}
-	if successor := r.askRole(ctx, v.named); !successor.primary || successor.runID == own.Info.text("run_id") {
-		return nil
-	}
-	return follow(ctx, r.own(), v.named)
 }

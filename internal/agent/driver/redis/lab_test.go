@@ -3,6 +3,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ type lab struct {
 	*drivertest.Lab
 	program   string
 	base      string // the text with which each redis.conf begins
+	noFile    bool   // true if the servers get their settings as arguments
+	host      string // if set, servers and Sentinels know each other by this name
 	servers   []*drivertest.Server
 	ports     []int
 	clients   []*goredis.Client
@@ -59,10 +62,14 @@ func (l *lab) secured(port int) string {
 // add starts a server whose driver has only the rights that repliagent check prints.
 func (l *lab) add(settings, datastore string) *drivertest.Server {
 	name, port := "redis-"+strconv.Itoa(len(l.servers)+1), l.Port()
-	file := l.WriteFile(name+"/redis.conf", l.base+l.secured(port)+fmt.Sprintf(
+	text := l.base + l.secured(port) + fmt.Sprintf(
 		"dir %s/%s\nrequirepass %s\nmasterauth %[3]s\nuser replicante on \">%s\" %s\nrepl-diskless-sync-delay 0\n%s\n",
-		l.Dir, name, adminPassword, drivertest.Password, serverRights, settings))
-	s := l.Server(&drivertest.Server{Name: name, Command: []string{l.program, file},
+		l.Dir, name, adminPassword, drivertest.Password, serverRights, settings)
+	command := []string{l.program, l.WriteFile(name+"/redis.conf", text)}
+	if l.noFile {
+		command = append(command[:1], strings.Fields(strings.NewReplacer("\n", " --", `"`, "").Replace("\n"+strings.TrimSpace(text)))...)
+	}
+	s := l.Server(&drivertest.Server{Name: name, Command: command,
 		Datastore: fmt.Sprintf("driver: redis, address: '127.0.0.1:%d', user: replicante, %s%s", port, l.Secured(), datastore)})
 	l.servers, l.ports, l.clients = append(l.servers, s), append(l.ports, port), append(l.clients, l.connect(port, adminPassword))
 	return s
@@ -76,7 +83,7 @@ func replicated(in *drivertest.Lab, program, datastore, primary string, replicas
 func (l *lab) replicate(datastore, primary string, replicas ...string) *lab {
 	l.add(primary, datastore)
 	for _, settings := range replicas {
-		l.add(fmt.Sprintf("replicaof 127.0.0.1 %d\n%s", l.ports[0], settings), datastore)
+		l.add(fmt.Sprintf("replicaof %s %d\n%s", cmp.Or(l.host, "127.0.0.1"), l.ports[0], settings), datastore)
 	}
 	wait.Until(l, "the replicas are online", func() bool {
 		return strings.Count(l.clients[0].Info(l.Context()).Val(), "state=online") == len(replicas)
@@ -86,11 +93,15 @@ func (l *lab) replicate(datastore, primary string, replicas ...string) *lab {
 
 // watch gives each server a Sentinel.
 func (l *lab) watch() *lab {
+	var byName string
+	if l.host != "" {
+		byName = "sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\n"
+	}
 	for i, s := range l.servers {
 		name, port := "sentinel-"+strconv.Itoa(i+1), l.Port()
 		file := l.WriteFile(name+"/sentinel.conf", l.secured(port)+fmt.Sprintf("dir %s/%s\nuser watcher on >sentinel-password %s\n"+
-			"sentinel monitor orders 127.0.0.1 %d 2\nsentinel auth-pass orders %s\nsentinel down-after-milliseconds orders 6000\nsentinel failover-timeout orders 10000\n",
-			l.Dir, name, sentinelRights, l.ports[0], adminPassword))
+			"%ssentinel monitor orders %s %d 2\nsentinel auth-pass orders %s\nsentinel down-after-milliseconds orders 6000\nsentinel failover-timeout orders 10000\n",
+			l.Dir, name, sentinelRights, byName, cmp.Or(l.host, "127.0.0.1"), l.ports[0], adminPassword))
 		l.sentinelServers = append(l.sentinelServers, l.Server(&drivertest.Server{Name: name, Command: []string{l.program, file, "--sentinel"}}))
 		l.sentinels = append(l.sentinels, l.connect(port, ""))
 		s.Datastore += fmt.Sprintf(", sentinel: {address: '127.0.0.1:%d', user: watcher, password: {file: %s}}", port, l.WriteFile("sentinel.pw", "sentinel-password"))

@@ -102,6 +102,9 @@ func (r *redis) Mend(ctx context.Context, notes driver.Notes) error {
 	if own != nil {
 		r.copyFile(ctx, own, notes)
 	}
+	if r.astray.Swap(false) {
+		_ = r.restoreRole(ctx, notes) // the status reports the wrong role, and Sentinel corrects it too
+	}
 	return nil
 }
 

@@ -100,7 +100,7 @@ func (r *redis) endPause(ctx context.Context, p *pause, notes driver.Notes) erro
 	case r.sentinel == nil:
 		return r.resumeWrites(ctx)
 	case own.Info.text("run_id") != p.runID: // a restart has ended the pause
-		return r.demoteReturned(ctx, own)
+		return r.restoreRole(ctx, notes)
 	case !own.isPrimary():
 		return r.resumeAsReplica(ctx, own.upstream(), notes)
 	}

@@ -88,6 +88,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	} else if p.differs("replicaof") {
 		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
 	}
+	r.judgeRole(p, inPlace)
 	predicted := driver.Prediction{StartReport: p.report, Compared: len(p.next) > 0, Covered: covered, Files: p.files.Sought(), Needs: lists, Details: p.details,
 		Undecided: p.undecided, ReplicationLoginSentTo: sentTo}
 	if next, known := p.next[guardsWrites.Setting]; restart.HandsOver && (!known || number(next.Text) > 0) { // unless its files give that duty up

@@ -74,8 +74,10 @@ type redis struct {
 	// The remaining fields are used only under Sentinel.
 	otherSentinels driver.Pool[*goredis.Client]
 	// quietSince is when a requested failover first seemed to be over. Only HandOver and Finish use it, and they never overlap.
-	quietSince time.Time
-	copied     atomic.Pointer[fileCopy] // caches the note; see lastCopy
+	quietSince    time.Time
+	copied        atomic.Pointer[fileCopy] // caches the note; see lastCopy
+	astray        atomic.Bool              // the last result of mayBeAstray
+	returnChecked time.Time                // only Status uses it; see addReturnCaveat
 }
 
 var (
@@ -168,6 +170,7 @@ func (r *redis) Status(ctx context.Context) (driver.Facts, error) {
 		}
 		judgeSentinelWrites(a, &r.heartbeat, paused, r.stall.Load(), &f)
 		r.addReturnCaveat(ctx, a.Own, &f)
+		r.astray.Store(a.mayBeAstray())
 	}
 	judgeSide(a, &f)
 	a.Former.Judge(&f, followAgain)
@@ -210,7 +213,10 @@ func (r *redis) Prepare(ctx context.Context, notes driver.Notes) error {
 		if err := r.Mend(ctx, notes); err != nil {
 			return err
 		}
-		return r.prepareReturn(ctx, own, notes)
+		if own.isPrimary() {
+			return nil
+		}
+		return notes.Set(noteDemoted, "yes")
 	case own.isPrimary():
 		return notes.Set(noteReplicas, strings.Join(own.replicaAddresses(), " "))
 	}
@@ -230,15 +236,15 @@ func (r *redis) Finish(ctx context.Context, notes driver.Notes) error {
 	if err := r.restoreFile(ctx, notes); err != nil {
 		return err
 	}
-	if notes.Get(noteFollows)+notes.Get(noteReplicas)+notes.Get(noteDemoted) == "" {
+	if r.sentinel != nil {
+		return driver.Harmless(r.restoreRole(ctx, notes))
+	}
+	if notes.Get(noteFollows)+notes.Get(noteReplicas) == "" {
 		return nil
 	}
 	own, err := readStatistics(ctx, r.own())
 	if err != nil || !own.isPrimary() {
 		return err
-	}
-	if notes.Get(noteDemoted) != "" {
-		return r.demoteReturned(ctx, own)
 	}
 	if primary := notes.Get(noteFollows); primary != "" && len(own.replicas()) == 0 { // if the server has replicas, somebody promoted it on purpose
 		if own.successes("replicaof", "slaveof") > 0 {

@@ -246,7 +246,7 @@ func TestAnOldPrimaryWhoseFileLacksItsSuccessorStopsOnlyAfterAnOverride(t *testi
 			f.Apply(once("restart"))
 			run := f.StartRun(record.RunRequest{Playbook: playbook, Cluster: drivertest.ClusterID, Nodes: []string{"redis-1"}})
 			f.AwaitRun(run.ID, "is held", func(r record.Run) bool { return r.Waiting != nil && r.Waiting.Data["code"] == record.CodeDataLoss })
-			says(f, 0, "run get last", "second primary", fmt.Sprint("replicaof 127.0.0.1 ", l.ports[1]))
+			says(f, 0, "run get last", "second primary", fmt.Sprint("replicaof 127.0.0.1 ", l.ports[1]), "second_primary]")
 			if l.runID(0) != before {
 				t.Fatal("want no restart before the override")
 			}
@@ -281,7 +281,7 @@ func TestAPrimaryWithoutAFileMayHandOverButNotStop(t *testing.T) {
 	l.Must(s.Start())
 	f := l.watch().attach()
 	defer f.ShowIfFailed()
-	f.Refuses("second primary", "--override data_loss")
+	f.Refuses("may start as a second primary", "cannot see its arguments", "--override data_loss")
 	f.Apply(once("hand_over"))
 	says(f, 0, "run start once --node redis-1 --yes --wait")
 }

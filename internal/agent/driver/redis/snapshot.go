@@ -116,6 +116,9 @@ func (r *redis) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 	if !own.isPrimary() && !own.streams() {
 		now.Login, now.FollowsItself = r.tryLogin(ctx, own.upstream(), values), followsItself(ctx, values)
 	}
+	if r.sentinel != nil { // Sentinel decides the source
+		delete(values, "replicaof")
+	}
 	now.Members, now.Dump = r.members(ctx, own), r.dumpStamp(own)
 	encoded, err := json.Marshal(now)
 	return driver.Snapshot{Settings: settingsOf(values), Facts: map[string]string{factState: string(encoded)}}, err

@@ -31,9 +31,7 @@ func (r *redis) members(ctx context.Context, own *server) []string {
 		if err != nil {
 			return nil
 		}
-		for _, entry := range g.entries() {
-			addresses = append(addresses, entry.address())
-		}
+		addresses = append(addresses, addressesOf(g.entries())...)
 	}
 	return endpoints(ctx, addresses...)
 }
