@@ -169,7 +169,7 @@ func (r *redis) copyFile(ctx context.Context, own *server, notes driver.Notes) {
 		next = *last
 	} else if path == "" || r.process(own).process.PID != own.pid() {
 		return
-	} else if launch, err := r.findLaunch(ctx, own); err == nil {
+	} else if launch, err := r.findLaunch(ctx, own); err == nil && launch.process.Container() == nil { // its path is not the machine's
 		next = fileCopy{savedFile: savedFile{Path: path, Reader: launch.View.User}, Version: launch.Version, Options: launch.Options, Dir: launch.Dir}
 	}
 	if next.Path == "" || next.read() != nil {

@@ -86,7 +86,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	if p.differs("replicaof") && followsItself(ctx, p.next) {
 		p.harm(record.HarmCannotFollow, "replicaof", "It would start as a replica of itself.", "Correct or remove replicaof in "+p.place("replicaof")+".")
 	} else if p.differs("replicaof") {
-		p.judgeSource(endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
+		p.judgeSource(r.endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))
 	}
 	r.judgeRole(p, inPlace)
 	predicted := driver.Prediction{StartReport: p.report, Compared: len(p.next) > 0, Covered: covered, Files: p.files.Sought(), Needs: lists, Details: p.details,

@@ -61,7 +61,7 @@ func (r *redis) rightPrimary(ctx context.Context, own *server, isMember bool) st
 		return ""
 	}
 	if !own.isPrimary() { // a run has to report a foreign source
-		if isForeign(endpoints(asking, own.upstream()), endpoints(asking, addressesOf(entries)...)) || r.askRole(ctx, own.upstream()).runID == primary.runID {
+		if isForeign(r.endpoints(asking, own.upstream()), r.endpoints(asking, addressesOf(entries)...)) || r.askRole(ctx, own.upstream()).runID == primary.runID {
 			return ""
 		}
 	}

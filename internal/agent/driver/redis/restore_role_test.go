@@ -1,8 +1,14 @@
 package redis
 
 import (
+	"context"
 	"errors"
+	"net/netip"
+	"syscall"
 	"testing"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
 
 func TestARoleIsRestoredOnlyIfTheSentinelsAgree(t *testing.T) {
@@ -30,6 +36,26 @@ func TestARoleIsRestoredOnlyIfTheSentinelsAgree(t *testing.T) {
 		isPrimary := func(address string) bool { return address == "new:1" || address == "alias:1" }
 		if got := agreeOnPrimary([]sentinelView{agrees, c.second, c.third}, isPrimary); got != c.want {
 			t.Errorf("%s: want %t; got %t", name, c.want, got)
+		}
+	}
+}
+
+// containerNetwork knows one running container.
+type containerNetwork struct{ supervisor.Host }
+
+func (containerNetwork) Lookup(_ context.Context, name string) (netip.Addr, error) {
+	if name == "redis-1" || name == "192.0.2.1" {
+		return netip.MustParseAddr("192.0.2.1"), nil
+	}
+	return netip.Addr{}, syscall.ECONNREFUSED
+}
+
+func TestASourceIsResolvedInTheNetworkOfTheServer(t *testing.T) {
+	r := &redis{config: driver.Config{Host: containerNetwork{}}}
+	members := r.endpoints(t.Context(), "192.0.2.1:6379", "stopped:6379")
+	for source, want := range map[string]bool{"redis-1:6379": false, "stopped:6379": false, "other:6379": true} {
+		if got := isForeign(r.endpoints(t.Context(), source), members); got != want {
+			t.Errorf("%s: want foreign to be %t; got %t", source, want, got)
 		}
 	}
 }

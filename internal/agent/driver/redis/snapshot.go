@@ -111,7 +111,7 @@ func (r *redis) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 	if own.isPrimary() || own.Info.is("cluster_enabled") {
 		delete(values, "replicaof") // a change of the role is not a change of a setting
 	} else {
-		now.Source = endpoints(ctx, own.upstream())
+		now.Source = r.endpoints(ctx, own.upstream())
 	}
 	if !own.isPrimary() && !own.streams() {
 		now.Login, now.FollowsItself = r.tryLogin(ctx, own.upstream(), values), followsItself(ctx, values)

@@ -33,20 +33,22 @@ func (r *redis) members(ctx context.Context, own *server) []string {
 		}
 		addresses = append(addresses, addressesOf(g.entries())...)
 	}
-	return endpoints(ctx, addresses...)
+	return r.endpoints(ctx, addresses...)
 }
 
 // endpoints returns the addresses together with their resolved forms, so that two spellings of an address have an endpoint in common.
 // It returns nil if the name service fails.
-func endpoints(ctx context.Context, addresses ...string) []string {
+func (r *redis) endpoints(ctx context.Context, addresses ...string) []string {
 	all := slices.Clone(addresses)
 	for _, address := range addresses {
 		host, port, err := net.SplitHostPort(address)
 		if err != nil { // the address is the path of a socket
 			continue
 		}
-		ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		if failure, is := errors.AsType[*net.DNSError](err); err != nil && (!is || !failure.IsNotFound) {
+		ips, err := r.config.LookupIP(ctx, host)
+		if failure, is := errors.AsType[*net.DNSError](err); is && failure.IsNotFound || isGone(err) { // a stopped container has no address
+			continue
+		} else if err != nil {
 			return nil
 		}
 		for _, ip := range ips {
