@@ -11,7 +11,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -29,6 +28,9 @@ const noteDemotion = driver.PersistentPrefix + "demotion"
 
 // noteDemoted is set while a replica is being stopped.
 const noteDemoted = "demoted"
+
+// acceptSecondPrimary is the value of datastore.accept that allows such a start.
+const acceptSecondPrimary = "second_primary"
 
 // saveRole writes the successor into the old primary's file.
 func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Notes) error {
@@ -56,7 +58,7 @@ func (r *redis) saveRole(ctx context.Context, successor string, notes driver.Not
 // will do, because a replica takes no writes. The argument saved decides if the agent cannot read the server's file. The result seen is true if
 // the agent knows the server's arguments.
 func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) (why *reason.Reason, seen bool) {
-	if slices.Contains(r.config.Accept, config.AcceptSecondPrimary) {
+	if slices.Contains(r.config.Accept, acceptSecondPrimary) {
 		return nil, false
 	}
 	title := r.own().ConfigGet(ctx, "set-proc-title").Val() // after an error, the arguments count as hidden
@@ -66,8 +68,8 @@ func (r *redis) secondPrimary(ctx context.Context, own *server, saved bool) (why
 		saved, seen = source != "" && source != "no" || saved && len(files.Paths) == 0, launch.hidden == ""
 	}
 	const harm = "start as a second primary, and lose the writes of clients that do not ask Sentinel"
-	accept := fmt.Sprintf("if all clients ask Sentinel, add %s to datastore.accept (the line is accept: [%s])", config.AcceptSecondPrimary,
-		strings.Join(append(slices.Clip(r.config.Accept), config.AcceptSecondPrimary), ", "))
+	accept := fmt.Sprintf("if all clients ask Sentinel, add %s to datastore.accept (the line is accept: [%s])", acceptSecondPrimary,
+		strings.Join(append(slices.Clip(r.config.Accept), acceptSecondPrimary), ", "))
 	switch file := own.Info.text("config_file"); {
 	case saved:
 		return nil, seen
@@ -100,7 +102,8 @@ func (r *redis) addReturnCaveat(ctx context.Context, own *server, f *driver.Fact
 	case r.handsOver(f) && own.Info.text("config_file") == "":
 		why, _ = r.secondPrimary(ctx, own, false)
 	case !own.isPrimary() && time.Since(r.returnChecked) > recheckAfter:
-		if why, seen = r.secondPrimary(ctx, own, false); why == nil || !seen { // most replicas have started with replicaof
+		why, seen = r.secondPrimary(ctx, own, false)
+		if why == nil || !seen { // most replicas have started with replicaof
 			why, r.returnChecked = nil, time.Now()
 		}
 	}
