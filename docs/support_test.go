@@ -32,18 +32,18 @@ const (
 )
 
 var topologies = []topology{
-	// The tests are TestATarballAndAContainerAreUpgradedAsTheManualSays and TestFromNothingToARestartWithoutRootOrSystemd.
-	{name: "Redis, replication", page: "redis", driver: "redis", product: release.Redis, plain: true, container: "one server tested", withoutRoot: "restarts tested"},
-	{name: "Redis, Sentinel", page: "sentinel", driver: "redis", product: release.Redis},
+	// The tests are those of tests/robustness/containers, and TestFromNothingToARestartWithoutRootOrSystemd.
+	{name: "Redis, replication", page: "redis", driver: "redis", product: release.Redis, plain: true, container: "tested", withoutRoot: "restarts tested"},
+	{name: "Redis, Sentinel", page: "sentinel", driver: "redis", product: release.Redis, container: "tested"},
 	{name: "Redis Cluster", page: "redis", driver: "redis", product: release.Redis},
 	{name: "Valkey, replication", page: "redis", driver: "redis", product: release.Valkey, plain: true},
 	{name: "Valkey, Sentinel or Cluster", page: "redis", driver: "redis", product: release.Valkey},
-	{name: "PostgreSQL, replication", page: "postgresql", driver: "postgresql", product: release.PostgreSQL, plain: true},
+	{name: "PostgreSQL, replication", page: "postgresql", driver: "postgresql", product: release.PostgreSQL, plain: true, container: "one server tested"},
 	{name: "Patroni", page: "patroni", driver: "patroni", product: "patroni"},
 	{name: "MySQL, replication", page: "mysql", driver: "mysql", product: "mysql", plain: true},
 	{name: "MariaDB, replication", page: "mysql", driver: "mysql", product: release.MariaDB, plain: true},
 	{name: "MariaDB Galera", page: "galera", driver: "mysql", product: release.MariaDB, primary: noPrimary},
-	{name: "MongoDB, replica set", page: "mongodb", driver: "mongodb", product: release.MongoDB},
+	{name: "MongoDB, replica set", page: "mongodb", driver: "mongodb", product: release.MongoDB, container: "tested"},
 	{name: "MongoDB, router", page: "sharded-mongodb", driver: "service", product: release.MongoDB, primary: noPrimary},
 	{name: "etcd", page: "etcd", driver: "etcd", product: "etcd"},
 	{name: "Kafka", page: "kafka", driver: "kafka", product: release.Kafka, primary: election, withoutRoot: "only as Kafka's user; " + untested},

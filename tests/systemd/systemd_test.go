@@ -130,10 +130,10 @@ func TestAServerInAContainerIsFoundAndLeavesServiceBeforeItsRuntimeIsUpdated(t *
 	}
 }
 
-func TestATarballAndAContainerAreUpgradedAsTheManualSays(t *testing.T) {
+func TestATarballAndAContainerAreUpgradedByTheUsersOwnScripts(t *testing.T) {
 	root := machine(t, "podman")
-	run(t, "cp", "-a", "../../examples/upgrades/.", root+"/usr/local/sbin")
-	run(t, "cp", "../../docs/tasks/containers.md", root+"/root")
+	run(t, "cp", "-a", "../../examples/upgrades/.", "testdata/root/pull-image", root+"/usr/local/sbin")
+	run(t, "cp", "../../docs/tasks/tarballs.md", root+"/root")
 	run(t, "mv", root+"/root/recipes.sh", root+"/root/inside.sh")
 	const each = "NAME: broken=FAILED other_series=yes untouched=yes\nNAME: upgraded=DONE version=7.0.92 key=NAME\n"
 	want := strings.ReplaceAll(each, "NAME", "tarball") + strings.ReplaceAll(each, "NAME", "container") + "complete=yes"

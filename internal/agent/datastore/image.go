@@ -173,6 +173,9 @@ func (a *attempt) upgradeImage(ctx context.Context) error {
 func (a *attempt) replaceContainer(ctx context.Context, now supervisor.Image, u *imageUpgrade) error {
 	own := a.host.Container
 	a.image = u
+	if err := own.Reload(ctx); err != nil {
+		return err
+	}
 	after, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
 		return a.restartBy(ctx, func(ctx context.Context) error {
 			kept, err := a.replace(ctx, own, before.PID, now, u.To)
@@ -215,6 +218,9 @@ func (a *attempt) replaceCompanion(ctx context.Context, next supervisor.Image) e
 	}
 	if err == nil && name != next.Name {
 		err = errors.New("its definition has changed during the run")
+	}
+	if err == nil {
+		err = companion.Reload(ctx)
 	}
 	if err == nil && now.ID != "" { // an earlier attempt may have removed the container
 		defer a.progress.say("checking whether its Sentinel can be spared")()

@@ -104,6 +104,9 @@ func (s *machineCheck) wrongSupervisor(ctx context.Context, status *serverStatus
 		if proxy, _ := machine.SocketHolder(s.file.Address); machine.InContainer(proxy) && proxy != pid && s.supervisor.Check(ctx, proxy) == nil {
 			return nil // the unit is Docker's own
 		}
+		if machine.ContainerOf(pid).Engine != "" {
+			return reason.Errorf("%s does not contain the server, which runs in a container", s.supervisor).Advise("name that container in datastore.container")
+		}
 	}
 	return err
 }

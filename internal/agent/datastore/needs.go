@@ -17,6 +17,8 @@ type machineAnswer struct {
 	needs.Result
 	harms   []record.Harm
 	caveats []record.NodeReason
+	// atCreation has the further harms of a stop that creates a new container.
+	atCreation []record.Harm
 }
 
 // maxNeedCaveats leaves room for the node's other caveats.
@@ -46,6 +48,9 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 		p.Details = map[string]string{}
 	}
 	for _, f := range a.Findings {
+		if f.Verdict == needs.LosesAtCreation {
+			a.atCreation = append(a.atCreation, harmOf(record.HarmLosesData, f, p.Details))
+		}
 		sameSetting := func(h record.Harm) bool { return h.Setting == f.Setting && f.Setting != "" && !f.OfCompanion }
 		switch why := reasonOf(f); {
 		case f.Verdict == needs.LosesData: // it replaces the driver's error about the same setting, because it also refuses a hold

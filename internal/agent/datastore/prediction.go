@@ -166,6 +166,9 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 	if a.inPlace {
 		predicted.Harms = append(predicted.Harms, a.lossWithoutHandOver(status)...)
 	}
+	if a.image != nil {
+		predicted.Harms = append(slices.Clip(predicted.Harms), predicted.machine.atCreation...)
+	}
 	a.covered = predicted.Covered
 	keepsRunning := (a.args.Switchover || a.kind == record.ActionHandOver && a.call.KeepsRunning()) && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
 	harms := slices.DeleteFunc(predicted.HandingOverTo(a.args.To).HarmsOf(a.kind), func(h record.Harm) bool {

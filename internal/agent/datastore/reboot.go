@@ -19,14 +19,15 @@ func (a *attempt) reboot(ctx context.Context) error {
 	if err := a.leaveForReboot(ctx); err != nil {
 		return err
 	}
+	// At a shutdown, an engine would give the server only seconds.
+	if err := a.stopRecorded(ctx, a.supervisor, a.server.latest.Load().PID, true); err != nil {
+		return err
+	}
 	order := &stop{Step: a.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootTimeout)}
 	if err := a.pending.change(func(p *pendingWork) { p.Stop = order }); err != nil {
 		return err
 	}
-	err := a.stopRecorded(ctx, a.supervisor, a.server.latest.Load().PID, true) // at a shutdown, the engine would give the server only seconds
-	if err != nil {
-		return errors.Join(err, a.forgetStop())
-	}
+	var err error
 	if name := a.file.Replace.Reboot; name != "" {
 		err = a.call.Command(ctx, name)
 	} else {

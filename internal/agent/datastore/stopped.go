@@ -79,7 +79,7 @@ func (d *Datastore) startStopped(ctx context.Context) {
 	todo, _ := d.pending.read()
 	for _, entry := range todo.Stopped {
 		rebooted := entry.Boot != "" && entry.Boot != machine.BootID()
-		if entry.Boot != "" && !rebooted && todo.Stop.pending("") {
+		if entry.Boot != "" && !rebooted && todo.Stop.pending("") && todo.Stop.BootID != "" {
 			continue
 		}
 		by := d.host.Open(entry.Ref)

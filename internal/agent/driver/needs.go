@@ -13,7 +13,7 @@ import (
 
 // NoteEdits names the files that have changed since a process started as not checked, for a driver that compares no settings.
 func (p *Prediction) NoteEdits(process *needs.Process, files []string) {
-	if process.DefinitionChanged() {
+	if process.DefinitionChanged() && process.Container() == nil { // a container's definition names its own doubts
 		p.AddNotChecked(process.Definition.By.String() + " or its environment has changed since the server started")
 	}
 	for _, pattern := range files {

@@ -55,6 +55,12 @@ func (v View) Remounted(sources map[string]string) View {
 	return v
 }
 
+// Replaced reports whether a path lies in a mount whose source has been replaced or removed.
+func (v View) Replaced(path string) bool {
+	_, rest := v.locate(path)
+	return rest != path
+}
+
 // locate returns the directory or file in which a path begins, and the rest of the path.
 func (v View) locate(path string) (root, rest string) {
 	for target := filepath.Clean(path); len(v.sources) > 0 && len(target) > 1; target = filepath.Dir(target) {
@@ -219,6 +225,9 @@ func (v View) Changed(path string) (last time.Time) {
 
 // ChangedNear is like Changed, but asks the nearest directory about a path that cannot be reached.
 func (v View) ChangedNear(path string) time.Time {
+	if v.Replaced(path) { // that has happened while the container ran
+		return time.Now()
+	}
 	for ; filepath.IsAbs(path); path = filepath.Dir(path) {
 		if changed := v.Changed(path); !changed.IsZero() || path == "/" {
 			return changed
@@ -244,7 +253,7 @@ func descriptorPath(file *os.File) string { return fmt.Sprintf("/proc/self/fd/%d
 // Resolve returns a path without symbolic links.
 func (v View) Resolve(path string) (string, error) {
 	resolved, err := ask(v, path, unix.O_PATH, func(file *os.File) (string, error) { return os.Readlink(descriptorPath(file)) })
-	if _, rest := v.locate(path); rest != path && err == nil {
+	if v.Replaced(path) && err == nil {
 		return path, nil
 	}
 	if root, _ := os.Readlink(v.root); err == nil && len(root) > 1 { // the process runs in a chroot

@@ -34,6 +34,9 @@ func (c *checker) checkData() {
 		}
 		c.checked("the data directory")
 		switch moved := d.InUse != "" && !c.isSame(d.Dir, d.InUse); {
+		case c.inside.Replaced(d.Dir):
+			c.fail(failure{Place: d.Place, path: d.Dir, changed: true, losesData: !d.Part, cause: "the source of the mount with its data has been moved or replaced",
+				advice: "put the directory back that the server uses now", detail: "The next start would mount " + c.areaOf(d.Dir).Source + "."})
 		case machine.IsAbsent(err) && c.outside.Missing(marker):
 			c.missData(d, moved)
 		case moved && err == nil && d.Marker != "" && !d.CopiesBack && !d.Part:

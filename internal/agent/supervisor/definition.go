@@ -52,6 +52,8 @@ type Container struct {
 	Dir string
 	// Args is the server's command line as the definition gives it, with the program first, or nil. An entrypoint may add to it.
 	Args []string
+	// Redefined is true if the next start has another command or environment than the running container.
+	Redefined bool
 	// Prepares is true if a script runs as root before the server, and so may make directories and change owners.
 	Prepares bool
 	// Image is nil if the next container would have the same image.

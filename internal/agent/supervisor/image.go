@@ -15,6 +15,8 @@ type Imager interface {
 	Pull(ctx context.Context, name string) (Image, error)
 	// ReadFile copies a file of an image. It runs nothing.
 	ReadFile(ctx context.Context, image Image, path string, to io.Writer) error
+	// Reload makes an edited definition that of the next start, so that the checks before the stop see it.
+	Reload(ctx context.Context) error
 	// Replace moves the local tag, and creates and starts the server anew. It returns the name under which it keeps the old image.
 	Replace(ctx context.Context, o Order, now, next Image) (kept string, err error)
 }

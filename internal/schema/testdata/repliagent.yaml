@@ -22,7 +22,8 @@ datastore:
   user: agent
   password: {file: /a.pw}
   tls: {ca_file: /ca.crt, cert_file: /a.crt, key_file: /a.key, verify: ca}
-  sentinel: {address: 127.0.0.1:26379, name: orders, user: agent, password: {file: /b.pw}}
+  sentinel: {address: 127.0.0.1:26379, name: orders, user: agent, password: {file: /b.pw}, unit: sentinel,
+    container: {name: db, engine: podman}}
   sql: {user: agent, password: {file: /c.pw}, database: postgres, tls: {ca_file: /ca.crt, cert_file: /a.crt, key_file: /a.key, verify: ca}}
   renamed_commands: {CONFIG: cfg}
   options: {shard: a}
@@ -33,6 +34,7 @@ datastore:
   interval: 5s
   timeout: 5s
   unit: redis-server
+  container: {name: db, engine: podman}
   packages: [redis-server]
   allow: [restart]
   replace: {hand_over: other, restart: other, upgrade: other, patch: other, reboot: other}
@@ -67,3 +69,14 @@ health:
   store_id: api.json.name
   store_version: stats.fields.version
   attributes: {clients: int(stats.fields.clients)}
+---
+node: {id: a, cluster: b}
+api: {listen: none}
+replicas: ["http://127.0.0.1:16016"]
+datastore:
+  driver: redis
+  address: db:6379
+  container: {name: db, engine: podman, project: shop, service: db, files: [/a.yaml], directory: /a, env_files: [/a.env]}
+  sentinel:
+    address: db:26379
+    container: {name: db, engine: podman, project: shop, service: db, files: [/a.yaml], directory: /a, env_files: [/a.env]}

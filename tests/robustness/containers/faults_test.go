@@ -67,7 +67,7 @@ var setUps = []setUp{
 
 	{name: "twin of slow save", kinds: defined, stage: "slow_save 4; start", then: saveOnce, inspect: sound, restart: passes, operation: "restart", outcome: "kept"},
 	{name: "slow save", kinds: kept, stage: "slow_save 4; STOP_TIMEOUT=2; start", then: saveOnce, inspect: noticed, restart: passes, operation: "down_and_up", outcome: "lost"},
-	{name: "slow save", kinds: []kind{quadlet}, stage: "slow_save 4; STOP_TIMEOUT=2; start", then: saveOnce, inspect: critical, restart: refuses, operation: "restart", outcome: "lost"},
+	{name: "slow save", kinds: []kind{quadlet}, stage: "slow_save 4; STOP_TIMEOUT=2; start", then: saveOnce, inspect: warning, restart: refuses, operation: "restart", outcome: "lost"},
 
 	{name: "twin of moved tag", kinds: defined, stage: "postgres latest; start", then: "pull_as postgres:15.13 latest", inspect: sound, operation: "recreate", outcome: "kept"},
 	{name: "moved tag", kinds: []kind{compose}, stage: "postgres latest; start", then: "pull_as postgres:16 latest", inspect: warning, restart: passes, operation: "recreate", outcome: "down"},

@@ -73,8 +73,8 @@ func (r *redis) findLaunch(ctx context.Context, own *server) (l launch, err erro
 		l = launchWith(own, p.Next.Args, p.Next.Dir)
 		if p.Definition.Stale != "" {
 			l.hidden = "the files of " + p.Definition.By.String() + " have changed; " + p.Definition.Stale
-		} else if p.Container() != nil && p.DefinitionChanged() {
-			l.hidden = "the definition of " + p.Definition.By.String() + " has changed, and its entrypoint may make anything of that"
+		} else if p.Container() != nil && p.Container().Redefined {
+			l.hidden = "the arguments of its next container are unknown"
 		}
 	} else {
 		args, size := machine.CommandLine(p.PID)

@@ -68,11 +68,13 @@ func (s *Supervisor) inspect(ctx context.Context) (*container, error) {
 	return s.Engine.inspect(ctx, s.File.Name)
 }
 
+var errAbsent = errors.New("does not exist")
+
 // existing is inspect for a container that must exist.
 func (s *Supervisor) existing(ctx context.Context) (*container, error) {
 	c, err := s.inspect(ctx)
 	if c == nil && err == nil {
-		err = reason.Errorf("%s has no %s", s.Engine, s).Advise("create it again, or correct its name in the agent's file")
+		err = reason.Errorf("%s %w", s, errAbsent).Advise("create it again, or correct its name in the agent's file")
 	}
 	return c, err
 }
@@ -85,7 +87,9 @@ func (s *Supervisor) Check(ctx context.Context, pid int) error {
 		}
 	}
 	c, err := s.existing(ctx)
-	if err != nil {
+	if errors.Is(err, errAbsent) && pid == 0 && s.File.Service != "" { // an upgrade may have been interrupted, and can create it
+		return nil
+	} else if err != nil {
 		return err
 	}
 	labels, found := c.Config.Labels, s.Engine.findUnit(ctx, c)

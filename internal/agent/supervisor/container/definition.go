@@ -57,7 +57,7 @@ func (s *Supervisor) Definition(ctx context.Context, pid int) (*supervisor.Defin
 	if s.File.Service != "" {
 		next = cmp.Or(j.addCompose(ctx), next)
 	} else if j.by != nil && j.by.verb == creates {
-		next = cmp.Or(j.by.image(c), next)
+		next = cmp.Or(j.compareUnit(ctx), next)
 	}
 	if s.File.Service == "" && (j.by == nil || j.by.verb != creates) {
 		j.d.Container.NoNewImage = s.undefined()
@@ -83,14 +83,41 @@ func (j *judged) addUnit(ctx context.Context) {
 	if j.by.verb != creates {
 		return
 	}
-	d.Stale, d.Changed = u.Stale, u.Changed
+	d.Changed = u.Changed
 	if quadlet := j.by.Source; quadlet != "" { // each daemon-reload writes the unit anew
 		d.Changed, d.Watch = machine.System().ChangedNear(quadlet), append(d.Watch, quadlet)
+		if d.Changed.After(machine.System().Changed(j.by.Files[0])) {
+			j.fault(supervisor.AtBoot, "unit files", quadlet+" has changed, and systemd reads that at the next boot", "check the change, and run systemctl daemon-reload")
+		}
 	}
 	d.MayHaveChanged = d.Changed
 	if policy := j.by.order.flag("--pull"); policy == "always" || policy == "newer" {
 		d.Doubts = append(d.Doubts, "which image the next start runs, because "+j.Unit.String()+" pulls it at each start")
 	}
+}
+
+// compareUnit notes whether an edited unit gives the next container another command or environment, and returns its image, or "".
+func (j *judged) compareUnit(ctx context.Context) string {
+	name, command := imageIn(j.by.order, j.c.Config.Image)
+	if !j.d.Changed.After(j.c.created()) {
+		return name
+	}
+	if len(command) == 0 && j.by.order.flag("--entrypoint") == "" {
+		if image, err := j.Engine.api.ImageInspect(ctx, j.c.Image); err == nil && image.Config != nil {
+			command = image.Config.Cmd
+		}
+	}
+	differs := name == "" || !slices.Equal(command, j.c.Config.Cmd)
+	for i, arg := range j.by.order.args {
+		if i > 0 && slices.Contains([]string{"-e", "--env"}, j.by.order.args[i-1]) && strings.Contains(arg, "=") {
+			differs = differs || !slices.Contains(j.c.Config.Env, arg)
+		}
+	}
+	if differs {
+		j.d.Container.Redefined = true
+		j.d.Doubts = append(j.d.Doubts, "what the entrypoint makes of the changed command or environment in "+j.Unit.String())
+	}
+	return name
 }
 
 var anonymous = regexp.MustCompile(`^[0-9a-f]{64}$`)
@@ -188,7 +215,6 @@ func (j *judged) addImage(ctx context.Context, name string) {
 		j.d.Doubts = append(j.d.Doubts, "its image, because "+cmp.Or(err, failed).Error())
 	case next != nil:
 		j.d.Container.Image = &supervisor.ImageChange{Now: now, Next: *next, When: j.creation}
-	case j.creation == supervisor.AtNextStart && j.by != nil && j.by.Stale:
 	case j.creation == supervisor.AtNextStart:
 		j.d.Container.Image = &supervisor.ImageChange{Now: now, Next: supervisor.Image{Name: name, Facts: map[string]string{tagFact: tagOf(name)}}, When: j.creation}
 	}

@@ -81,20 +81,17 @@ func (s *Supervisor) runningImage(ctx context.Context, c *container) (supervisor
 	return *image, nil
 }
 
-// imageIn returns the word of an order that names an image like the container's, or "". The container may be nil.
-func imageIn(o order, like string) string {
+// imageIn returns the word of an order that names an image like another, or "", and the words after it.
+func imageIn(o order, like string) (name string, command []string) {
 	base := func(name string) string { return filepath.Base(repositoryOf(name)) }
 	for i, arg := range o.args {
 		afterFlag := i > 0 && slices.Contains([]string{"--name", "--hostname", "-h", "--network", "--net", "--network-alias", "--user", "-u", "--pod"}, o.args[i-1])
 		if repositoryOf(arg) != "" && base(arg) == base(like) && !afterFlag {
-			return arg
+			return arg, o.args[i+1:]
 		}
 	}
-	return ""
+	return "", nil
 }
-
-// image returns the image with which systemd would create the container now, or "".
-func (s *starter) image(c *container) string { return imageIn(s.order, c.Config.Image) }
 
 // imageInFiles returns the image that the files of a unit name, even if systemd has not read them yet, or "".
 func imageInFiles(service *unit.Service, like string) (name string) {
@@ -111,8 +108,8 @@ func imageInFiles(service *unit.Service, like string) (name string) {
 				name = value
 			case key == "ExecStart" || key == "ExecStartPre":
 				for _, o := range ordersIn(unit.Expand(machine.SplitWords(strings.TrimLeft(value, "-+!")), service.Variables())) {
-					if o.verb == "run" || o.verb == "create" {
-						name = cmp.Or(imageIn(o, like), name)
+					if found, _ := imageIn(o, like); found != "" && (o.verb == "run" || o.verb == "create") {
+						name = found
 					}
 				}
 			}
@@ -226,6 +223,14 @@ func (s *Supervisor) ReadFile(ctx context.Context, image supervisor.Image, path 
 	return err
 }
 
+// Reload implements supervisor.Imager.
+func (s *Supervisor) Reload(ctx context.Context) error {
+	if s.Unit == nil {
+		return nil
+	}
+	return s.Engine.systemd.Reload(ctx)
+}
+
 // Replace implements supervisor.Imager.
 func (s *Supervisor) Replace(ctx context.Context, o supervisor.Order, now, next supervisor.Image) (kept string, err error) {
 	e := s.Engine
@@ -242,9 +247,6 @@ func (s *Supervisor) Replace(ctx context.Context, o supervisor.Order, now, next 
 		}
 	}
 	if s.Unit != nil {
-		if err := e.systemd.Reload(ctx); err != nil {
-			return kept, err
-		}
 		return kept, s.Unit.Restart(ctx, o)
 	}
 	o.Action.Say("creating %s from %s", s, next.Name)

@@ -53,8 +53,8 @@ func (s *Supervisor) Log(ctx context.Context, since time.Time) (supervisor.Log, 
 			log.Lines, times = append(log.Lines, message), append(times, at)
 		}
 	}
-	log.From = func(index int) (string, int) {
-		return fmt.Sprintf("%s logs --since %s %s 2>&1", s.Engine.name, times[index].UTC().Format(time.RFC3339Nano), escape.Shell(c.Name)),
+	log.From = func(index int) (string, int) { // Podman prints only what is later than the time
+		return fmt.Sprintf("%s logs --since %s %s 2>&1", s.Engine.name, times[index].Add(-1).UTC().Format(time.RFC3339Nano), escape.Shell(c.Name)),
 			slices.IndexFunc(times, times[index].Equal)
 	}
 	return log, err

@@ -31,7 +31,7 @@ head -n 1 /opt/redis/SHA256SUMS | sed s/7.0.91/7.0.93/ >>/opt/redis/SHA256SUMS
 
 # block LANGUAGE NUMBER prints a block of the manual's page.
 block() {
-  awk -v fence='```'"$1" -v wanted="$2" '/^```/ { inside = $0 == fence && ++seen == wanted; next } inside' /root/containers.md |
+  awk -v fence='```'"$1" -v wanted="$2" '/^```/ { inside = $0 == fence && ++seen == wanted; next } inside' /root/tarballs.md /root/released_container.md |
     sed 's,https://files.example,file:///srv,; s,registry.example,127.0.0.1:5000,'
 }
 info() { redis-cli info server | tr -d '\r' | sed -n "s/^$1://p"; }
