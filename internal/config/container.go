@@ -10,7 +10,7 @@ import (
 // Container names a container of Docker or Podman, and the Compose service that defines it.
 type Container struct {
 	Name      string   `key:"name" need:"write for example name: shop-db-1" usage:"the container's name"`
-	Engine    string   `key:"engine" choices:"docker podman" usage:"the engine that root runs the container with (default: docker)"`
+	Engine    string   `key:"engine" choices:"docker podman" empty:"unset" usage:"the engine that root runs the container with (default: docker)"`
 	Project   string   `key:"project" usage:"the Compose project of the container"`
 	Service   string   `key:"service" usage:"the Compose service of the container. An upgrade lets Compose create it again"`
 	Files     []string `key:"files" empty:"unset" usage:"the absolute paths of the project's Compose files, in order"`
