@@ -179,11 +179,8 @@ func (a *attempt) replaceContainer(ctx context.Context, now supervisor.Image, u 
 	after, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
 		return a.restartBy(ctx, func(ctx context.Context) error {
 			kept, err := a.replace(ctx, own, before.PID, now, u.To)
-			if old := a.upgradable(before); kept != "" && !old.OtherSeries(old.At(u.New)) {
-				a.call.WarnOf(reason.Errorf("the old image is kept as %s", kept).
-					Advise("to go back, name that image in the definition, and run builtin.upgrade with -p version=%s", cmp.Or(u.Old, "VERSION")))
-			} else if kept != "" {
-				a.call.WarnOf(reason.Errorf("the old image is kept as %s", kept).Advise("%s", old.At(u.New).WayBack()))
+			if kept != "" {
+				a.call.WarnOf(wayBack(a.upgradable(before).At(u.Old), u.New, kept))
 			}
 			return err
 		})
@@ -196,6 +193,15 @@ func (a *attempt) replaceContainer(ctx context.Context, now supervisor.Image, u 
 	}
 	a.args.Version = cmp.Or(a.args.Version, u.New)
 	return a.checkVersion(installer.Plan{}, &after, &after)
+}
+
+// wayBack says what a new image changes, and how to undo that.
+func wayBack(old release.Release, version, kept string) error {
+	advice := "to go back, name that image in the definition, and run builtin.upgrade with -p version=" + cmp.Or(old.Version, "VERSION")
+	if old.OtherSeries(old.At(version)) {
+		advice = old.At(version).WayBack()
+	}
+	return reason.Errorf("it moves from %s to %s, and the old image is kept as %s", old, version, kept).Advise("%s", advice)
 }
 
 // replace stops a container, and creates it anew. After a failure, the status checks start whatever container is there.

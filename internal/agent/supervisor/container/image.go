@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -175,7 +176,7 @@ func (s *Supervisor) Pull(ctx context.Context, name string) (supervisor.Image, e
 	}
 	digest, login, err := e.resolve(ctx, name)
 	switch {
-	case err != nil && local != nil && (local.Digest == "" || tagOf(name) == keptTag || strings.HasPrefix(name, "localhost/")): // it was built or loaded here
+	case err != nil && local != nil && (local.Digest == "" || tagOf(name) == keptTag || errors.Is(err, errNotInRegistry)): // it was built or loaded here
 		local.Digest = ""
 		return *local, nil
 	case err != nil:

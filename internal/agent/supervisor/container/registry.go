@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/pkg/authconfig"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/client"
+	"oras.land/oras-go/v2/errdef"
 	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
@@ -22,6 +23,8 @@ import (
 )
 
 const dockerConfig = "/root/.docker"
+
+var errNotInRegistry = errors.New("no registry has that image")
 
 // loginFiles are where "podman login" and "docker login" keep root's logins.
 var loginFiles = []string{"/run/containers/0/auth.json", "/run/user/0/containers/auth.json", "/root/.config/containers/auth.json", dockerConfig + "/config.json"}
@@ -70,7 +73,7 @@ func (e *Engine) resolve(ctx context.Context, name string) (digest, encodedLogin
 func (e *Engine) askRegistry(ctx context.Context, name reference.Named, login auth.Credential) (string, error) {
 	domain := reference.Domain(name)
 	if domain == "localhost" {
-		return "", errors.New("the image has no registry")
+		return "", errNotInRegistry
 	}
 	info, err := e.api.Info(ctx, client.InfoOptions{})
 	if err != nil {
@@ -95,6 +98,9 @@ func (e *Engine) askRegistry(ctx context.Context, name reference.Named, login au
 	if err != nil && secure.InsecureSkipVerify {
 		repository.PlainHTTP = true
 		found, err = repository.Resolve(ctx, tagOf(name.String()))
+	}
+	if errors.Is(err, errdef.ErrNotFound) {
+		err = errNotInRegistry
 	}
 	return found.Digest.String(), err
 }

@@ -43,7 +43,7 @@ func subjectOf(kind, dir string) subject {
 		return subject{file: config.Datastore{Container: &config.Container{Name: "suite", Engine: kind}}, prepare: kind + " " + strings.Replace(run, "run", "run -d", 1)}
 	case "docker under a unit":
 		return subject{file: config.Datastore{Unit: "suite.service", Container: &config.Container{Name: "suite", Engine: "docker"}},
-			prepare: "docker pull -q " + image + "; " + unit("/usr/bin/docker "+strings.Replace(run, "run", "run --rm", 1))}
+			prepare: "docker pull -q " + image + "; " + unit("/usr/bin/docker "+strings.Replace(run, "run", "run --rm", 1)+`\nExecStartPre=-/bin/sh -c "docker rm -f suite; while docker container inspect suite; do sleep 0.1; done"`)}
 	}
 	start := fmt.Sprintf("sh %s/server >/dev/null 2>&1 & echo $! >%[1]s/pid", dir)
 	return subject{file: config.Datastore{Replace: config.Replace{Restart: "restart"}}, prepare: start, restart: "kill $(cat " + dir + "/pid); " + start}

@@ -1,0 +1,129 @@
+//go:build outside
+
+package containers
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// byUnit runs the sound Redis under a hand-written unit. The arguments are lines of that unit.
+func byUnit(lines ...string) string {
+	return `mkdir -p $home/data; define; printf '%s\n' '[Unit]' After=docker.service '[Install]' WantedBy=multi-user.target '[Service]' "` +
+		strings.Join(lines, `" "`) + `" >/etc/systemd/system/own.service
+		systemctl daemon-reload; systemctl -q enable --now own; within 120 answers; write`
+}
+
+const runArguments = "--name shop -p 6379:6379 -v $MOUNTS $registry/$IMAGE $ARGS"
+
+func TestHandWrittenUnitsAreRestartedAndUpgradedByWhatTheyDo(t *testing.T) {
+	onEach(t, []kind{docker}, func(m machine) {
+		unitTest := func(name string, test func(machine)) {
+			m.subtest(name, func(m machine) {
+				defer m.try("systemctl -q disable --now own; rm /etc/systemd/system/own.service")
+				test(m)
+			})
+		}
+		unitTest("creates", func(m machine) {
+			m.do(byUnit("ExecStart=/usr/bin/docker run --rm "+runArguments, "ExecStop=/usr/bin/docker stop -t 60 shop"))
+			m.wantExit("repliagent inspect", 0)
+			c := m.joinAlone(allowAll)
+			m.wantVerdict(c, passes)
+			m.do("sed -i s/7.2.8/7.2.11/ /etc/systemd/system/own.service") // without a daemon-reload
+			c.run("builtin.upgrade", done)
+			m.want("version; outcome", "7.2.11\nkept")
+
+			m.do("sed -i s/7.2.11/replicante-previous/ /etc/systemd/system/own.service")
+			c.wantRefusal("builtin.upgrade", m)
+			c.run("builtin.upgrade -p version=7.2.8", done)
+			m.want("version; outcome", "7.2.8\nkept")
+
+			m.do("sed -i 's/replicante-previous/7.2.11/; s,/srv/shop/data,/srv/shop/other,' /etc/systemd/system/own.service")
+			c.wantRefusal("builtin.upgrade", m)
+		})
+		unitTest("attaches", func(m machine) {
+			m.do("docker create " + runArguments + "; " + byUnit("ExecStart=/usr/bin/docker start -a shop", "ExecStop=/usr/bin/docker stop -t 60 shop"))
+			m.wantExit("repliagent inspect", 0)
+			c := m.joinAlone(allowAll)
+			m.wantVerdict(c, passes)
+			c.wantRefusal("builtin.upgrade", m)
+		})
+		m.subtest("removed at its stop", func(m machine) {
+			m.do("mkdir -p $home/data; define; docker run -d --rm " + runArguments + "; within 120 answers")
+			m.wantExit("repliagent inspect", 1, 2)
+			invitation := core(m.t).do("replictl node invite -c removed 2>/dev/null | grep 'repliagent join'")
+			if printed := m.wantExit(invitation+" --allow restart", 1); !strings.Contains(printed, "--rm") {
+				m.t.Errorf("want the join refused because of --rm; got %s", printed)
+			}
+		})
+		m.subtest("a shell that passes no signal on", func(m machine) {
+			m.do(`mkdir -p $home/data; define; docker run -d --restart always --name shop -p 6379:6379 -v $MOUNTS $registry/$IMAGE \
+				sh -c 'redis-server --protected-mode no --save 3600 1; true'; within 120 answers; write`)
+			m.wantVerdict(m.joinAlone(allowAll), passes)
+		})
+	})
+}
+
+func TestAnImageWithoutAVersionInItsVariablesIsReadAndNotRun(t *testing.T) {
+	onEach(t, []kind{compose, quadlet}, func(m machine) {
+		m.do(`for version in 7.2.8 7.2.11 8.8; do
+				printf 'FROM %s\nENV REDIS_VERSION=\n' $registry/redis:$version | $engine build -q -t $registry/plain/redis:v$version -
+			done
+			$engine tag $registry/plain/redis:{v7.2.8,latest}
+			registry=$registry/plain IMAGE=redis:latest start; write`)
+		c := m.joinAlone(allowAll)
+		m.do("registry=$registry/plain IMAGE=redis:v8.8 define")
+		c.wantRefusal("builtin.upgrade", m)
+		m.do("registry=$registry/plain IMAGE=redis:v7.2.11 define")
+		c.run("builtin.upgrade", done)
+		m.want("version; outcome; $engine ps -aq | wc -l", "7.2.11\nkept\n1")
+	})
+}
+
+func TestAServerSavesBeforeItsEngineIsUpdated(t *testing.T) {
+	onEach(t, []kind{compose}, func(m machine) {
+		must(m.t, exec.Command("cp", "../../systemd/testdata/root/publish.sh", site.network.Shared()).Run())
+		const publish = ". $SHARED/publish.sh; set +e; "
+		m.do(publish + `mkdir /srv/repository; echo 'deb [trusted=yes] file:/srv/repository ./' >/etc/apt/sources.list
+			own docker-ee 1 true && apt-get -qq update && apt-get -qq -y install docker-ee`)
+		m.do(slowRedis)
+		c := m.joinAlone(allowAll)
+		m.do(publish + "own docker-ee 2 'systemctl restart docker'")
+		c.run("builtin.patch", done)
+		m.want("dpkg-query -W -f '${Version} ' docker-ee; outcome", "2 kept")
+	})
+}
+
+func TestWhatCannotBeAskedIsNotChecked(t *testing.T) {
+	onEach(t, []kind{compose}, func(m machine) {
+		m.subtest("a stale login", func(m machine) {
+			m.do("IMAGE=mariadb:10.11 ARGS= VARIABLES=MARIADB_ROOT_PASSWORD=secret PORT=3306 MOUNTS=$home/data:/var/lib/mysql; start")
+			m.wantExit("repliagent inspect", 0)
+			m.do(`mariadb -h 127.0.0.1 -psecret -e "alter user root@localhost identified by 'new', root@'%' identified by 'new'"`)
+			if printed := m.wantExit("repliagent inspect", 3); strings.Contains(printed, "secret") {
+				m.t.Errorf("want no password printed; got %s", printed)
+			}
+		})
+		// This machine cannot run a rootless engine. What the agent sees of one is a monitor that is not root's.
+		m.subtest("rootless", func(m machine) {
+			m.do(`install -d -o nobody $home; cp /bin/dash $home/conmon
+				systemd-run -q --unit rootless -p User=nobody $home/conmon -c "redis-server --dir $home --appendonly yes; true"; within 120 answers`)
+			defer m.do("systemctl stop rootless")
+			if printed := m.wantExit("repliagent inspect", 3); !strings.Contains(printed, "rootless") {
+				m.t.Errorf("want the rootless container named; got %s", printed)
+			}
+		})
+	})
+}
+
+func TestDebiansPodmanWorksToo(t *testing.T) {
+	onEach(t, []kind{podman}, func(m machine) {
+		m.do("ln -sf podman-4.3 /usr/bin/podman; from_file; start; write")
+		m.wantExit("repliagent inspect", 0)
+		c := m.joinAlone(allowAll)
+		m.wantVerdict(c, passes)
+		m.do(badLine)
+		m.wantVerdict(c, refuses)
+	})
+}
