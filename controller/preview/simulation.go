@@ -33,6 +33,7 @@ const (
 type Simulation struct {
 	engine  *policy.Engine
 	facts   *choose.Facts
+	assumed *choose.Facts // the facts that the simulated run gets
 	draft   *draft
 	now     time.Time
 	effects policy.Effects
@@ -61,7 +62,24 @@ func New(create *record.Commit, spec *playbook.Spec, cluster *playbook.Cluster, 
 	return s, nil
 }
 
+// withoutFailedStarts returns the nodes without the proofs that earlier starts have failed. The start in this run may be the cure.
+func withoutFailedStarts(known []record.Node) []record.Node {
+	known = slices.Clone(known)
+	for i := range known {
+		if n := &known[i]; n.FailedStart() != nil {
+			n.Upkeep = new(*n.Upkeep)
+			n.Upkeep.FailedStart = nil
+		}
+	}
+	return known
+}
+
 func (s *Simulation) begin(known []record.Node) {
+	s.assumed = s.facts
+	if slices.ContainsFunc(known, func(n record.Node) bool { return n.FailedStart() != nil }) {
+		known = withoutFailedStarts(known)
+		s.assumed = choose.NewFacts(0, known)
+	}
 	s.take(s.engine.Resume(s.now))
 	members := policy.Members{Complete: true, Present: slices.DeleteFunc(slices.Clone(known), func(n record.Node) bool { return !n.Present })}
 	s.apply(append([]policy.Input{members, policy.Admit{}}, s.answers()...)...)
@@ -189,7 +207,7 @@ func (s *Simulation) answers() []policy.Input {
 		inputs = append(inputs, policy.LockAnswer{LockRequest: request, Answer: s.lock(request.Request)})
 	}
 	for _, request := range s.due {
-		inputs = append(inputs, policy.Assumed{Key: request.Key, ID: request.ID, Seen: s.facts})
+		inputs = append(inputs, policy.Assumed{Key: request.Key, ID: request.ID, Seen: s.assumed})
 	}
 	s.effects.LockNodes, s.due = nil, nil
 	if len(inputs) > 0 || s.effects.Continue {

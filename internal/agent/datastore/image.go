@@ -69,10 +69,17 @@ func (a *attempt) pullImage(ctx context.Context, status *serverStatus) (*imageUp
 		return nil, reason.Errorf("its definition names %s, which is another image than the one that the run has chosen on its first node", name).
 			Advise("name the same image on all nodes, and start a new run")
 	}
-	running := a.upgradable(status)
+	// The server may be down after the last upgrade, and a unit then removes its container.
+	running, known := a.upgradable(status), now
+	if now.ID == "" {
+		known = last.To
+	}
+	if running.Version == "" {
+		running.Version = map[string]string{last.From.ID: last.Old, last.To.ID: last.New}[known.ID]
+	}
 	u := &imageUpgrade{RunID: a.call.RunID(), From: now, To: next, Old: release.Plain(running.Version), New: release.Plain(running.Version)}
 	if now.ID != next.ID {
-		u.New = a.versionInImage(ctx, status, now, next)
+		u.New = a.versionInImage(ctx, status.PID, running.Version, known, next)
 	}
 	if err := a.checkImageVersion(running, u); err != nil {
 		return nil, err
@@ -178,6 +185,9 @@ func (a *attempt) replaceContainer(ctx context.Context, now supervisor.Image, u 
 	}
 	after, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
 		return a.restartBy(ctx, func(ctx context.Context) error {
+			if !before.answers() { // an image that does not work must not take the place of the one that is kept
+				now.Name = ""
+			}
 			kept, err := a.replace(ctx, own, before.PID, now, u.To)
 			if kept != "" {
 				a.call.WarnOf(wayBack(a.upgradable(before).At(u.Old), u.New, kept))

@@ -43,12 +43,11 @@ func versionByTag(now, next supervisor.Image, running string) string {
 }
 
 // versionInImage also reads the server's program in the next image, for which it creates a container. It returns "" if nothing tells.
-func (a *attempt) versionInImage(ctx context.Context, status *serverStatus, now, next supervisor.Image) string {
-	running := a.upgradable(status).Version
+func (a *attempt) versionInImage(ctx context.Context, pid int, running string, now, next supervisor.Image) string {
 	if version := versionByFacts(now, next, running); version != "" {
 		return version
 	}
-	if program, _ := machine.Program(status.PID); program != "" && a.Datastore.kind.ReleaseIn != nil {
+	if program, _ := machine.Program(pid); program != "" && a.Datastore.kind.ReleaseIn != nil {
 		texts, err := a.textsInImage(ctx, next, program)
 		if err != nil {
 			a.call.Say("%s cannot be read in %s: %s", program, next.Name, err)

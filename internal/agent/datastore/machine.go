@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -29,7 +30,7 @@ const (
 type machineCheck struct {
 	file       *config.Datastore
 	supervisor supervisor.Supervisor
-	host       supervisor.Host
+	host       *host.Host
 
 	mu    sync.Mutex // no other lock of this package is taken while mu is held
 	pid   int
@@ -44,16 +45,12 @@ func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []reco
 	if status.PID != s.pid || time.Now().After(s.until) {
 		ctx, cancel := context.WithTimeout(ctx, s.file.Timeout)
 		defer cancel()
-		s.found, s.pid = s.fresh(ctx, status), status.PID
-		ttl := cleanTTL
+		recent := &machineCheck{file: s.file, supervisor: s.host.Recent(status.PID), host: s.host}
+		s.found, s.pid, s.until = recent.fresh(ctx, status), status.PID, time.Now().Add(cleanTTL)
 		if len(s.found) > 0 {
-			ttl = caveatTTL
+			s.until = time.Now().Add(caveatTTL)
 		}
-		if s.supervisor.Traits().Costly { // each prediction, and so each plan, expires the result anyway
-			ttl *= 20
-		}
-		s.until = time.Now().Add(ttl)
-		s.found = append(s.found, s.risks(ctx, status)...)
+		s.found = append(s.found, recent.risks(ctx, status)...)
 	}
 	return slices.Clone(s.found)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -61,7 +62,7 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 		case f.Verdict == needs.Refuses:
 			a.harms = append(a.harms, harmOf(record.HarmUnmetNeed, f, p.Details))
 		case len(a.caveats) < maxNeedCaveats || f.Verdict == needs.StaysDown || f.Verdict == needs.LosesAtBoot || f.Verdict == needs.LosesAtCreation:
-			a.caveats, p.Details[why.Value().CauseID()] = append(a.caveats, d.caveatOf(f.Verdict, why)), f.Detail
+			a.caveats, p.Details[why.Value().CauseID()] = append(a.caveats, d.caveatOf(f, why)), f.Detail
 		}
 	}
 	if len(lists) > 0 {
@@ -104,8 +105,10 @@ func reasonOf(f needs.Finding) *reason.Reason {
 }
 
 // caveatOf says what an unmet need that is no harm means for a run.
-func (d *Datastore) caveatOf(verdict needs.Verdict, why *reason.Reason) record.NodeReason {
-	switch {
+func (d *Datastore) caveatOf(f needs.Finding, why *reason.Reason) record.NodeReason {
+	switch verdict := f.Verdict; {
+	case verdict == needs.DiffersAtCreation && f.Setting == supervisor.ImageSetting: // that is what an upgrade is for
+		return driver.Obstacle(record.ObstacleRisk, why, record.ActionRestart, record.ActionReboot, record.ActionLeave)
 	case verdict == needs.LosesAtCreation:
 		return driver.Obstacle(record.ObstacleDataLoss, why, record.ActionUpgrade, record.ActionUpgradeSeries)
 	case verdict == needs.Warns, verdict == needs.DiffersAtCreation:

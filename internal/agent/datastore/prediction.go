@@ -84,6 +84,7 @@ func (d *Datastore) predictWithCertificates(ctx context.Context, status *serverS
 
 // predictAll adds the machine's answer to the driver's predictions. The needs come only from the prediction by the server's files.
 func (d *Datastore) predictAll(ctx context.Context, status *serverStatus, handsOver bool, shown []record.UnpredictedChange) *prediction {
+	d.host.Forget()
 	predicted := d.predictBoth(ctx, status, handsOver, shown)
 	if status.answers() {
 		d.checkNeeds(ctx, status, predicted)

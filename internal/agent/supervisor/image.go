@@ -17,7 +17,8 @@ type Imager interface {
 	ReadFile(ctx context.Context, image Image, path string, to io.Writer) error
 	// Reload makes an edited definition that of the next start, so that the checks before the stop see it.
 	Reload(ctx context.Context) error
-	// Replace moves the local tag, and creates and starts the server anew. It returns the name under which it keeps the old image.
+	// Replace moves the local tag, and creates and starts the server anew. It returns the name under which it keeps the old image, unless
+	// that has no name.
 	Replace(ctx context.Context, o Order, now, next Image) (kept string, err error)
 }
 
@@ -28,8 +29,11 @@ type Image struct {
 	// Digest is the same on all machines. It is empty for an image that no registry has.
 	Digest string `json:"digest,omitempty"`
 	// Facts has its variables, its labels and TagFact. One of them usually has the server's version.
-	Facts map[string]string `json:"-"`
+	Facts map[string]string `json:"facts,omitempty"`
 }
+
+// ImageSetting is the setting of a Fault that only says that the definition names another image.
+const ImageSetting = "image"
 
 // TagFact is the key of an image's tag among its facts.
 const TagFact = " tag"

@@ -62,8 +62,6 @@ type Traits struct {
 	Stops bool
 	// Indirect is true if a user's command restarts the server. It might do anything, and State is that of the supervisor behind it.
 	Indirect bool
-	// Costly is true if a question may start a program, so that status checks should not ask often.
-	Costly bool
 }
 
 // Order is the action that stops a server.

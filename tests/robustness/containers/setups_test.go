@@ -127,3 +127,16 @@ func TestDebiansPodmanWorksToo(t *testing.T) {
 		m.wantVerdict(c, refuses)
 	})
 }
+
+func TestTheAgentDoesNotStartAnEngineThatSomebodyHasStopped(t *testing.T) {
+	onEach(t, []kind{docker}, func(m machine) {
+		m.do("docker run -d --restart always --name shop -v data:/data $registry/$IMAGE $ARGS; within 120 repliagent inspect")
+		c := m.joinAlone(allowAll)
+		m.do("systemctl stop docker.service")
+		c.awaitStatus("UNAVAILABLE")
+		c.run("builtin.restart", refused, failed)
+		m.want("systemctl is-active docker.service", "inactive")
+		m.do("systemctl start docker.service")
+		c.awaitStatus("HEALTHY")
+	})
+}

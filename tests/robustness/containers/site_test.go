@@ -295,3 +295,14 @@ func (c cluster) nodes(run string) (nodes []record.RunNode) {
 	c.read(&nodes, "run nodes "+run)
 	return nodes
 }
+
+// awaitStatus waits until the only node has a status.
+func (c cluster) awaitStatus(status string) {
+	c.core.t.Helper()
+	patient.For(c.core.t, "a node that is "+status, func() error {
+		if list := c.core.do("sleep 0.2; replictl node list -c " + c.name); !strings.Contains(list, " "+status) {
+			return errors.New(list)
+		}
+		return nil
+	})
+}

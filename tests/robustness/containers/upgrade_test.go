@@ -70,3 +70,20 @@ func TestAnUpgradeMovesToTheImageThatTheDefinitionNames(t *testing.T) {
 		}
 	})
 }
+
+func TestAfterAnImageThatDoesNotStartTheWayBackWorks(t *testing.T) {
+	onEach(t, defined, func(m machine) {
+		m.do(`start; write
+			for tag in broken-1 broken-2; do
+				printf 'FROM %s\nENV A=%s\nENTRYPOINT ["false"]\n' $registry/redis:7.2.11 $tag | $engine build -q -t $registry/redis:$tag -
+			done`)
+		c := m.joinAlone(allowAll)
+		for _, tag := range []string{"broken-1", "broken-2"} {
+			m.do("IMAGE=redis:" + tag + "; define")
+			c.run("builtin.upgrade", failed)
+		}
+		m.do("IMAGE=redis:replicante-previous; define")
+		c.run("builtin.upgrade -p version=7.2.8", done)
+		m.want("version; outcome", "7.2.8\nkept")
+	})
+}

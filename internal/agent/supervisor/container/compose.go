@@ -239,7 +239,7 @@ func (j *judged) addCompose(ctx context.Context) string {
 	}
 	var changed []string
 	if now.Image != j.c.Config.Image && !sameName(now.Image, j.c.Config.Image) {
-		changed = append(changed, "its image")
+		j.fault(supervisor.AtCreation, supervisor.ImageSetting, "its Compose files now name the image "+now.Image+", which a restart does not apply", "to move to that image, run builtin.upgrade")
 	}
 	command, env := now.differences(j.c)
 	if command {

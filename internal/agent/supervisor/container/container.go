@@ -61,7 +61,7 @@ func (s *Supervisor) Ref() supervisor.Ref {
 
 // Traits implements supervisor.Supervisor.
 func (s *Supervisor) Traits() supervisor.Traits {
-	return supervisor.Traits{Restarts: true, Stops: s.Unit == nil, Costly: true}
+	return supervisor.Traits{Restarts: true, Stops: s.Unit == nil}
 }
 
 func (s *Supervisor) inspect(ctx context.Context) (*container, error) {

@@ -33,10 +33,10 @@ func answering(t *testing.T, status int, body string) *Supervisor {
 	if status == 0 {
 		server.Close()
 	}
-	e := &Engine{name: machine.Docker}
+	e := &Engine{name: machine.Podman}
 	e.api, _ = client.New(client.WithHost("tcp://" + server.Listener.Addr().(*net.TCPAddr).String()))
 	t.Cleanup(e.Close)
-	return &Supervisor{Engine: e, File: config.Container{Name: "db", Engine: machine.Docker}}
+	return &Supervisor{Engine: e, File: config.Container{Name: "db", Engine: machine.Podman}}
 }
 
 func described(name, state, settings string) string {

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -57,7 +58,9 @@ func (e *Engine) String() string { return strings.ToUpper(e.name[:1]) + e.name[1
 
 func (e *Engine) dial(ctx context.Context) (net.Conn, error) {
 	dial := func(path string) (net.Conn, error) { return (&net.Dialer{}).DialContext(ctx, "unix", path) }
-	if e.name == machine.Docker {
+	if e.name == machine.Docker && !machine.AnyRuns("dockerd") { // its socket would start an engine that somebody has stopped
+		return nil, &net.OpError{Op: "dial", Net: "unix", Err: syscall.ECONNREFUSED}
+	} else if e.name == machine.Docker {
 		return dial(dockerSocket)
 	}
 	if conn, err := dial(podmanSocket); err == nil {
@@ -75,7 +78,7 @@ func (e *Engine) dial(ctx context.Context) (net.Conn, error) {
 		if err == nil {
 			err = e.systemd.Serve(ctx, "replicante-podman.service", "Podman's API for the Replicante agent", program, "system", "service", "--time=5", "unix://"+privateSocket)
 		}
-		if err != nil || !retry.Sleep(ctx, 10*time.Millisecond) {
+		if err != nil || !retry.Sleep(ctx, 20*time.Millisecond) {
 			return nil, errors.Join(err, ctx.Err())
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,6 +70,8 @@ func (n *Network) Lookup(ctx context.Context, name string) (netip.Addr, int, err
 func (n *Network) find(ctx context.Context, name string) (endpoint, error) {
 	own, err := n.own.inspect(ctx)
 	switch {
+	case name == n.own.File.Name && err != nil && n.own.Engine.isEmpty():
+		return endpoint{}, errStopped
 	case name == n.own.File.Name && err != nil:
 		return endpoint{}, err
 	case name == n.own.File.Name:
@@ -105,6 +108,11 @@ func (n *Network) find(ctx context.Context, name string) (endpoint, error) {
 		e.until = time.Now().Add(time.Second)
 	}
 	return e, nil
+}
+
+// isEmpty reports whether Docker is stopped, and has left no container running.
+func (e *Engine) isEmpty() bool {
+	return e.name == machine.Docker && os.Geteuid() == 0 && !machine.AnyRuns("dockerd", "containerd-shim")
 }
 
 // shared returns the first of some networks that the container is on, and that has addresses of its own, or "".

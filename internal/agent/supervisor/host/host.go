@@ -4,6 +4,7 @@ package host
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"os"
 	"sync"
@@ -28,6 +29,7 @@ type Host struct {
 
 	reaper  *process.Reaper
 	restart []string // the user's command that restarts the server, or nil
+	memory  memory
 	opened  sync.Map // the engines in use, by name
 
 	network, companionNetwork *container.Network // nil without that container
@@ -147,8 +149,18 @@ func (h *Host) Describe(ctx context.Context, pid int) (*Contained, error) {
 
 // Definition implements supervisor.Host. A container counts even if the agent's file names only a unit or a command.
 func (h *Host) Definition(ctx context.Context, first supervisor.Supervisor, pid int) (*supervisor.Definition, error) {
-	contained := machine.ContainerOf(pid) != machine.Container{}
-	if first != nil && (first.Ref().Container != "" || !contained && h.Boot() != nil) {
+	if machine.ContainerOf(pid) == (machine.Container{}) {
+		return h.definition(ctx, first, first != nil && h.Boot() != nil, pid)
+	}
+	question := fmt.Sprint("definition ", pid, first != nil)
+	return recall(&h.memory, question, pid, func() (*supervisor.Definition, bool, error) {
+		d, err := h.definition(ctx, first, first != nil && first.Ref().Container != "", pid)
+		return d, false, err
+	})
+}
+
+func (h *Host) definition(ctx context.Context, first supervisor.Supervisor, asksFirst bool, pid int) (*supervisor.Definition, error) {
+	if asksFirst {
 		if d, err := first.Definition(ctx, pid); d != nil || err != nil {
 			return d, err
 		}
