@@ -360,7 +360,7 @@ func TestAMemberThatIsForcedIntoItsOwnSetIsASplit(t *testing.T) {
 	l := replicated(drivertest.NewLab(t), nil, nil, nil)
 	fleet := l.Attach()
 	fleet.AwaitHealthy()
-	primary, stray := l.Primaries(t.Context())[0], l.Servers[2]
+	primary, stray := fleet.AwaitPrimaries(l)[0], l.Servers[2]
 	// Remove the member first, because the others would adopt its forced configuration as long as they can reach it.
 	var all bson.A
 	l.reconfigure(primary, func(config bson.M) {

@@ -32,7 +32,7 @@ inspect as_json '"harm": "loses_data"' as_root -o json
 systemctl enable -q --now postgresql
 wait_for sql 'SELECT 1'
 first_lines() { as_root | sed -n 1,2p; return "${PIPESTATUS[0]}"; }
-inspect several 'CRITICAL redis-server Redis 7.0 this server would not come back well' first_lines
+inspect several 'CRITICAL redis-server Redis 7.0 Its data is only in the append-only file' first_lines
 systemctl kill -s STOP redis-server
 inspect one_hung 'OK postgresql@15-main PostgreSQL 15 no problem found' first_lines
 systemctl kill -s CONT redis-server
