@@ -27,8 +27,8 @@ func (c *Container) complete() {
 	}
 }
 
-// check validates the block at a key, beside the name of a unit. The receiver may be nil.
-func (c *Container) check(s *source, key, unit string) {
+// check validates the block at a key. The receiver may be nil.
+func (c *Container) check(s *source, key string) {
 	if c == nil {
 		return
 	}
@@ -40,11 +40,8 @@ func (c *Container) check(s *source, key, unit string) {
 	if c.Engine != "docker" && c.Engine != "podman" {
 		s.invalid(key+".engine", "must be docker or podman, not %q", c.Engine)
 	}
-	switch compose := c.Project+c.Service+c.Directory != "" || len(c.Files)+len(c.EnvFiles) > 0; {
-	case compose && (c.Project == "" || c.Service == "" || len(c.Files) == 0):
+	if compose := c.Project+c.Service+c.Directory != "" || len(c.Files)+len(c.EnvFiles) > 0; compose && (c.Project == "" || c.Service == "" || len(c.Files) == 0) {
 		s.invalid(key, "a Compose service needs all of project, service and files")
-	case compose && unit != "":
-		s.invalid(key, "either Compose or a unit defines a container; remove the service or the unit")
 	}
 	for _, path := range slices.Concat(c.Files, c.EnvFiles, []string{cmp.Or(c.Directory, "/")}) {
 		if !filepath.IsAbs(path) {

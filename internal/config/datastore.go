@@ -171,7 +171,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 	if d.Unit != "" && !unitName.MatchString(d.Unit) {
 		s.invalid("datastore.unit", "%q is not a valid systemd unit name; write for example redis-server", d.Unit)
 	}
-	d.Container.check(s, "datastore.container", d.Unit)
+	d.Container.check(s, "datastore.container")
 	d.checkPackages(s)
 	d.checkWatchFiles(s)
 	d.checkRenamedCommands(s)
@@ -243,7 +243,7 @@ func (d *Datastore) checkConnection(s *source) {
 		if _, _, ok := splitListen(sentinel.Address); !ok {
 			s.invalid("datastore.sentinel", "needs an address such as 127.0.0.1:26379")
 		}
-		sentinel.Container.check(s, "datastore.sentinel.container", sentinel.Unit)
+		sentinel.Container.check(s, "datastore.sentinel.container")
 		if sentinel.Unit != "" && (sentinel.Container == nil || !unitName.MatchString(sentinel.Unit)) {
 			s.invalid("datastore.sentinel.unit", "must be the name of the unit that runs datastore.sentinel.container")
 		}

@@ -218,6 +218,7 @@ var only = map[string][]string{
 	"github.com/klauspost/compress":         {"internal/api"},
 	"github.com/coreos/go-systemd/":         {"internal/systemd", "internal/agent/units", "internal/agent/machine"},
 	"github.com/moby/":                      {supervisor + "/container"},
+	"github.com/opencontainers/":            {supervisor + "/container"},
 	"oras.land/":                            {supervisor + "/container"},
 	"mvdan.cc/sh/":                          {supervisor + "/container"},
 	"github.com/redis/go-redis":             {drivers + "redis"},

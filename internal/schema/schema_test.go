@@ -88,7 +88,7 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`is not a valid label name`, `is not a regular expression`, `does not apply to an Alertmanager hook`,
 	`renamed_commands: (each key|names|has no new name)`,
 	`datastore\.allow: `, `is not a valid (systemd unit|package) name`, `reports the facts itself`, `"elected" is allowed only`, `contradicts replace`, `needs an address such as`,
-	`a Compose service needs all`, `either Compose or a unit`, `the unit that runs datastore\.sentinel`,
+	`a Compose service needs all`, `the unit that runs datastore\.sentinel`,
 	`actions_dir: open `, `any public certificate would be accepted`, `an entry in the secrets section`, `is not a valid variable name`,
 	`health: has no status`, `needs exactly one of the keys url, command and file`, `conflicting credentials`, `remove it if there is no minimum`,
 	`health\.(status|unsafe_to_stop|role|shards|min_healthy_copies|start_id|store_id|store_version|attributes\.\S*): .*(unknown|syntax error|expression|has no field|cannot be applied)`,

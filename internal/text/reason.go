@@ -32,7 +32,7 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonOtherSeries:        {"restart changes the series", "a restart would move {Nodes} to another release series", ""},
 	record.ReasonUnmetNeed:          {"might not start again", "{Nodes} might not come back well from a restart", ""},
 	record.ReasonDataNotKept:        {"a new container would lack the data", "a new container would lack the data of {Nodes}", ""},
-	record.ReasonOtherContainer:     {"a new container would differ", "a new container of {Nodes} would differ from the present one", ""},
+	record.ReasonOtherContainer:     {"a new container may not work as this one does", "a new container of {Nodes} may not work as the present one does", ""},
 	record.ReasonDataGoneAtBoot:     {"data would be missing after a reboot", "after a reboot, the data of {Nodes} would be missing", ""},
 }
 

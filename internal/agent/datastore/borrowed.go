@@ -26,6 +26,9 @@ type Borrowed struct {
 	defined driver.Login // from the definition of the server's container
 }
 
+// FromDefinition reports whether the login has a password from the definition of a container.
+func (b *Borrowed) FromDefinition() bool { return b.defined.Password != "" }
+
 // Borrow returns the logins to try at a server, the likelier first: as the server's own user at its socket, as the current user there,
 // and at its port.
 func (f Found) Borrow(ctx context.Context) (logins []*Borrowed) {

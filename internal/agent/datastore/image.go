@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
@@ -183,6 +184,7 @@ func (a *attempt) replaceContainer(ctx context.Context, now supervisor.Image, u 
 	if err := own.Reload(ctx); err != nil {
 		return err
 	}
+	var back *reason.Reason
 	after, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
 		return a.restartBy(ctx, func(ctx context.Context) error {
 			if !before.answers() { // an image that does not work must not take the place of the one that is kept
@@ -190,11 +192,15 @@ func (a *attempt) replaceContainer(ctx context.Context, now supervisor.Image, u 
 			}
 			kept, err := a.replace(ctx, own, before.PID, now, u.To)
 			if kept != "" {
-				a.call.WarnOf(wayBack(a.upgradable(before).At(u.Old), u.New, kept))
+				back = wayBack(a.upgradable(before).At(u.Old), u.New, kept)
+				a.call.WarnOf(back)
 			}
 			return err
 		})
 	})
+	if down, is := errors.AsType[*agent.CodedError](err); is && down.Code == record.CodeServerDown && down.Instead == "" && back != nil {
+		down.Instead = record.AsSentence(back.Value().Parts().Cause) + " " + record.AsSentence(back.Value().Parts().Advice)
+	}
 	if err != nil {
 		return err
 	}
@@ -206,7 +212,7 @@ func (a *attempt) replaceContainer(ctx context.Context, now supervisor.Image, u 
 }
 
 // wayBack says what a new image changes, and how to undo that.
-func wayBack(old release.Release, version, kept string) error {
+func wayBack(old release.Release, version, kept string) *reason.Reason {
 	advice := "to go back, name that image in the definition, and run builtin.upgrade with -p version=" + cmp.Or(old.Version, "VERSION")
 	if old.OtherSeries(old.At(version)) {
 		advice = old.At(version).WayBack()

@@ -33,7 +33,7 @@ func (d *Datastore) checkNextVersion(ctx context.Context, status *serverStatus, 
 		next, changed = now.At(cmp.Or(versionByFacts(image.Now, image.Next, now.Version), versionByTag(image.Now, image.Next, now.Version))), true
 		what, restore = "its image", "let its definition name an image with "+now.SeriesName()+" again"
 		if image.When == supervisor.AtCreation {
-			d.checkLaterImage(ctx, status, image.Next.Name, next, a)
+			d.checkLaterImage(ctx, status, lists[0].Container(), next, a)
 			return
 		}
 	}
@@ -80,16 +80,21 @@ func imageChange(lists []needs.List) *supervisor.ImageChange {
 }
 
 // checkLaterImage warns if a new container would have another series. A restart keeps the container, and an upgrade has its own checks.
-func (d *Datastore) checkLaterImage(ctx context.Context, status *serverStatus, name string, next release.Release, a *machineAnswer) {
+func (d *Datastore) checkLaterImage(ctx context.Context, status *serverStatus, c *supervisor.Container, next release.Release, a *machineAnswer) {
 	now := d.running(status)
 	if !now.OtherSeries(next) {
 		return
 	}
-	why := reason.New(record.ReasonOtherContainer, "it runs %s, but its image %s now has %s", now, name, next)
+	advice := "if that is not intended, let its definition name an image with " + now.SeriesName()
+	why := reason.New(record.ReasonOtherContainer, "it runs %s, but its image %s now has %s", now, c.Image.Next.Name, next)
 	if certain, is := errors.AsType[*driver.WontStartError](d.startsAs(ctx, status, next)); is {
 		why = reason.New(record.ReasonOtherContainer, "%w; a new container would not start, because %s", why, certain.Why.Value().Cause)
+		if c.AtBootToo(supervisor.AtCreation) {
+			atBoot := reason.New(record.ReasonNoStartAtBoot, "%s, and %w", c.BootCause, why).Advise("%s", advice)
+			a.caveats = append(a.caveats, driver.Obstacle(record.ObstacleUnsupported, atBoot.On("image"), record.ActionReboot))
+		}
 	}
-	why = why.Advise("if that is not intended, let its definition name an image with %s", now.SeriesName())
+	why = why.Advise("%s", advice)
 	a.caveats = append(a.caveats, driver.Obstacle(record.ObstacleRisk, why.On("image"), record.ActionRestart, record.ActionReboot, record.ActionLeave, record.ActionUpgrade))
 }
 

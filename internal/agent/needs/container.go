@@ -2,6 +2,7 @@ package needs
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -71,11 +72,22 @@ func (c *checker) checkArea(d Data) {
 	area := c.areaOf(d.Dir)
 	if c.Container() != nil {
 		area = c.areaOf(c.target(d.Dir))
+		if at := slices.IndexFunc(c.Container().Moved, func(a supervisor.Area) bool { return c.target(a.Path) == c.target(d.Dir) }); at >= 0 && area.Ends != supervisor.AtNextStart {
+			area = c.Container().Moved[at]
+		}
 	}
 	if area.Ends == supervisor.Never || !area.Moved && c.acceptsVolatile() {
 		return
 	}
 	f := failure{Place: d.Place, path: d.Dir, changed: true, cause: area.Cause, advice: area.Advice, detail: "The path is " + d.Dir + "."}
+	if c.Container().AtBootToo(area.Ends) && c.Companion == "" {
+		atBoot, verdict := f, c.goneAtBoot(d)
+		atBoot.cause += "; " + c.Container().BootCause
+		if area.Moved {
+			verdict = LosesAtBoot
+		}
+		c.report(verdict, atBoot)
+	}
 	switch {
 	case area.Ends == supervisor.AtNextStart:
 		f.losesData = c.losesWithout(d) || area.Moved
@@ -83,6 +95,7 @@ func (c *checker) checkArea(d Data) {
 	case c.Companion != "":
 	case area.Moved || area.Ends == supervisor.AtCreation && !d.CopiesBack && !d.Part:
 		c.report(LosesAtCreation, f)
+	case area.Ends == supervisor.AtRemoval && c.Container().AtBootToo(area.Ends):
 	default:
 		c.result.EmptyAtCreation = c.result.EmptyAtCreation || area.Ends == supervisor.AtCreation
 		c.report(DiffersAtCreation, f)

@@ -60,6 +60,17 @@ type Container struct {
 	Image *ImageChange
 	// NoNewImage says why the container cannot be created anew, or is nil.
 	NoNewImage *Fault
+	// Moved has the paths that a variable or a flag names, and would no longer name in the next container.
+	Moved []Area
+	// Boot is AtCreation if a reboot replaces the container although a restart does not, and AtRemoval if it also removes the container
+	// first. BootCause is a clause that says why.
+	Boot      When
+	BootCause string
+}
+
+// AtBootToo reports whether a reboot causes the start of a new container, or the removal of this one.
+func (c *Container) AtBootToo(start When) bool {
+	return c != nil && (start == AtCreation && c.Boot != Never || start == AtRemoval && c.Boot == AtRemoval)
 }
 
 // Command is a command of a definition. Its variables are not expanded.

@@ -51,6 +51,8 @@ type setUp struct {
 const (
 	badLine  = "sed -i '$a appendfsync sometimes' $home/redis.conf"
 	saveOnce = "redis bgsave; within 60 eval '[[ $(info rdb_bgsave_in_progress) == 0 ]]'" // lets Redis tell how long a save takes
+
+	withSecret = "echo x | podman secret create --replace word -; LINE=Secret=word,type=env,target=WORD; start"
 )
 
 var setUps = []setUp{
@@ -80,6 +82,24 @@ var setUps = []setUp{
 	{name: "moved source", kinds: []kind{compose, docker}, stage: "start", then: "mv $home/data $home/new", inspect: critical, restart: refuses, operation: "restart", outcome: "lost"},
 	{name: "moved source", kinds: []kind{quadlet, podman}, stage: "start", then: "mv $home/data $home/new", inspect: critical, restart: refuses, operation: "restart", outcome: "down"},
 	{name: "deleted file", kinds: []kind{docker, podman}, stage: "from_file; start", then: "rm $home/redis.conf", inspect: critical, operation: "restart", outcome: "down"},
+
+	{name: "twin of other data path", kinds: []kind{quadlet}, stage: "postgres 15; start", then: "VARIABLES+=' PGDATA=/var/lib/postgresql/data/ TZ=UTC'; define",
+		inspect: sound, operation: "restart", outcome: "kept"},
+	{name: "other data path", kinds: []kind{quadlet}, stage: "postgres 15; start", then: "VARIABLES+=' PGDATA=/var/lib/postgresql/data/new'; define",
+		inspect: critical, restart: refuses, operation: "restart", outcome: "lost"},
+	{name: "other data path in a flag", kinds: []kind{quadlet}, stage: "ARGS+=' --dir /data'; start", then: "ARGS='--appendonly yes --dir /tmp'; define",
+		inspect: critical, operation: "restart", outcome: "lost"},
+
+	{name: "twin of missing secret", kinds: []kind{quadlet}, stage: withSecret, inspect: sound, operation: "restart", outcome: "kept"},
+	{name: "missing secret", kinds: []kind{quadlet}, stage: withSecret, then: "podman secret rm word", inspect: critical, restart: refuses, operation: "restart", outcome: "down"},
+	{name: "missing variables", kinds: []kind{quadlet}, stage: "mkdir -p $home; echo TZ=UTC >$home/env; LINE=EnvironmentFile=$home/env; start", then: "rm $home/env",
+		inspect: critical, operation: "restart", outcome: "down"},
+	{name: "new mount without a source", kinds: []kind{quadlet}, stage: "start", then: "MOUNTS+=' /srv/none:/backup'; define", inspect: critical, operation: "restart", outcome: "down"},
+
+	{name: "twin of pulled tag", kinds: []kind{quadlet}, stage: "postgres latest; LINE=Pull=always; start", then: "move-tag postgres latest 15.13",
+		inspect: sound, operation: "restart", outcome: "kept"},
+	{name: "pulled tag", kinds: []kind{quadlet}, stage: "postgres latest; LINE=Pull=always; start", then: "move-tag postgres latest 16",
+		inspect: critical, restart: refuses, operation: "restart", outcome: "down"},
 
 	{name: "setting not in the arguments", kinds: defined, stage: "ARGS='--appendonly no'; start", then: "redis config set appendonly yes save ''",
 		inspect: critical, restart: refuses, operation: "restart", outcome: "lost"},

@@ -17,15 +17,17 @@ func byUnit(lines ...string) string {
 
 const runArguments = "--name shop -p 6379:6379 -v $MOUNTS $registry/$IMAGE $ARGS"
 
+// unitTest is a subtest that uses byUnit.
+func (m machine) unitTest(name string, test func(machine)) {
+	m.subtest(name, func(m machine) {
+		defer m.try("systemctl -q disable --now own; rm /etc/systemd/system/own.service")
+		test(m)
+	})
+}
+
 func TestHandWrittenUnitsAreRestartedAndUpgradedByWhatTheyDo(t *testing.T) {
 	onEach(t, []kind{docker}, func(m machine) {
-		unitTest := func(name string, test func(machine)) {
-			m.subtest(name, func(m machine) {
-				defer m.try("systemctl -q disable --now own; rm /etc/systemd/system/own.service")
-				test(m)
-			})
-		}
-		unitTest("creates", func(m machine) {
+		m.unitTest("creates", func(m machine) {
 			m.do(byUnit("ExecStart=/usr/bin/docker run --rm "+runArguments, "ExecStop=/usr/bin/docker stop -t 60 shop"))
 			m.wantExit("repliagent inspect", 0)
 			c := m.joinAlone(allowAll)
@@ -42,7 +44,15 @@ func TestHandWrittenUnitsAreRestartedAndUpgradedByWhatTheyDo(t *testing.T) {
 			m.do("sed -i 's/replicante-previous/7.2.11/; s,/srv/shop/data,/srv/shop/other,' /etc/systemd/system/own.service")
 			c.wantRefusal("builtin.upgrade", m)
 		})
-		unitTest("attaches", func(m machine) {
+		m.unitTest("pulls", func(m machine) {
+			m.do("postgres latest; " + byUnit("ExecStartPre=/usr/bin/docker pull $registry/$IMAGE", "ExecStop=/usr/bin/docker stop -t 60 shop",
+				"ExecStart=/usr/bin/docker run --rm --name shop -e $VARIABLES -p 5432:5432 -v $MOUNTS $registry/$IMAGE"))
+			m.wantExit("repliagent inspect", 0)
+			m.wantExit("move-tag postgres latest 16; repliagent inspect", 2)
+			m.want("docker image inspect $registry/$IMAGE | grep -o 'PG_MAJOR=[0-9]*' | sort -u", "PG_MAJOR=15")
+			m.want("systemctl restart own; within 20 answers || echo down", "down")
+		})
+		m.unitTest("attaches", func(m machine) {
 			m.do("docker create " + runArguments + "; " + byUnit("ExecStart=/usr/bin/docker start -a shop", "ExecStop=/usr/bin/docker stop -t 60 shop"))
 			m.wantExit("repliagent inspect", 0)
 			c := m.joinAlone(allowAll)
@@ -62,6 +72,60 @@ func TestHandWrittenUnitsAreRestartedAndUpgradedByWhatTheyDo(t *testing.T) {
 				sh -c 'redis-server --protected-mode no --save 3600 1; true'; within 120 answers; write`)
 			m.wantVerdict(m.joinAlone(allowAll), passes)
 		})
+	})
+}
+
+func TestAUnitThatTakesAComposeProjectDownLosesNoData(t *testing.T) {
+	const here, down = "WorkingDirectory=$home", "ExecStop=/usr/bin/docker compose down"
+	detached := byUnit(here, "Type=oneshot", "RemainAfterExit=yes", "ExecStart=/usr/bin/docker compose up -d", down)
+	attached := byUnit(here, "ExecStart=/usr/bin/docker compose up", down)
+	onEach(t, []kind{compose}, func(m machine) {
+		m.unitTest("at a reboot", func(m machine) {
+			m.do("MOUNTS=; " + detached)
+			c := m.joinAlone(allowAll)
+			m.wantVerdict(c, passes)
+			c.wantRefusal("builtin.reboot", m)
+			m.want("systemctl restart own; within 120 answers; outcome", "lost")
+		})
+		m.unitTest("twin at a reboot", func(m machine) {
+			m.wantExit(detached+"; repliagent inspect", 0)
+			m.want("systemctl restart own; within 120 answers; outcome", "kept")
+		})
+		m.unitTest("at the container's stop", func(m machine) {
+			m.do("MOUNTS=; " + attached)
+			m.wantVerdict(m.joinAlone(allowAll), refuses)
+			m.want("docker stop $container >/dev/null; within 60 eval '! systemctl -q is-active own'; systemctl restart own; within 120 answers; outcome", "lost")
+		})
+		m.unitTest("twin at the container's stop", func(m machine) {
+			m.wantExit(attached+"; repliagent inspect", 0)
+			c := m.joinAlone(allowAll)
+			m.wantVerdict(c, passes)
+			m.do("IMAGE=redis:7.2.11 define")
+			c.run("builtin.upgrade", done)
+			m.want("version; outcome", "7.2.11\nkept")
+		})
+	})
+}
+
+func TestAnUpgradeIsRefusedIfComposeNowGivesAnotherDataPath(t *testing.T) {
+	onEach(t, []kind{compose}, func(m machine) {
+		m.do("postgres 15.8; start; write")
+		c := m.joinAlone(allowAll)
+		m.do("IMAGE=postgres:15.13 VARIABLES+=' PGDATA=/var/lib/postgresql/data/new'; define")
+		c.wantRefusal("builtin.upgrade", m)
+		m.want("recreate; outcome", "lost")
+	})
+}
+
+func TestTheOnlyContainerOfAPodIsRestarted(t *testing.T) {
+	onEach(t, []kind{quadlet}, func(m machine) {
+		m.do(`mkdir -p $home/data; LINE=Pod=shop.pod; define; cd /etc/containers/systemd
+			sed -i /PublishPort/d shop.container; printf '%s\n' '[Pod]' PublishPort=6379:6379 >shop.pod
+			systemctl daemon-reload; systemctl start shop; within 120 answers`)
+		c := m.joinAlone(allowAll)
+		for range 3 { // the pod's end races with the container's start
+			m.wantVerdict(c, passes)
+		}
 	})
 }
 
@@ -92,6 +156,14 @@ func TestAServerSavesBeforeItsEngineIsUpdated(t *testing.T) {
 		m.do(publish + "own docker-ee 2 'systemctl restart docker'")
 		c.run("builtin.patch", done)
 		m.want("dpkg-query -W -f '${Version} ' docker-ee; outcome", "2 kept")
+
+		// This unit restarts with the engine, and would then give the server another anonymous volume.
+		m.do("remove; MOUNTS=; " + byUnit("WorkingDirectory=$home", "Type=oneshot", "RemainAfterExit=yes", "ExecStart=/usr/bin/docker compose up -d",
+			"ExecStop=/usr/bin/docker compose down", "[Unit]", "Requires=docker.service"))
+		c.awaitStatus("HEALTHY")
+		m.do(publish + "own docker-ee 3 'systemctl restart docker'")
+		c.wantRefusal("builtin.patch", m)
+		m.want("dpkg-query -W -f '${Version} ' docker-ee; outcome", "2 kept")
 	})
 }
 
@@ -101,8 +173,8 @@ func TestWhatCannotBeAskedIsNotChecked(t *testing.T) {
 			m.do("IMAGE=mariadb:10.11 ARGS= VARIABLES=MARIADB_ROOT_PASSWORD=secret PORT=3306 MOUNTS=$home/data:/var/lib/mysql; start")
 			m.wantExit("repliagent inspect", 0)
 			m.do(`mariadb -h 127.0.0.1 -psecret -e "alter user root@localhost identified by 'new', root@'%' identified by 'new'"`)
-			if printed := m.wantExit("repliagent inspect", 3); strings.Contains(printed, "secret") {
-				m.t.Errorf("want no password printed; got %s", printed)
+			if printed := m.wantExit("repliagent inspect", 3); strings.Contains(printed, "secret") || !strings.Contains(printed, "container's definition") {
+				m.t.Errorf("want the definition blamed, and no password printed; got %s", printed)
 			}
 		})
 		// This machine cannot run a rootless engine. What the agent sees of one is a monitor that is not root's.

@@ -4,6 +4,7 @@ package containers
 
 import (
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -81,6 +82,9 @@ func TestAfterAnImageThatDoesNotStartTheWayBackWorks(t *testing.T) {
 		for _, tag := range []string{"broken-1", "broken-2"} {
 			m.do("IMAGE=redis:" + tag + "; define")
 			c.run("builtin.upgrade", failed)
+			if shown, _ := c.core.try("replictl run show last -c " + c.name); tag == "broken-1" && !strings.Contains(shown, "To go back, name that image") {
+				m.t.Errorf("want the way back in the error; got %s", shown)
+			}
 		}
 		m.do("IMAGE=redis:replicante-previous; define")
 		c.run("builtin.upgrade -p version=7.2.8", done)

@@ -40,6 +40,8 @@ type Dialog struct {
 	sentinel  config.Sentinel   // from the flags, which may lack the address
 	sentinels []datastore.Found // the Redis Sentinels on this machine
 	project   string            // the Compose project of the server, or ""
+
+	stale error // why the login in a container's definition has failed, or nil
 }
 
 // errBlock marks an error in the block itself. Prompting for other credentials would not help.
@@ -97,6 +99,9 @@ func (d *Dialog) Borrow(ctx context.Context, server datastore.Found) (trial data
 			return trial, true
 		}
 		*d.Block, d.Borrowed = before, nil
+		if login.FromDefinition() {
+			d.stale = err
+		}
 		if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) {
 			break
 		}
@@ -129,6 +134,9 @@ func (d *Dialog) LogIn(ctx context.Context) (datastore.Trial, error) {
 			flags := "--user and --password-file"
 			if errors.Is(err, datastore.ErrSentinel) {
 				flags = "--sentinel-user and --sentinel-password-file"
+			}
+			if d.stale != nil && store.Password == nil {
+				err = fmt.Errorf("not checked, because the login in its container's definition does not work: %s", datastore.Cause(d.stale))
 			}
 			return trial, fmt.Errorf("%s\nIf the login is the cause, give another with %s. %s", withoutHint(err), flags, d.rightsText(rights))
 		default:

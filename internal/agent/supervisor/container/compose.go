@@ -50,7 +50,8 @@ func (s *Supervisor) Describe(ctx context.Context) (config.Container, error) {
 		return all
 	}
 	// A tool that runs Compose in a container of its own leaves paths that the machine lacks.
-	if files := paths(labelFiles); s.Unit == nil && labels[labelService] != "" && files != nil && !slices.ContainsFunc(files, machine.System().Missing) {
+	composes := s.Unit == nil || cmp.Or(s.starter(ctx, c), &starter{}).order.compose
+	if files := paths(labelFiles); composes && labels[labelService] != "" && files != nil && !slices.ContainsFunc(files, machine.System().Missing) {
 		block.Project, block.Service, block.Files, block.EnvFiles = labels[labelProject], labels[labelService], files, paths(labelEnvFiles)
 		if labels[labelDirectory] != filepath.Dir(files[0]) {
 			block.Directory = labels[labelDirectory]
@@ -112,6 +113,7 @@ func (s *Supervisor) compose(ctx context.Context, args ...string) (out, messages
 type service struct {
 	Image               string
 	Build               any
+	User                string
 	Command, Entrypoint []string
 	Environment         map[string]*string
 	Volumes             []struct{ Type, Source, Target string }
@@ -238,14 +240,25 @@ func (j *judged) addCompose(ctx context.Context) string {
 		return ""
 	}
 	var changed []string
-	if now.Image != j.c.Config.Image && !sameName(now.Image, j.c.Config.Image) {
+	if j.creation == supervisor.AtCreation && now.Image != j.c.Config.Image && !sameName(now.Image, j.c.Config.Image) {
 		j.fault(supervisor.AtCreation, supervisor.ImageSetting, "its Compose files now name the image "+now.Image+", which a restart does not apply", "to move to that image, run builtin.upgrade")
 	}
 	command, env := now.differences(j.c)
 	if command {
 		changed = append(changed, "its command")
 	}
+	if now.User != "" && now.User != j.c.Config.User {
+		changed = append(changed, "its user")
+	}
 	changed = append(changed, env...)
+	given := map[string]string{}
+	for name, value := range now.Environment {
+		given[name] = *cmp.Or(value, new(""))
+	}
+	j.addMoves(ctx, "its Compose files now give", now.Command, given)
+	if len(changed) == 0 && len(j.d.Container.Moved) > 0 {
+		changed = append(changed, "a path")
+	}
 	for i, area := range j.d.Areas {
 		at := slices.IndexFunc(j.c.Mounts, func(m api.MountPoint) bool { return m.Destination == area.Path })
 		if at < 0 || area.Source == "" {
@@ -257,7 +270,10 @@ func (j *judged) addCompose(ctx context.Context) string {
 			changed = append(changed, "its mount at "+area.Path)
 		}
 	}
-	if len(changed) > 0 {
+	if len(changed) > 0 && j.creation == supervisor.AtNextStart {
+		j.d.Container.Redefined = true
+		j.d.Doubts = append(j.d.Doubts, "the effect of what its Compose files now say about "+machine.Some(changed))
+	} else if len(changed) > 0 {
 		j.fault(supervisor.AtCreation, "compose", "its Compose files now say something else about "+machine.Some(changed)+`; a restart does not apply that, but an upgrade or "compose up" does`,
 			"check that change, because the agent does not predict its effect")
 	}

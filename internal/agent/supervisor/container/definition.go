@@ -56,14 +56,32 @@ func (s *Supervisor) Definition(ctx context.Context, pid int) (*supervisor.Defin
 	next := c.Config.Image
 	if s.File.Service != "" {
 		next = cmp.Or(j.addCompose(ctx), next)
-	} else if j.by != nil && j.by.verb == creates {
+	} else if j.by != nil && j.by.verb == creates && !j.by.order.compose {
 		next = cmp.Or(j.compareUnit(ctx), next)
 	}
 	if s.File.Service == "" && (j.by == nil || j.by.verb != creates) {
 		j.d.Container.NoNewImage = s.undefined()
 	}
 	j.addImage(ctx, next)
+	j.addProjectUnit(ctx)
 	return j.d, nil
+}
+
+// addProjectUnit says what a unit that brings up the whole Compose project does to the container at a boot.
+func (j *judged) addProjectUnit(ctx context.Context) {
+	if j.by != nil || j.c.Config.Labels[labelService] == "" {
+		return
+	}
+	by, c := j.Engine.findUnit(ctx, j.c), j.d.Container
+	switch {
+	case by == nil || by.verb != brings:
+		return
+	case by.removes:
+		c.Boot, c.BootCause = supervisor.AtRemoval, "unit "+by.Name+` runs "compose down" at each reboot`
+	case c.Image != nil || slices.ContainsFunc(j.d.Faults, func(f supervisor.Fault) bool { return f.When == supervisor.AtCreation }):
+		c.Boot, c.BootCause = supervisor.AtCreation, "unit "+by.Name+` runs "compose up" at each boot`
+	}
+	j.d.Watch = append(j.d.Watch, by.Files...)
 }
 
 // restartsItsUnit reports whether the user's command names the unit, which then decides what happens to the container.
@@ -90,34 +108,8 @@ func (j *judged) addUnit(ctx context.Context) {
 			j.fault(supervisor.AtBoot, "unit files", quadlet+" has changed, and systemd reads that at the next boot", "check the change, and run systemctl daemon-reload")
 		}
 	}
+	j.addNeeds(ctx)
 	d.MayHaveChanged = d.Changed
-	if policy := j.by.order.flag("--pull"); policy == "always" || policy == "newer" {
-		d.Doubts = append(d.Doubts, "which image the next start runs, because "+j.Unit.String()+" pulls it at each start")
-	}
-}
-
-// compareUnit notes whether an edited unit gives the next container another command or environment, and returns its image, or "".
-func (j *judged) compareUnit(ctx context.Context) string {
-	name, command := imageIn(j.by.order, j.c.Config.Image)
-	if !j.d.Changed.After(j.c.created()) {
-		return name
-	}
-	if len(command) == 0 && j.by.order.flag("--entrypoint") == "" {
-		if image, err := j.Engine.api.ImageInspect(ctx, j.c.Image); err == nil && image.Config != nil {
-			command = image.Config.Cmd
-		}
-	}
-	differs := name == "" || !slices.Equal(command, j.c.Config.Cmd)
-	for i, arg := range j.by.order.args {
-		if i > 0 && slices.Contains([]string{"-e", "--env"}, j.by.order.args[i-1]) && strings.Contains(arg, "=") {
-			differs = differs || !slices.Contains(j.c.Config.Env, arg)
-		}
-	}
-	if differs {
-		j.d.Container.Redefined = true
-		j.d.Doubts = append(j.d.Doubts, "what the entrypoint makes of the changed command or environment in "+j.Unit.String())
-	}
-	return name
 }
 
 var anonymous = regexp.MustCompile(`^[0-9a-f]{64}$`)
@@ -162,17 +154,15 @@ func (j *judged) addAreas() {
 	j.d.Areas = areas
 }
 
-// removes reports whether the user's command may remove the container before Compose creates it again.
+// removes reports whether the restart may remove the container before Compose creates it again.
 func (j *judged) removes() bool {
 	orders := ordersIn(j.Command)
-	return len(orders) == 0 || slices.ContainsFunc(orders, func(o order) bool {
-		return o.verb == "down" || o.verb == "rm" || slices.Contains(o.args, "-V") || slices.Contains(o.args, "--renew-anon-volumes")
-	})
+	return len(orders) == 0 || slices.ContainsFunc(orders, order.removes)
 }
 
 // dropsMount reports whether the unit has been changed to create the container without a mount.
 func (j *judged) dropsMount(m api.MountPoint) bool {
-	if j.by == nil || j.by.verb != creates || j.by.order.verb == "" || !j.d.Changed.After(j.c.created()) || j.by.order.flag("--volumes-from", "--pod") != "" {
+	if j.by == nil || j.by.verb != creates || j.by.order.verb == "" || j.by.order.compose || !j.d.Changed.After(j.c.created()) || j.by.order.flag("--volumes-from", "--pod") != "" {
 		return false
 	}
 	return !slices.ContainsFunc(j.by.order.args, func(arg string) bool {
@@ -203,9 +193,16 @@ func (j *judged) checkSource(m api.MountPoint) {
 	}
 }
 
-// addImage compares the container's image with the local image that the definition names.
+// addImage compares the container's image with the one that the definition names. That is a local image, unless the unit pulls it.
 func (j *judged) addImage(ctx context.Context, name string) {
 	next, err := j.Engine.image(ctx, name)
+	if j.by != nil && j.by.verb == creates && j.by.pulls {
+		if pulled, err := j.Engine.inRegistry(ctx, name, next); err != nil {
+			j.d.Doubts = append(j.d.Doubts, "which image the next start runs, because "+j.Unit.String()+" pulls it, and the registry does not say")
+		} else {
+			next = pulled
+		}
+	}
 	if err == nil && next != nil && next.ID == j.c.Image {
 		return
 	}

@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/agent/units"
 	"github.com/replicante-io/playbooks/internal/retry"
 )
@@ -40,6 +42,8 @@ type Engine struct {
 	systemd *units.Manager
 	run     func(*exec.Cmd) error
 	api     *client.Client
+	// lastRead is the last image that has been read in a registry.
+	lastRead atomic.Pointer[supervisor.Image]
 }
 
 // NewEngine returns the client of machine.Docker or machine.Podman. The function run runs a command as a child of this process.

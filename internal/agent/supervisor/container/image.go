@@ -16,6 +16,7 @@ import (
 	"github.com/distribution/reference"
 	api "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
@@ -62,8 +63,7 @@ func (e *Engine) image(ctx context.Context, name string) (*supervisor.Image, err
 	}
 	image := &supervisor.Image{Name: name, ID: found.ID, Facts: map[string]string{tagFact: tagOf(name)}}
 	if found.Config != nil {
-		maps.Copy(image.Facts, variables(found.Config.Env))
-		maps.Copy(image.Facts, found.Config.Labels)
+		image.Facts = factsOf(name, &found.Config.ImageConfig)
 	}
 	for _, pinned := range found.RepoDigests {
 		if repository, digest, _ := strings.Cut(pinned, "@"); repositoryOf(repository) == repositoryOf(name) {
@@ -71,6 +71,13 @@ func (e *Engine) image(ctx context.Context, name string) (*supervisor.Image, err
 		}
 	}
 	return image, nil
+}
+
+func factsOf(name string, settings *ocispec.ImageConfig) map[string]string {
+	facts := variables(settings.Env)
+	maps.Copy(facts, settings.Labels)
+	facts[tagFact] = tagOf(name)
+	return facts
 }
 
 func (s *Supervisor) runningImage(ctx context.Context, c *container) (supervisor.Image, error) {
@@ -131,14 +138,14 @@ func (s *Supervisor) Images(ctx context.Context, last string) (now supervisor.Im
 		}
 	}
 	switch {
+	case s.Unit == nil && s.File.Service == "", s.Unit != nil && c != nil && cmp.Or(s.starter(ctx, c), &starter{verb: attaches}).verb != creates:
+		return now, "", reason.Text(s.undefined().Cause).Advise("%s", s.undefined().Advice)
 	case s.File.Service != "":
 		found, err := s.readService(ctx, c)
 		if err != nil {
 			return now, "", err
 		}
 		return now, found.Image, s.checkScale(ctx)
-	case s.Unit == nil || c != nil && cmp.Or(s.starter(ctx, c), &starter{verb: attaches}).verb != creates:
-		return now, "", reason.Text(s.undefined().Cause).Advise("%s", s.undefined().Advice)
 	}
 	service, err := unit.Read(ctx, s.Engine.systemd, s.Unit.Name)
 	if err != nil {
@@ -248,7 +255,7 @@ func (s *Supervisor) Replace(ctx context.Context, o supervisor.Order, now, next 
 		}
 	}
 	if s.Unit != nil {
-		return kept, s.Unit.Restart(ctx, o)
+		return kept, s.restartUnit(ctx, o)
 	}
 	o.Action.Say("creating %s from %s", s, next.Name)
 	timeout := fmt.Sprintf("--timeout=%.0f", supervisor.StopTimeout.Seconds())

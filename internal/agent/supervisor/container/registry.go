@@ -5,20 +5,25 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"errors"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/pkg/authconfig"
 	"github.com/moby/moby/api/types/registry"
 	"github.com/moby/moby/client"
+	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
+	"oras.land/oras-go/v2"
 	"oras.land/oras-go/v2/errdef"
 	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/transport"
 )
 
@@ -28,6 +33,9 @@ var errNotInRegistry = errors.New("no registry has that image")
 
 // loginFiles are where "podman login" and "docker login" keep root's logins.
 var loginFiles = []string{"/run/containers/0/auth.json", "/run/user/0/containers/auth.json", "/root/.config/containers/auth.json", dockerConfig + "/config.json"}
+
+// certificates has each engine's folder with the authorities of registries.
+var certificates = map[string]string{machine.Docker: "/etc/docker/certs.d", machine.Podman: "/etc/containers/certs.d"}
 
 // loginAt returns root's login at a registry, or the zero value.
 func loginAt(ctx context.Context, domain string) auth.Credential {
@@ -65,32 +73,65 @@ func (e *Engine) resolve(ctx context.Context, name string) (digest, encodedLogin
 		found, err := e.api.DistributionInspect(ctx, parsed.String(), client.DistributionInspectOptions{EncodedRegistryAuth: encodedLogin})
 		return found.Descriptor.Digest.String(), encodedLogin, e.failed(err)
 	}
-	digest, err = e.askRegistry(ctx, parsed, login) // Podman's API tells a digest only by a pull
+	_, digest, err = e.askRegistry(ctx, parsed, login) // Podman's API tells a digest only by a pull
 	return digest, encodedLogin, err
 }
 
-// askRegistry trusts a registry as far as Podman does.
-func (e *Engine) askRegistry(ctx context.Context, name reference.Named, login auth.Credential) (string, error) {
+// inRegistry returns the image that a pull would bring, which may be the local one. It fetches no layer. Registries count each fetch of a
+// manifest as a pull, so it remembers the last image.
+func (e *Engine) inRegistry(ctx context.Context, name string, local *supervisor.Image) (*supervisor.Image, error) {
+	parsed, err := reference.ParseDockerRef(name)
+	if _, pinned := parsed.(reference.Digested); err != nil || pinned {
+		return local, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // the other checks need time too
+	defer cancel()
+	repository, digest, err := e.askRegistry(ctx, parsed, loginAt(ctx, reference.Domain(parsed)))
+	if err != nil || local != nil && local.Digest == digest {
+		return local, err
+	}
+	if last := e.lastRead.Load(); last != nil && last.Digest == digest && last.Name == name {
+		return last, nil
+	}
+	var manifest ocispec.Manifest
+	var settings ocispec.Image
+	options := oras.FetchBytesOptions{}
+	options.TargetPlatform = &ocispec.Platform{OS: runtime.GOOS, Architecture: runtime.GOARCH}
+	_, text, err := oras.FetchBytes(ctx, repository, digest, options)
+	if err := cmp.Or(err, json.Unmarshal(text, &manifest)); err != nil {
+		return nil, err
+	}
+	_, text, err = oras.FetchBytes(ctx, repository.Blobs(), manifest.Config.Digest.String(), oras.DefaultFetchBytesOptions)
+	if err := cmp.Or(err, json.Unmarshal(text, &settings)); err != nil {
+		return nil, err
+	}
+	image := &supervisor.Image{Name: name, ID: manifest.Config.Digest.String(), Digest: digest, Facts: factsOf(name, &settings.Config)}
+	e.lastRead.Store(image)
+	return image, nil
+}
+
+// askRegistry returns the digest of a name. It trusts a registry as far as the engine does.
+func (e *Engine) askRegistry(ctx context.Context, name reference.Named, login auth.Credential) (*remote.Repository, string, error) {
 	domain := reference.Domain(name)
 	if domain == "localhost" {
-		return "", errNotInRegistry
+		return nil, "", errNotInRegistry
 	}
 	info, err := e.api.Info(ctx, client.InfoOptions{})
 	if err != nil {
-		return "", e.failed(err)
+		return nil, "", e.failed(err)
 	}
 	known := cmp.Or(info.Info.RegistryConfig, &registry.ServiceConfig{}).IndexConfigs[domain]
 	secure := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: known != nil && !known.Secure}
 	if secure.RootCAs, err = x509.SystemCertPool(); err != nil {
-		return "", err
+		return nil, "", err
 	}
-	for _, path := range machine.System().Glob(filepath.Join("/etc/containers/certs.d", domain, "*.crt")) {
+	for _, path := range machine.System().Glob(filepath.Join(certificates[e.name], domain, "*.crt")) {
 		text, _ := machine.SystemFile(path)
 		secure.RootCAs.AppendCertsFromPEM([]byte(text))
 	}
 	repository, err := remote.NewRepository(name.Name())
 	if err != nil {
-		return "", err
+		return nil, "", err
 	}
 	repository.Client = &auth.Client{Credential: func(context.Context, string) (auth.Credential, error) { return login, nil },
 		Client: transport.NewClient(transport.ClientConfig{DialTimeout: 20 * time.Second, NewConnections: true, Foreign: secure, ForPeople: true})}
@@ -102,5 +143,5 @@ func (e *Engine) askRegistry(ctx context.Context, name reference.Named, login au
 	if errors.Is(err, errdef.ErrNotFound) {
 		err = errNotInRegistry
 	}
-	return found.Digest.String(), err
+	return repository, found.Digest.String(), err
 }

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	api "github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
+
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor/unit"
 )
@@ -28,6 +31,8 @@ type starter struct {
 	// order is the call that starts the container. It is zero if a script hides that.
 	order order
 	stops [][]string // the commands that stop the container
+	// removes and pulls are true if any call of the unit does that.
+	removes, pulls bool
 }
 
 func (e *Engine) unit(name string) *unit.Supervisor {
@@ -87,6 +92,10 @@ func (e *Engine) readUnit(ctx context.Context, name string, c *container) *start
 	for _, command := range service.Stop {
 		found.stops = append(found.stops, unit.Expand(command.Args, env))
 	}
+	for _, command := range slices.Concat(service.Before, service.Start, service.Stop) {
+		orders := ordersIn(unit.Expand(command.Args, env))
+		found.removes, found.pulls = found.removes || slices.ContainsFunc(orders, order.removes), found.pulls || slices.ContainsFunc(orders, order.pulls)
+	}
 	for _, command := range slices.Concat(service.Before, service.Start) {
 		for _, o := range ordersIn(unit.Expand(command.Args, env)) {
 			dir := c.Config.Labels[labelDirectory]
@@ -94,6 +103,9 @@ func (e *Engine) readUnit(ctx context.Context, name string, c *container) *start
 			switch {
 			case o.compose && o.verb == "up" && dir != "" && (service.Dir == dir || strings.Contains(strings.Join(o.args, " "), dir)):
 				found.verb = brings
+				if found.removes && e.endsWith(ctx, o, c) {
+					found.verb, found.stops = creates, append(found.stops, unit.Expand(command.Args, env))
+				}
 			case o.compose:
 				continue
 			case (o.verb == "run" || o.verb == "create") && o.flag("--name") == c.Name:
@@ -116,4 +128,13 @@ func (e *Engine) readUnit(ctx context.Context, name string, c *container) *start
 		return found
 	}
 	return nil
+}
+
+// endsWith reports whether a call of "compose up" ends when the container stops. Its unit then removes the container.
+func (e *Engine) endsWith(ctx context.Context, up order, c *container) bool {
+	if up.hasAny("-d", "--detach", "--wait") {
+		return false
+	}
+	running, _ := e.api.ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("label", labelProject+"="+c.Config.Labels[labelProject])})
+	return up.hasAny("--abort-on-container-exit") || !slices.ContainsFunc(running.Items, func(other api.Summary) bool { return other.ID != c.ID })
 }

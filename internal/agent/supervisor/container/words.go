@@ -75,19 +75,36 @@ func ordersIn(words []string) (orders []order) {
 }
 
 // flag returns the first value of a flag with any of the names, or "".
-func (o order) flag(names ...string) string {
+func (o order) flag(names ...string) string { return append(o.flags(names...), "")[0] }
+
+// flags returns all values of the flags with the names.
+func (o order) flags(names ...string) (values []string) {
 	for i, arg := range o.args {
 		for _, name := range names {
 			value, found := strings.CutPrefix(arg, name)
 			switch {
 			case found && value == "" && i+1 < len(o.args):
-				return o.args[i+1]
+				values = append(values, o.args[i+1])
 			case found && (strings.HasPrefix(value, "=") || len(name) == 2):
-				return strings.TrimPrefix(value, "=")
+				values = append(values, strings.TrimPrefix(value, "="))
 			}
 		}
 	}
-	return ""
+	return values
+}
+
+func (o order) hasAny(flags ...string) bool {
+	return slices.ContainsFunc(o.args, func(arg string) bool { return slices.Contains(flags, arg) })
+}
+
+// removes reports whether a container that follows the order lacks the anonymous volumes of the one before.
+func (o order) removes() bool {
+	return o.verb == "down" || o.verb == "rm" || o.hasAny("-V", "--renew-anon-volumes")
+}
+
+// pulls reports whether the order fetches an image although the machine has one of that name.
+func (o order) pulls() bool {
+	return o.verb == "pull" || slices.Contains([]string{"always", "newer"}, o.flag("--pull"))
 }
 
 // stopIn returns the first order that stops a container gracefully, or nil.

@@ -10,6 +10,7 @@ case $KIND in docker | compose) engine=docker ;; *) engine=podman ;; esac
 use() {
   NAME=$1 home=/srv/$1
   IMAGE=redis:7.2.8 ARGS='--appendonly yes' VARIABLES='' PORT=6379 MOUNTS=/srv/$NAME/data:/data TMPFS='' NETWORK='' POLICY=always STOP_TIMEOUT=600
+  LINE='' # another line of a quadlet
   case $KIND in compose) container=$NAME-db-1 ;; *) container=$NAME ;; esac
   # shellcheck disable=SC1091 # define writes this file
   [[ ! -e $home/settings ]] || . "$home/settings"
@@ -54,7 +55,7 @@ each() {
 
 # define writes the definition, and leaves a running container as it is.
 define() {
-  declare -p IMAGE ARGS VARIABLES PORT MOUNTS TMPFS NETWORK POLICY STOP_TIMEOUT | sed 's/^declare --/declare -g/' >"$home/settings"
+  declare -p IMAGE ARGS VARIABLES PORT MOUNTS TMPFS NETWORK POLICY STOP_TIMEOUT LINE | sed 's/^declare --/declare -g/' >"$home/settings"
   case $IMAGE in redis*) ports=$PORT:6379 ;; *) ports=$PORT:$PORT ;; esac
   case $KIND in
     compose) cat >"$home/compose.yaml" <<EOF ;;
@@ -73,7 +74,7 @@ EOF
     quadlet)
       mkdir -p /etc/containers/systemd
       {
-        printf '%s\n' '[Container]' "ContainerName=$NAME" "Image=$registry/$IMAGE" "PublishPort=$ports" ${ARGS:+"Exec=$ARGS"}
+        printf '%s\n' '[Container]' "ContainerName=$NAME" "Image=$registry/$IMAGE" "PublishPort=$ports" ${ARGS:+"Exec=$ARGS"} $LINE
         each 'Environment=%s\n' $VARIABLES; each 'Volume=%s\n' $MOUNTS; each 'Tmpfs=%s\n' $TMPFS; each 'Network=%s\n' $NETWORK
         each 'StopTimeout=%s\n[Service]\nTimeoutStopSec=11min\n' $STOP_TIMEOUT
         [[ $POLICY == no ]] || printf '%s\n' '[Service]' Restart=always RestartSec=1 '[Install]' WantedBy=multi-user.target
