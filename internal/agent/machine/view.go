@@ -35,6 +35,15 @@ type View struct {
 	sources map[string]string
 }
 
+// noRoot is the root of a View that has only mounts.
+const noRoot = "/proc/0/root"
+
+// Mounted returns a View of only the mounts of a container, which lasts when that has ended. It refuses a source that is reached through a
+// symbolic link, because the user may control that link through another mount.
+func Mounted(u User, sources map[string]string) View {
+	return View{root: noRoot, User: u, sources: sources}
+}
+
 // Remounted returns the View that a container would have after a restart, given the source of each of its mounts. A running container
 // still shows a file that has been replaced on the machine.
 func (v View) Remounted(sources map[string]string) View {
@@ -141,6 +150,11 @@ func ask[T any](v View, path string, flags int, use func(*os.File) (T, error)) (
 			return result, ErrNoProcess
 		}
 		defer unix.Close(root)
+		if v.root == noRoot {
+			if opened, _ := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", root)); System().root+opened != top {
+				return result, &fs.PathError{Op: "open", Path: path, Err: unix.ELOOP}
+			}
+		}
 		do := func() {
 			var file *os.File
 			if rest == "" && path != "" { // the user's rights to the source itself still count
@@ -367,6 +381,20 @@ func (v View) ReadAppended(path string, earlier fs.FileInfo, limit int64) (text 
 		return part{lines, from + int64(len(skipped))}, err
 	})
 	return p.text, p.offset, err
+}
+
+// Pin calls use with a path that keeps leading to the same file or directory, whatever the user does meanwhile. The View's user finds
+// that file, but use runs with the rights of this process.
+func (v View) Pin(path string, use func(pinned string) error) error {
+	file, err := ask(v, path, unix.O_PATH, func(file *os.File) (*os.File, error) {
+		fd, err := unix.FcntlInt(file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+		return os.NewFile(uintptr(fd), path), err
+	})
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return use(descriptorPath(file))
 }
 
 // Dial connects to a Unix socket. The server sees the View's user as its peer.

@@ -46,6 +46,21 @@ func TestAViewLendsRootsRightsToNobody(t *testing.T) {
 	all.Wait()
 }
 
+func TestAViewOfMountsStaysInsideThem(t *testing.T) {
+	top, err := filepath.EvalSymlinks(t.TempDir())
+	source, other := top+"/source", top+"/other"
+	if err := errors.Join(err, os.Mkdir(source, 0o755), os.Mkdir(other, 0o755), os.WriteFile(source+"/own", nil, 0o644), os.WriteFile(other+"/own", nil, 0o644),
+		os.Symlink(other, source+"/absolute"), os.Symlink("../other", source+"/relative")); err != nil {
+		t.Fatal(err)
+	}
+	v := Mounted(User{}, map[string]string{"/": "", "/conf": source, "/nested": source + "/absolute"})
+	for path, want := range map[string]bool{"/conf/own": true, "/conf": true, "/conf/absolute/own": false, "/conf/relative/own": false, "/nested/own": false, other: false} {
+		if err := v.Pin(path, func(pinned string) error { _, err := os.Stat(pinned); return err }); (err == nil) != want {
+			t.Errorf("%s: want it found %t; got %v", path, want, err)
+		}
+	}
+}
+
 func TestOnlyTheProcessThatListensIsAloneAtAnAddress(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
