@@ -55,6 +55,17 @@ func UserName(uid int) string {
 	return strconv.Itoa(uid)
 }
 
+// UserName returns the name of the View's user in the View's own /etc/passwd, which may be a container's, or else its name on the machine.
+func (v View) UserName() string {
+	text, _, _ := v.ReadFile("/etc/passwd") // after an error, it has no users
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[2] == strconv.Itoa(v.User.UID) {
+			return fields[0]
+		}
+	}
+	return UserName(v.User.UID)
+}
+
 // GroupName returns the name of a group, or else the number.
 func GroupName(gid int) string {
 	if known, err := user.LookupGroupId(strconv.Itoa(gid)); err == nil {
