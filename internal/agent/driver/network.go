@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"strconv"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 )
@@ -42,7 +44,45 @@ func (c Config) Listener(address string) (pid int, err error) {
 	if c.Host == nil {
 		return machine.Listener(address)
 	}
+	if at, err := netip.ParseAddrPort(address); err == nil && !IsLocal(at.Addr().String()) && at.Addr() == c.containerIP() {
+		address = net.JoinHostPort(c.Supervisor.Ref().Container, strconv.Itoa(int(at.Port())))
+	}
 	return c.Host.Listener(address)
+}
+
+// IsOwn reports whether other members may know the server by this host: an IP address of its machine, or an address or name of its container.
+func (c Config) IsOwn(host string) bool {
+	own := c.containerIP()
+	return IsLocal(host) || own.IsValid() && (host == own.String() || c.lookupInside(host) == own)
+}
+
+// LeadsElsewhere reports whether the server is in a container, and another process serves an address. The container may use the same port
+// as a server on its machine.
+func (c Config) LeadsElsewhere(address string) bool {
+	if !c.containerIP().IsValid() {
+		return false
+	}
+	own, _ := c.Listener(c.Address) // after an error the PID is 0
+	other, _ := c.Listener(address)
+	return other != 0 && other != own
+}
+
+// containerIP is invalid unless the server's container runs, and has a network of its own.
+func (c Config) containerIP() netip.Addr {
+	if c.Host == nil || c.Supervisor == nil {
+		return netip.Addr{}
+	}
+	if ip := c.lookupInside(c.Supervisor.Ref().Container); !ip.IsLoopback() {
+		return ip
+	}
+	return netip.Addr{}
+}
+
+func (c Config) lookupInside(name string) netip.Addr {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second) // the host caches its answers
+	defer cancel()
+	ip, _ := c.Host.Lookup(ctx, name) // after an error, the address is invalid
+	return ip
 }
 
 // LoginFor returns the user and the password for a member. A borrowed login is only for the server that it comes from.

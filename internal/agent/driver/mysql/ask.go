@@ -78,7 +78,7 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	// The optional queries come last, so that they cannot use up the time of the queries that decide on the server's health.
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
-	m.missed.update(ctx, &a, now)
+	m.missed.update(ctx, m.config, &a, now)
 	a.Missed = m.missed.gap
 	a.Activity = m.activity.read(ctx, a.Own, now)
 	a.Errant = m.errant.read(ctx, &a, now)

@@ -36,10 +36,10 @@ type gapWatch struct {
 func (m *mysql) AcceptMissedWrites() { m.missed.accepted.Store(true) }
 
 // update forgets a gap that has ended, and notes a new one. After a failed query, the next status check asks again.
-func (w *gapWatch) update(ctx context.Context, a *answers, now time.Time) {
+func (w *gapWatch) update(ctx context.Context, c driver.Config, a *answers, now time.Time) {
 	own := a.Own
 	promoted := own.link() == nil && !own.isReadOnly() && len(a.Replicas) > 0 // its data is now what counts
-	if w.accepted.Swap(false) || promoted || !w.Since.IsZero() && w.isReplaced(ctx, own) {
+	if w.accepted.Swap(false) || promoted || !w.Since.IsZero() && w.isReplaced(ctx, c, own) {
 		w.gap = gap{}
 	}
 	for _, source := range a.Sources {
@@ -86,8 +86,8 @@ func (s *server) countStops(ctx context.Context) (n int64, err error) {
 
 // isReplaced reports whether the server has got a new copy of its data since the gap began. A copy of the files replaces the server's own
 // tables too. A dump replaces only the others, as a replicated TRUNCATE may, but nobody loads a dump without stopping replication.
-func (g gap) isReplaced(ctx context.Context, own *server) bool {
-	pid, _ := machine.Listener(own.address) // after an error pid is 0, which has no view
+func (g gap) isReplaced(ctx context.Context, c driver.Config, own *server) bool {
+	pid, _ := c.Listener(own.address) // after an error pid is 0, which has no view
 	view, err := machine.ViewOf(pid)
 	if err != nil {
 		return false

@@ -36,6 +36,8 @@ func (p *patroni) newSQL(address string) (_ *pg.Client, err error) {
 	login.Borrowed, login.Host = p.config.Borrowed, p.config.Host
 	if login.Borrowed != nil && driver.Network(address) != "unix" {
 		return nil, errNoLogin
+	} else if login.Borrowed != nil {
+		login.User = login.Borrowed.As.UserName() // a container has its own names
 	}
 	if login.TLS, err = config.SQLTLS(p.config.Keys).Load(); err != nil {
 		return nil, err
@@ -53,7 +55,7 @@ func (p *patroni) Certificates(ctx context.Context) []driver.Presented {
 	case err != nil || p.sqlAddress.Load() == nil:
 		return append(ports, driver.Presented{Port: sqlPort})
 	default:
-		sql := driver.Config{Login: driver.Login{Address: *p.sqlAddress.Load()}, TLS: secure}
+		sql := driver.Config{Login: driver.Login{Address: *p.sqlAddress.Load()}, TLS: secure, Host: p.config.Host}
 		return append(ports, sql.Presented(ctx, sqlPort, pg.StartTLS)...)
 	}
 }
@@ -68,7 +70,9 @@ func (p *patroni) withSQL(c *cluster, m *member, do func(*pg.Client) error) erro
 		defer client.Close()
 		err = do(client)
 	}
-	if err != nil {
+	if err != nil && p.config.Borrowed != nil { // there is no agent's file
+		return fmt.Errorf("PostgreSQL cannot be queried at its socket: %w", err)
+	} else if err != nil {
 		return fmt.Errorf("datastore.sql cannot be used: %w", err)
 	}
 	return nil

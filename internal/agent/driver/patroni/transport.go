@@ -19,6 +19,9 @@ import (
 // maxAnswer bounds a response of Patroni, in bytes.
 const maxAnswer = 1 << 20
 
+// dialTimeout is needed because net/http does not cancel a dial when its request ends.
+const dialTimeout = 30 * time.Second
+
 // transport keeps new connections cheap. Patroni closes the connection after each response, so a status check of three members
 // opens five. It ignores HTTP_PROXY and HTTPS_PROXY.
 type transport struct {
@@ -39,10 +42,24 @@ func newTransport(c driver.Config) *transport {
 	t := &transport{config: c}
 	t.members.Open = func(string) *handshakes { return &handshakes{session: tls.NewLRUClientSessionCache(1)} }
 	t.members.Close = func(*handshakes) {}
-	dialer := &net.Dialer{Timeout: 30 * time.Second} // net/http does not cancel a dial when its request ends
-	t.DialContext = dialer.DialContext
+	t.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		return c.Connect(ctx, address)
+	}
 	t.DialTLSContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		return (&tls.Dialer{NetDialer: dialer, Config: t.tlsFor(address)}).DialContext(ctx, network, address)
+		conn, err := t.DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		secure := tls.Client(conn, t.tlsFor(address))
+		if err := secure.HandshakeContext(ctx); err != nil {
+			_ = conn.Close()
+			return nil, err
+		}
+		return secure, nil
 	}
 	return t
 }
@@ -68,7 +85,7 @@ func (t *transport) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 func (t *transport) get(ctx context.Context, address string, request *http.Request) (*http.Response, error) {
-	conn, err := (&net.Dialer{KeepAlive: -1}).DialContext(ctx, "tcp", address)
+	conn, err := t.config.Connect(ctx, address)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), err)
 	}

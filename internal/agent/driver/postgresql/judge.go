@@ -88,7 +88,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 	a.Activity.Report(&f)
 	judgeWrites(a, &f)
 	if own.Standby {
-		judgeStandby(a, &f)
+		judgeStandby(c, a, &f)
 		if own.Paused && len(a.Chain) > 0 {
 			explainPause(a, &f)
 		}
@@ -165,7 +165,7 @@ func judgePrimary(a *answers, sinceStandby time.Duration, f *driver.Facts) {
 }
 
 // judgeStandby judges the health of a standby, and whether its primary can do without it.
-func judgeStandby(a *answers, f *driver.Facts) {
+func judgeStandby(c driver.Config, a *answers, f *driver.Facts) {
 	own, chain := a.Own, a.Chain
 	f.Aliases = []string{own.name()} // as in synchronous_standby_names
 	if own.delay() > 0 {
@@ -189,7 +189,7 @@ func judgeStandby(a *answers, f *driver.Facts) {
 	}
 	upstream, primary := chain[0], chain[len(chain)-1]
 	f.Attributes["primary"], f.Attributes["upstream"] = primary.Address, upstream.Address
-	f.MemberID, f.Members = own.idAt(upstream), append(upstream.selfAndStandbys(), own.selfAndStandbys()[1:]...)
+	f.MemberID, f.Members = own.idAt(upstream, c.IsOwn), append(upstream.selfAndStandbys(), own.selfAndStandbys()[1:]...)
 	if own.Receiver != nil && own.Receiver.Slot == "" && !own.Restores && upstream.KeepsNoWAL {
 		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMayNotCatchUp,
 			"it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop", reason.Named(upstream.Address)).

@@ -183,10 +183,10 @@ func (s *server) selfAndStandbys() []record.Member {
 
 // idAt returns the member ID of the standby s, as its upstream server lists it. The result is "" if the match is ambiguous. Names
 // are often not unique, because Debian gives all servers the same cluster_name.
-func (s *server) idAt(upstream *server) string {
+func (s *server) idAt(upstream *server, isOwn func(host string) bool) string {
 	named := slices.DeleteFunc(upstream.standbys(), func(to sender) bool { return to.Name != s.name() })
 	if len(named) > 1 {
-		named = slices.DeleteFunc(named, func(to sender) bool { return !driver.IsLocal(to.Host) })
+		named = slices.DeleteFunc(named, func(to sender) bool { return !isOwn(to.Host) })
 	}
 	if len(named) != 1 {
 		return ""
