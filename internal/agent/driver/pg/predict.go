@@ -145,7 +145,11 @@ func (p *Prediction) withoutLine(s *setting) (value string, known bool) {
 	_, tuned := values{}.tuned(s.Name)
 	switch {
 	case s.Name == "hba_file" || s.Name == "ident_file": // pg_settings does not tell where these values came from
-		if s.Running != filepath.Join(filepath.Dir(p.server.Running("config_file")), "pg_"+strings.TrimSuffix(s.Name, "_file")+".conf") {
+		dir := p.server.Running("data_directory") // the default is in the directory that -D or PGDATA names
+		if _, moved := p.lines["data_directory"]; moved || dir == "" {
+			dir = filepath.Dir(p.server.Running("config_file"))
+		}
+		if s.Running != filepath.Join(dir, "pg_"+strings.TrimSuffix(s.Name, "_file")+".conf") {
 			p.AddNotChecked("no file sets the " + s.Name + " that is in use; add it to " + p.Place(s.Name))
 			return "", false
 		}
