@@ -72,7 +72,7 @@ func (r *redis) readFiles(ctx context.Context, a *answers) *conf.Files {
 		own := &server{Info: parseFields(statistics, "\n", ":")}
 		maps.Copy(own.Info, a.Own.Info)
 		a.toldOfMoves = own.calls("cluster|setslot") > 0
-		a.past.Loaded = a.past.Loaded.with(own, machine.StartedExactly(own.pid()), files.Opaque())
+		a.past.Loaded = a.past.Loaded.with(own, machine.StartedExactly(r.process(a.Own).process.PID), files.Opaque())
 	}
 	return files
 }

@@ -54,11 +54,50 @@ type savedFile struct {
 
 	// Reader is the server's user, as whom the driver reads the file. It is root if the saved notes lack it.
 	Reader machine.User
+	// Mounts is set if Path is a container's. It has the source of each mount.
+	Mounts map[string]string `json:",omitzero"`
 }
 
-func (f *savedFile) content() ([]byte, fs.FileInfo, error) {
-	return machine.View{}.Outside().As(f.Reader).ReadFile(f.Path)
+// mainFile returns a file that has not been read yet. In a container, the driver touches only a file that the server itself can replace,
+// and that is on a mount. For any other, ok is false.
+func (l launch) mainFile(path string) (f savedFile, ok bool) {
+	f = savedFile{Path: path, Reader: l.View.User, Mounts: l.mounts()}
+	if f.Mounts == nil {
+		return f, true
+	}
+	_, _, unread := f.content()
+	return f, unread == nil && l.canRewrite(path)
 }
+
+// canRewrite reports whether CONFIG REWRITE may work. It renames a new file, so it fails for a file that is mounted alone.
+func (l launch) canRewrite(path string) bool {
+	_, alone := l.mounts()[path]
+	return !alone && (!l.View.Exact || l.View.Access(filepath.Dir(path), unix.W_OK) == nil)
+}
+
+// mounts returns the source of each mount, which is "" if the driver cannot use it. The result is nil unless the server is in a container.
+func (l launch) mounts() map[string]string {
+	if l.process == nil || l.process.Container() == nil {
+		return nil
+	}
+	sources := map[string]string{}
+	for _, area := range l.process.Definition.Areas {
+		sources[area.Path] = ""
+		if area.Source != "" && !l.View.Replaced(area.Path) {
+			sources[area.Path], _ = machine.System().Resolve(area.Source)
+		}
+	}
+	return sources
+}
+
+func (f *savedFile) view() machine.View {
+	if f.Mounts != nil {
+		return machine.Mounted(f.Reader, f.Mounts)
+	}
+	return machine.System().As(f.Reader)
+}
+
+func (f *savedFile) content() ([]byte, fs.FileInfo, error) { return f.view().ReadFile(f.Path) }
 
 func (f *savedFile) read() error {
 	text, info, err := f.content()
@@ -66,9 +105,9 @@ func (f *savedFile) read() error {
 		return err
 	}
 	owner := info.Sys().(*syscall.Stat_t)
-	_, notLink := os.Readlink(f.Path)
-	f.Text, f.Mode, f.UID, f.GID, f.ACL, f.Link = text, info.Mode().Perm(), int(owner.Uid), int(owner.Gid), machine.ACL(f.Path), notLink == nil
-	return nil
+	_, notLink := f.view().Readlink(f.Path)
+	f.Text, f.Mode, f.UID, f.GID, f.Link = text, info.Mode().Perm(), int(owner.Uid), int(owner.Gid), notLink == nil
+	return f.view().Pin(f.Path, func(pinned string) error { f.ACL = machine.ACL(pinned); return nil })
 }
 
 // note stores f in the notes, together with the current state of the server and the file.
@@ -156,8 +195,15 @@ func replicaOfLine(address string) ([]byte, error) {
 var plainAddress = regexp.MustCompile(`^[\w.:%\[\]-]+$`)
 
 func (f *savedFile) write(text []byte) error {
+	if f.Mounts == nil {
+		return f.writeAt(f.Path, text)
+	}
+	return f.view().Pin(filepath.Dir(f.Path), func(dir string) error { return f.writeAt(filepath.Join(dir, filepath.Base(f.Path)), text) })
+}
+
+func (f *savedFile) writeAt(path string, text []byte) error {
 	// The server's user may own the directory, so no call here follows a symbolic link.
-	return atomicfile.WritePrepared(f.Path, text, f.Mode, func(draft string) error {
+	return atomicfile.WritePrepared(path, text, f.Mode, func(draft string) error {
 		if err := os.Lchown(draft, f.UID, f.GID); err != nil || f.ACL == nil {
 			return err
 		}
@@ -165,20 +211,28 @@ func (f *savedFile) write(text []byte) error {
 	})
 }
 
-// mayReplace reports whether the agent could replace a file and keep its owner. It also notices a read-only mount of the agent's sandbox.
-func mayReplace(path string) bool {
+// mayReplace reports whether the agent could replace the file and keep its owner. It also notices a read-only mount of the agent's sandbox.
+func (f *savedFile) mayReplace() bool {
+	if f.Mounts != nil {
+		return f.view().Access(filepath.Dir(f.Path), unix.W_OK) == nil
+	}
 	var stat unix.Stat_t
-	if unix.Stat(path, &stat) != nil || unix.Access(filepath.Dir(path), unix.W_OK) != nil {
+	if unix.Stat(f.Path, &stat) != nil || unix.Access(filepath.Dir(f.Path), unix.W_OK) != nil {
 		return false
 	}
 	groups, _ := os.Getgroups()
 	return os.Geteuid() == 0 || int(stat.Uid) == os.Geteuid() && slices.Contains(append(groups, os.Getegid()), int(stat.Gid))
 }
 
+func (p *prediction) mayReplace() bool {
+	f, ok := p.launch.mainFile(p.own.Info.text("config_file"))
+	return ok && f.mayReplace()
+}
+
 // expectRewrite adjusts the prediction for a primary that hands its role over under Sentinel.
 func (p *prediction) expectRewrite() {
 	path := p.own.Info.text("config_file")
-	if path == "" {
+	if path == "" || p.launch.mounts() != nil && !p.launch.canRewrite(path) { // the file stays as it is
 		return
 	}
 	if p.next["replicaof"].File != "" {
@@ -189,7 +243,7 @@ func (p *prediction) expectRewrite() {
 			p.next[name] = p.now[name]
 		}
 	}
-	if names := changedNames(p.changes()); len(names) > 0 && (!mayReplace(path) || p.launch.process.Container() != nil) {
+	if names := changedNames(p.changes()); len(names) > 0 && !p.mayReplace() {
 		p.addNotChecked("the failover rewrites %s, and would undo the change of %s; let the agent replace that file", path, machine.Some(names))
 		p.next = conf.Values{}
 	}
@@ -200,16 +254,16 @@ func (r *redis) saveFile(ctx context.Context, notes driver.Notes) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	p, err := r.compareFiles(ctx)
-	if errors.Is(err, errSettingsRefused) || errors.Is(err, errOtherFiles) || err == nil && p.launch.process.Container() != nil { // its path is not the machine's
+	if errors.Is(err, errSettingsRefused) || errors.Is(err, errOtherFiles) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	delete(p.next, "replicaof")
-	f := savedFile{Path: p.own.Info.text("config_file"), Logins: p.files.UnsavedLogins(r.config.User, p.now["masteruser"].Text), Edited: changedNames(p.changes()),
-		Running: settingsDigest(p.own), Reader: p.launch.View.User}
+	f, ok := p.launch.mainFile(p.own.Info.text("config_file"))
+	f.Logins, f.Edited, f.Running = p.files.UnsavedLogins(r.config.User, p.now["masteruser"].Text), changedNames(p.changes()), settingsDigest(p.own)
 	// The driver writes that file as root, so it must be one that the server has taken settings from.
-	if f.read() != nil || !conf.HasSettings(p.own.version(), f.Text) {
+	if !ok || f.read() != nil || !conf.HasSettings(p.own.version(), f.Text) {
 		return nil
 	}
 	return f.note(notes, p.own)
@@ -271,7 +325,7 @@ func (r *redis) restoreFile(ctx context.Context, notes driver.Notes) error {
 }
 
 func (f *savedFile) warnOfLostLink(notes driver.Notes) error {
-	if _, err := os.Readlink(f.Path); err != nil && f.Link {
+	if _, err := f.view().Readlink(f.Path); err != nil && f.Link {
 		return driver.Warn(notes, reason.Errorf("CONFIG REWRITE has replaced the symbolic link %s with a file; that file has your edits", f.Path))
 	}
 	return nil

@@ -183,7 +183,7 @@ func TestAServerMustNotFollowItself(t *testing.T) {
 		{"127.0.0.1:6379", "* -::*", true}, {"localhost:6379", "-127.0.0.1", true},
 		{"127.0.0.1:6380", "*", false}, {"127.0.0.2:6379", "127.0.0.1", false}, {"192.0.2.77:6379", "*", false},
 	} {
-		if got := followsItself(t.Context(), conf.Values{"port": {Text: "6379"}, "replicaof": {Text: row.source}, "bind": {Text: row.bind}}); got != row.want {
+		if got := followsItself(t.Context(), driver.Config{}, conf.Values{"port": {Text: "6379"}, "replicaof": {Text: row.source}, "bind": {Text: row.bind}}); got != row.want {
 			t.Errorf("want %+v; got %v", row, got)
 		}
 	}

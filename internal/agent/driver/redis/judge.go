@@ -273,7 +273,7 @@ func identify(c driver.Config, a *answers, f *driver.Facts) {
 	_, port, _ := net.SplitHostPort(c.Address)
 	for _, replica := range primary.replicas() {
 		f.Members = append(f.Members, record.Member{ID: replica.address()})
-		if !own.isPrimary() && (replica["port"] == port || replica["port"] == own.Info.text("tcp_port")) && driver.IsLocal(replica["ip"]) {
+		if !own.isPrimary() && (replica["port"] == port || replica["port"] == own.Info.text("tcp_port")) && c.IsOwn(replica["ip"]) {
 			f.MemberID = replica.address()
 		}
 	}

@@ -7,12 +7,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
@@ -49,7 +46,7 @@ func (r *redis) lastCopy(notes driver.Notes) *fileCopy {
 
 // files reads the server's files as if the main file had this text.
 func (c *fileCopy) files(text []byte) *conf.Files {
-	return conf.Read(conf.Start{Version: c.Version, File: c.Path, Options: c.Options, Dir: c.Dir, View: machine.View{}.Outside().As(c.Reader), MainText: text})
+	return conf.Read(conf.Start{Version: c.Version, File: c.Path, Options: c.Options, Dir: c.Dir, View: c.view(), MainText: text})
 }
 
 func (c *fileCopy) count(own *server) {
@@ -125,14 +122,14 @@ func (r *redis) undoRewrite(ctx context.Context, c *fileCopy, own *server, notes
 			return c.warnOfLostLink(notes)
 		case bytes.Equal(current.Text, c.Text): // the server could not write the file either; status checks report a wrong replicaof
 			return nil
-		case !errors.Is(err, errEditedSince) && !errors.Is(err, errSettingsRefused) && mayReplace(c.Path):
+		case !errors.Is(err, errEditedSince) && !errors.Is(err, errSettingsRefused) && c.mayReplace():
 			return err
 		}
 		if err := r.keepCopy(&c.savedFile, err, notes); err != nil {
 			return err
 		}
 	}
-	if cleaned := c.files(current.Text).WithoutRepeats(current.Text); !bytes.Equal(cleaned, current.Text) && mayReplace(c.Path) {
+	if cleaned := c.files(current.Text).WithoutRepeats(current.Text); !bytes.Equal(cleaned, current.Text) && c.mayReplace() {
 		return current.write(cleaned)
 	}
 	return nil
@@ -167,10 +164,15 @@ func (r *redis) copyFile(ctx context.Context, own *server, notes driver.Notes) {
 	var next fileCopy
 	if last != nil && last.RunID == own.Info.text("run_id") && last.Version == own.version() {
 		next = *last
-	} else if path == "" || r.process(own).process.PID != own.pid() {
+	} else if known := r.process(own); path == "" || known.process.PID != own.pid() && !machine.InContainer(known.process.PID) || r.uncopied.Load() == known.runID {
 		return
-	} else if launch, err := r.findLaunch(ctx, own); err == nil && launch.process.Container() == nil { // its path is not the machine's
-		next = fileCopy{savedFile: savedFile{Path: path, Reader: launch.View.User}, Version: launch.Version, Options: launch.Options, Dir: launch.Dir}
+	} else if launch, err := r.findLaunch(ctx, own); err == nil {
+		f, ok := launch.mainFile(path)
+		if !ok {
+			r.uncopied.Store(known.runID)
+			return
+		}
+		next = fileCopy{savedFile: f, Version: launch.Version, Options: launch.Options, Dir: launch.Dir}
 	}
 	if next.Path == "" || next.read() != nil {
 		return
@@ -194,8 +196,8 @@ func (r *redis) copyFile(ctx context.Context, own *server, notes driver.Notes) {
 // repeats describes the lines that a failover would repeat in the main file, or returns nil.
 func (p *prediction) repeats() *reason.Reason {
 	names, first := p.files.Repeated()
-	path, view := p.own.Info.text("config_file"), p.launch.View
-	if len(names) == 0 || view.Exact && view.Access(filepath.Dir(path), unix.W_OK) != nil { // the server cannot rewrite its file
+	path := p.own.Info.text("config_file")
+	if len(names) == 0 || !p.launch.canRewrite(path) {
 		return nil
 	}
 	return reason.Errorf("a failover by Sentinel copies %s from %s into %s, and a server cannot start with both", strings.Join(names, " and "), cmp.Or(first.File, first.String()), path)
@@ -206,8 +208,8 @@ const avoidRepeats = "move those lines into the main file on each server, or let
 // expectRepeats reports repeated lines that the driver would not remove. The argument hasAgent is false in repliagent inspect.
 func (p *prediction) expectRepeats(handsOver, hasAgent, hasCopy bool) {
 	switch why := p.repeats(); {
-	case why == nil || hasCopy && mayReplace(p.own.Info.text("config_file")):
-	case handsOver && hasAgent && !mayReplace(p.own.Info.text("config_file")):
+	case why == nil || hasCopy && p.mayReplace():
+	case handsOver && hasAgent && !p.mayReplace():
 		p.harm(record.HarmFileError, "", fmt.Sprintf("The start would fail, because %s.", why), "First "+avoidRepeats+".")
 	default:
 		p.addNotChecked("%s; %s", why, avoidRepeats)
@@ -218,7 +220,7 @@ func (p *prediction) expectRepeats(handsOver, hasAgent, hasCopy bool) {
 func (r *redis) refuseRepeats(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if p, err := r.compareFiles(ctx); err == nil && p.repeats() != nil && !mayReplace(p.own.Info.text("config_file")) { // saveFile reports an error
+	if p, err := r.compareFiles(ctx); err == nil && p.repeats() != nil && !p.mayReplace() { // saveFile reports an error
 		return p.repeats().Advise(avoidRepeats)
 	}
 	return nil

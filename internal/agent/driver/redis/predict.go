@@ -83,7 +83,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	if !inPlace {
 		sentTo = r.predictLogin(ctx, p)
 	}
-	if p.differs("replicaof") && followsItself(ctx, p.next) {
+	if p.differs("replicaof") && followsItself(ctx, r.config, p.next) {
 		p.harm(record.HarmCannotFollow, "replicaof", "It would start as a replica of itself.", "Correct or remove replicaof in "+p.place("replicaof")+".")
 	} else if p.differs("replicaof") {
 		p.judgeSource(r.endpoints(ctx, p.next["replicaof"].Text), r.members(ctx, p.own))

@@ -76,6 +76,7 @@ type redis struct {
 	// quietSince is when a requested failover first seemed to be over. Only HandOver and Finish use it, and they never overlap.
 	quietSince    time.Time
 	copied        atomic.Pointer[fileCopy] // caches the note; see lastCopy
+	uncopied      atomic.Value             // the ID of a run whose file the driver cannot replace; see mainFile
 	astray        atomic.Bool              // the last result of mayBeAstray
 	returnChecked time.Time                // only Status uses it; see addReturnCaveat
 }

@@ -114,7 +114,7 @@ func (r *redis) Snapshot(ctx context.Context) (driver.Snapshot, error) {
 		now.Source = r.endpoints(ctx, own.upstream())
 	}
 	if !own.isPrimary() && !own.streams() {
-		now.Login, now.FollowsItself = r.tryLogin(ctx, own.upstream(), values), followsItself(ctx, values)
+		now.Login, now.FollowsItself = r.tryLogin(ctx, own.upstream(), values), followsItself(ctx, r.config, values)
 	}
 	if r.sentinel != nil { // Sentinel decides the source
 		delete(values, "replicaof")

@@ -63,16 +63,17 @@ func (r *redis) endpoints(ctx context.Context, addresses ...string) []string {
 }
 
 // followsItself reports whether replicaof names an address on which a server with these settings listens.
-func followsItself(ctx context.Context, settings conf.Values) bool {
+func followsItself(ctx context.Context, c driver.Config, settings conf.Values) bool {
 	host, port, err := net.SplitHostPort(settings["replicaof"].Text)
 	if err != nil || port != settings["port"].Text && port != settings["tls-port"].Text {
 		return false
 	}
-	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host) // judgeSource reports a name that cannot be resolved
+	ips, _ := c.LookupIP(ctx, host) // judgeSource reports a name that cannot be resolved
 	for bound := range strings.FieldsSeq(cmp.Or(settings["bind"].Text, "*")) {
 		for _, ip := range ips {
-			if driver.IsLocal(ip.String()) && slices.Contains([]string{"*", "0.0.0.0", "::*", "::", host, ip.String()}, strings.TrimPrefix(bound, "-")) {
-				return true
+			text := ip.Unmap().String()
+			if c.IsOwn(text) && slices.Contains([]string{"*", "0.0.0.0", "::*", "::", host, text}, strings.TrimPrefix(bound, "-")) {
+				return ip.IsLoopback() || !c.LeadsElsewhere(net.JoinHostPort(text, port))
 			}
 		}
 	}
