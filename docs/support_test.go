@@ -29,23 +29,25 @@ type topology struct {
 const (
 	noPrimary = "no primary"
 	election  = "no; an election"
+	inspected = "`inspect` tested"
+	restarted = "restarts tested"
 )
 
 var topologies = []topology{
 	// The tests are those of tests/robustness/containers, and TestFromNothingToARestartWithoutRootOrSystemd.
-	{name: "Redis, replication", page: "redis", driver: "redis", product: release.Redis, plain: true, container: "tested", withoutRoot: "restarts tested"},
+	{name: "Redis, replication", page: "redis", driver: "redis", product: release.Redis, plain: true, container: "tested", withoutRoot: restarted},
 	{name: "Redis, Sentinel", page: "sentinel", driver: "redis", product: release.Redis, container: "tested"},
-	{name: "Redis Cluster", page: "redis", driver: "redis", product: release.Redis},
+	{name: "Redis Cluster", page: "redis", driver: "redis", product: release.Redis, container: inspected},
 	{name: "Valkey, replication", page: "redis", driver: "redis", product: release.Valkey, plain: true},
 	{name: "Valkey, Sentinel or Cluster", page: "redis", driver: "redis", product: release.Valkey},
-	{name: "PostgreSQL, replication", page: "postgresql", driver: "postgresql", product: release.PostgreSQL, plain: true, container: "one server tested"},
-	{name: "Patroni", page: "patroni", driver: "patroni", product: "patroni"},
+	{name: "PostgreSQL, replication", page: "postgresql", driver: "postgresql", product: release.PostgreSQL, plain: true, container: restarted},
+	{name: "Patroni", page: "patroni", driver: "patroni", product: "patroni", container: restarted},
 	{name: "MySQL, replication", page: "mysql", driver: "mysql", product: "mysql", plain: true},
-	{name: "MariaDB, replication", page: "mysql", driver: "mysql", product: release.MariaDB, plain: true},
+	{name: "MariaDB, replication", page: "mysql", driver: "mysql", product: release.MariaDB, plain: true, container: inspected},
 	{name: "MariaDB Galera", page: "galera", driver: "mysql", product: release.MariaDB, primary: noPrimary},
 	{name: "MongoDB, replica set", page: "mongodb", driver: "mongodb", product: release.MongoDB, container: "tested"},
 	{name: "MongoDB, router", page: "sharded-mongodb", driver: "service", product: release.MongoDB, primary: noPrimary},
-	{name: "etcd", page: "etcd", driver: "etcd", product: "etcd"},
+	{name: "etcd", page: "etcd", driver: "etcd", product: "etcd", container: restarted},
 	{name: "Kafka", page: "kafka", driver: "kafka", product: release.Kafka, primary: election, withoutRoot: "only as Kafka's user; " + untested},
 	{name: "OpenSearch", page: "opensearch", driver: "opensearch", product: release.OpenSearch, primary: election},
 	{name: "Cassandra", page: "cassandra", driver: "service", primary: noPrimary},
@@ -59,9 +61,6 @@ func TestGeneratedTableOfWhatWorksWhere(t *testing.T) {
 		source := sourceOfDriver(t, row.driver)
 		cells := []string{"[" + row.name + "](../" + datastorePage(row.page) + ")", "`" + row.driver + "`", source.prediction(), row.handOver(source),
 			row.minorUpgrade(), row.majorUpgrade(t), orUntested(row.container), orUntested(row.withoutRoot)}
-		if source.has(`machine\.HasOtherRoot\(`) {
-			cells[6] += "; settings not predicted"
-		}
 		if slices.Contains(cells, "") {
 			t.Errorf("%s: want a text in each cell; got %q", row.name, cells)
 		}

@@ -79,7 +79,7 @@ func core(t *testing.T) machine {
 	if site.network == nil {
 		network, err := lab.New(t.Context(), root, testenv.Programs(t), map[string]string{"registry.test": "127.0.0.1"})
 		must(t, err)
-		must(t, exec.CommandContext(t.Context(), "cp", "-r", "../../../deploy", "testdata/server.sh", network.Shared()).Run())
+		must(t, exec.CommandContext(t.Context(), "cp", "-r", "../../../deploy", "testdata/server.sh", "testdata/project.sh", network.Shared()).Run())
 		network.DiskSize, network.Engines = 4<<30, true
 		site.network = network
 		m := powerOn(t, quadlet)
