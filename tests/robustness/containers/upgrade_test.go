@@ -82,7 +82,7 @@ func TestAfterAnImageThatDoesNotStartTheWayBackWorks(t *testing.T) {
 		for _, tag := range []string{"broken-1", "broken-2"} {
 			m.do("IMAGE=redis:" + tag + "; define")
 			c.run("builtin.upgrade", failed)
-			if shown, _ := c.core.try("replictl run show last -c " + c.name); tag == "broken-1" && !strings.Contains(shown, "To go back, name that image") {
+			if shown, _ := c.core.try("replictl run get last -c " + c.name); tag == "broken-1" && !strings.Contains(shown, "To go back, name that image") {
 				m.t.Errorf("want the way back in the error; got %s", shown)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+	api "github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -20,8 +21,12 @@ import (
 // addNeeds adds the files and secrets without which the engine creates no container.
 func (j *judged) addNeeds(ctx context.Context) {
 	o := j.by.order
+	prepared := slices.ContainsFunc(j.by.Before, func(c supervisor.Command) bool { // that command may make what is missing
+		orders := ordersIn(c.Args)
+		return c.Role == supervisor.Helps && (len(orders) != 1 || orders[0].verb == "create" && orders[0].flag("--name") == "")
+	})
 	for _, path := range o.flags("--env-file") {
-		j.d.Paths = append(j.d.Paths, supervisor.Path{Key: "--env-file", Path: path, Settings: true})
+		j.d.Paths = append(j.d.Paths, supervisor.Path{Key: "--env-file", Path: path, Settings: true, Optional: prepared})
 		if changed := machine.System().Changed(path); changed.After(j.d.Changed) {
 			j.d.Changed = changed
 		}
@@ -31,25 +36,20 @@ func (j *judged) addNeeds(ctx context.Context) {
 	}
 	for _, volume := range o.flags("-v", "--volume") {
 		if source, _, bound := strings.Cut(volume, ":"); bound && !j.c.mounts(source) {
-			j.d.Paths = append(j.d.Paths, supervisor.Path{Key: "--volume", Path: source})
+			j.d.Paths = append(j.d.Paths, supervisor.Path{Key: "--volume", Path: source, Optional: prepared})
 		}
 	}
 	for _, secret := range o.flags("--secret") {
 		name, _, _ := strings.Cut(secret, ",")
 		name = strings.TrimPrefix(name, "source=")
 		if _, err := j.Engine.api.SecretInspect(ctx, name, client.SecretInspectOptions{}); errdefs.IsNotFound(err) && !strings.Contains(name, "=") {
-			j.fault(supervisor.AtNextStart, "secret", "its secret "+name+" does not exist", "create it with podman secret create").Certain = len(j.by.Before) == 0
+			j.fault(supervisor.AtNextStart, "secret", "its secret "+name+" does not exist", "create it with podman secret create").Certain = !prepared
 		}
 	}
 }
 
 func (c *container) mounts(source string) bool {
-	for _, m := range c.Mounts {
-		if m.Source == filepath.Clean(source) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.Mounts, func(m api.MountPoint) bool { return m.Source == filepath.Clean(source) })
 }
 
 // compareUnit notes whether an edited unit gives the next container another command or environment, and returns its image, or "".
