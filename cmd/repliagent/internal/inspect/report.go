@@ -126,7 +126,7 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	} else {
 		r.Changes, r.MoreChanges = restart.Changes, restart.MoreChanges
 		if restart.NotChecked != "" {
-			r.NotChecked = []string{withoutKeys(restart.NotChecked)}
+			r.NotChecked = []string{cmp.Or(withoutKeys(restart.NotChecked), restart.NotChecked)}
 		}
 	}
 	codes := map[string]record.FindingCode{}
