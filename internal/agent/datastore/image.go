@@ -118,7 +118,7 @@ func (a *attempt) pullCompanion(ctx context.Context, running release.Release, u 
 	companion := a.host.Companion
 	if companion == nil {
 		if a.file.Sentinel != nil && u.From.ID != u.To.ID {
-			a.leaveCompanion(reason.Text("the agent's file names no container for it").Advise("set datastore.sentinel.container"))
+			a.leaveCompanion(errors.New("datastore.sentinel.container is not set"))
 		}
 		return nil
 	}
@@ -251,7 +251,7 @@ func (a *attempt) replaceCompanion(ctx context.Context, next supervisor.Image) e
 			if !knows {
 				return errors.ErrUnsupported
 			}
-			return driver.Await(ctx, settleTimeout, sparer.SpareCompanion)
+			return sparer.SpareCompanion(ctx, settleTimeout)
 		})
 	}
 	if err != nil {

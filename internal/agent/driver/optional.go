@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/release"
@@ -100,6 +101,6 @@ type LogFinder interface {
 // CompanionSparer is a Driver whose companion, such as a Sentinel, may be created anew from another image.
 type CompanionSparer interface {
 	Driver
-	// SpareCompanion returns why the companion must not be replaced now, as a clause, or nil.
-	SpareCompanion(ctx context.Context) error
+	// SpareCompanion returns why the companion must not be replaced now, as a clause, or nil. It waits for the other members.
+	SpareCompanion(ctx context.Context, patience time.Duration) error
 }

@@ -86,7 +86,8 @@ func whileWriting(t *testing.T, write func(context.Context, int) error, written 
 func TestRedisWithSentinelIsUpgradedUnderComposeWithoutALoss(t *testing.T) {
 	t.Parallel()
 	s := bootThree(t, compose)
-	s.do("start_with_sentinel " + s[0].Address)
+	s[:2].do("start_with_sentinel " + s[0].Address)
+	s[2].do("start_with_sentinel " + s[0].Address + " /sentinel.conf") // this Sentinel would forget what it knows, so it must be left
 	s.do(`within 120 eval 'redis-cli -p 26379 info sentinel | grep -q slaves=2,sentinels=3'`)
 	client := goredis.NewFailoverClient(&goredis.FailoverOptions{MasterName: "orders", SentinelAddrs: s.addresses(":26379")})
 	defer func() { _ = client.Close() }()
@@ -97,9 +98,10 @@ func TestRedisWithSentinelIsUpgradedUnderComposeWithoutALoss(t *testing.T) {
 	}
 	wantVersion := func(version string) {
 		t.Helper()
-		for _, m := range s { // of Redis and of its Sentinel
+		for _, m := range s[:2] { // of Redis and of its Sentinel
 			m.want("{ version; PORT=26379 version; } | grep -c ^"+version, "2")
 		}
+		s[2].want("version | grep -c ^"+version+"; PORT=26379 version", "1\n7.2.8")
 	}
 	whileWriting(t, write, written, func() {
 		c := join(allowAll, s...)
@@ -109,6 +111,9 @@ func TestRedisWithSentinelIsUpgradedUnderComposeWithoutALoss(t *testing.T) {
 		s[2].do(edit)
 		s.upgrade(c)
 		wantVersion("7.2.11")
+		if shown := c.core.do("replictl run get last -c " + c.name + " 2>&1"); !strings.Contains(shown, "Sentinel is left on its image") {
+			t.Errorf("want the run to say that it has left a Sentinel; got %s", shown)
+		}
 
 		s.do("sed -i s/7.2.11/8.8/ $home/compose.yaml")
 		c.await(c.start("builtin.upgrade-series -p from=7.2 -p to=8.8"), done)

@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
-	"github.com/replicante-io/playbooks/internal/agent/reason"
 )
 
 // listNeeds returns what the next starts of the server and of its Sentinel need.
@@ -176,14 +176,18 @@ func (r *redis) sentinelNeeds(ctx context.Context, version conf.Version) *needs.
 
 // SpareCompanion implements driver.CompanionSparer. A Sentinel without its file would come back with another ID, and the others would count
 // it twice.
-func (r *redis) SpareCompanion(ctx context.Context) error {
+func (r *redis) SpareCompanion(ctx context.Context, patience time.Duration) error {
 	l := r.sentinelNeeds(ctx, anyVersion)
 	if l == nil {
 		return errors.New("it does not run")
 	}
-	if _, path := r.sentinelFiles(ctx, l.Process, anyVersion); !l.Lasts(path) {
-		return reason.Text("its file is on no volume").Advise("mount a directory with that file")
+	if _, path := r.sentinelFiles(ctx, l.Process, anyVersion); path == "" || !l.Lasts(filepath.Dir(path)) { // it cannot rewrite a file that is mounted alone
+		return errors.New("the directory of its file is on no volume")
 	}
+	return driver.Await(ctx, patience, r.otherSentinelsSuffice)
+}
+
+func (r *redis) otherSentinelsSuffice(ctx context.Context) error {
 	g, err := r.sentinel.group(ctx)
 	if err != nil {
 		return err

@@ -198,7 +198,7 @@ clean() {
   rm -rf "$home"
 }
 
-# start_with_sentinel PRIMARY starts Redis and its Sentinel under Compose.
+# start_with_sentinel PRIMARY [/FILE] starts Redis and its Sentinel under Compose. With a file, the Sentinel has only that mounted.
 start_with_sentinel() {
   mkdir -p "$home"/{redis,sentinel}
   printf '%s\n' 'protected-mode no' 'appendonly yes' 'repl-diskless-sync-delay 0' "replica-announce-ip $ADDRESS" >"$home/redis/redis.conf"
@@ -218,7 +218,7 @@ services:
     image: $registry/redis:7.2.8
     command: redis-server /etc/redis/sentinel.conf --sentinel
     ports: ["26379:26379"]
-    volumes: ["./sentinel:/etc/redis"]
+    volumes: ["./sentinel${2:-}:/etc/redis${2:-}"]
     restart: unless-stopped
     depends_on: [db]
 volumes: {data: {}}
