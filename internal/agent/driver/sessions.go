@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net"
 	"os"
 	"sync"
@@ -38,6 +39,9 @@ type abandoned struct {
 	closed  time.Time
 	// suspects has the requests that failed while the session was open. Client libraries do not tell which connection a request has used.
 	suspects map[string]bool
+	// unheard ends a TCP connection on which nothing has ever arrived. It is nil for other sessions. Such a connection may have no server:
+	// Podman listens on a published port before the kernel forwards it, and never accepts what comes in between.
+	unheard io.Closer
 }
 
 // Bounded calls send(), unless earlier requests of this name have left maxAbandoned sessions on the server. It then waits for one of them
@@ -53,19 +57,42 @@ func Bounded(ctx context.Context, address, name string, send func() error) error
 	err := send()
 	if err != nil {
 		r.noteFailure(began)
+	} else {
+		r.endUnheard()
 	}
 	return err
 }
 
+// countAbandoned counts the unheard sessions only for a time that doubles with each, so that a server that hangs gets few of them.
 func (r request) countAbandoned() (n int) {
 	sessions.Lock()
 	defer sessions.Unlock()
+	unheard, youngest := 0, time.Duration(math.MaxInt64)
 	for s := range sessions.abandoned {
-		if s.address == r.address && s.suspects[r.name] {
+		switch {
+		case s.address != r.address || !s.suspects[r.name]:
+		case s.unheard == nil:
 			n++
+		default:
+			unheard, youngest = unheard+1, min(youngest, time.Since(s.closed))
 		}
 	}
+	if youngest < time.Second<<min(unheard, 20) {
+		n += unheard
+	}
 	return n
+}
+
+// endUnheard forgets the unheard sessions of a server that has answered.
+func (r request) endUnheard() {
+	sessions.Lock()
+	defer sessions.Unlock()
+	for s := range sessions.abandoned {
+		if s.address == r.address && s.unheard != nil {
+			delete(sessions.abandoned, s)
+			_ = s.unheard.Close()
+		}
+	}
 }
 
 func (r request) noteFailure(began time.Time) {
@@ -109,7 +136,10 @@ func (t *tracked) Close() error {
 	if err != nil {
 		return t.socket.Close()
 	}
-	s := &abandoned{t.address, time.Now(), map[string]bool{}}
+	s := &abandoned{address: t.address, closed: time.Now(), suspects: map[string]bool{}}
+	if isUnheard(t.socket) {
+		s.unheard = rest
+	}
 	sessions.Lock()
 	for r, at := range sessions.failed {
 		if r.address == t.address && at.After(t.opened) {
@@ -128,6 +158,17 @@ func (t *tracked) Close() error {
 		delete(sessions.abandoned, s)
 	}()
 	return t.socket.Close()
+}
+
+// isUnheard reports whether a socket is one of TCP, and has received nothing.
+func isUnheard(s socket) (is bool) {
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+			is = err == nil && info.Bytes_received == 0
+		})
+	}
+	return is
 }
 
 // expireIfUnreachable lets the kernel end a connection soon after the server's machine has stopped answering. Otherwise the connection

@@ -108,7 +108,7 @@ func boot(t *testing.T, k kind) machine {
 	m := powerOn(t, k)
 	t.Cleanup(func() {
 		m.explain()
-		_, _ = m.PowerOff(context.WithoutCancel(t.Context()))
+		_ = m.Discard(context.WithoutCancel(t.Context()))
 	})
 	return m
 }

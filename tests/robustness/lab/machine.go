@@ -150,6 +150,14 @@ func (m *Machine) PowerOff(ctx context.Context) (off time.Time, err error) {
 	return off, errors.Join(err, m.forgetBoot(ctx), m.unmountDisk(ctx), m.mountDisk(ctx))
 }
 
+// Discard powers the machine off for good, and frees the memory of its disk.
+func (m *Machine) Discard(ctx context.Context) error {
+	if _, err := m.PowerOff(ctx); err != nil {
+		return err
+	}
+	return errors.Join(m.unmountDisk(ctx), os.Remove(m.disk()+".img"))
+}
+
 // AwaitReboot waits until the machine has shut itself down, and boots it again.
 func (m *Machine) AwaitReboot(ctx context.Context) error {
 	select {
