@@ -196,9 +196,14 @@ func Property[T any](all map[string]any, name string) T {
 // Restart restarts a service, or starts it if it is stopped. It waits until systemd has finished the job, or is trying
 // again by itself. The caller has to check that the server comes up.
 func (m *Manager) Restart(ctx context.Context, name string) error {
+	return m.RestartWith(ctx, name, name)
+}
+
+// RestartWith is Restart for a running service that is bound to another, the carrier. It restarts both in one transaction.
+func (m *Manager) RestartWith(ctx context.Context, name, carrier string) error {
 	err := m.call(ctx, func(ctx context.Context, conn *dbus.Conn) error {
 		_ = conn.ResetFailedUnitContext(ctx, name) // otherwise the unit's start limit could block the restart
-		_, err := conn.RestartUnitContext(ctx, name, "replace", nil)
+		_, err := conn.RestartUnitContext(ctx, carrier, "replace", nil)
 		return err
 	})
 	if err != nil {

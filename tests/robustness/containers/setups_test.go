@@ -123,7 +123,7 @@ func TestTheOnlyContainerOfAPodIsRestarted(t *testing.T) {
 			sed -i /PublishPort/d shop.container; printf '%s\n' '[Pod]' PublishPort=6379:6379 >shop.pod
 			systemctl daemon-reload; systemctl start shop; within 120 answers`)
 		c := m.joinAlone(allowAll)
-		for range 3 { // the pod's end races with the container's start
+		for range 6 { // the pod's end races with the container's start
 			m.wantVerdict(c, passes)
 		}
 	})

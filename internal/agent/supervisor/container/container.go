@@ -200,19 +200,6 @@ func (s *Supervisor) Restart(ctx context.Context, o supervisor.Order) error {
 	return s.Start(ctx)
 }
 
-// restartUnit restarts the unit of a pod's container twice if it must. A pod ends with its last container, and cancels that container's start.
-func (s *Supervisor) restartUnit(ctx context.Context, o supervisor.Order) error {
-	err := s.Unit.Restart(ctx, o)
-	if err == nil {
-		return nil
-	}
-	service, failed := unit.Read(ctx, s.Engine.systemd, s.Unit.Name)
-	if failed != nil || !slices.ContainsFunc(service.Requires, func(name string) bool { return strings.HasSuffix(name, "-pod.service") }) {
-		return err
-	}
-	return s.Unit.Restart(ctx, o)
-}
-
 // Stop implements supervisor.Supervisor.
 func (s *Supervisor) Stop(ctx context.Context, o supervisor.Order) error {
 	if s.Unit != nil {

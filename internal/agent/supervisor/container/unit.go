@@ -10,7 +10,9 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor/unit"
+	"github.com/replicante-io/playbooks/internal/agent/units"
 )
 
 // This file finds out what a systemd unit or a quadlet does with a container.
@@ -137,4 +139,29 @@ func (e *Engine) endsWith(ctx context.Context, up order, c *container) bool {
 	}
 	running, _ := e.api.ContainerList(ctx, client.ContainerListOptions{Filters: client.Filters{}.Add("label", labelProject+"="+c.Config.Labels[labelProject])})
 	return up.hasAny("--abort-on-container-exit") || !slices.ContainsFunc(running.Items, func(other api.Summary) bool { return other.ID != c.ID })
+}
+
+// restartUnit restarts the container's unit. A pod ends with its last container, and would then stop that container's next start. So the
+// only container of a pod is restarted with its pod.
+func (s *Supervisor) restartUnit(ctx context.Context, o supervisor.Order) error {
+	systemd := s.Engine.systemd
+	own, err := unit.Read(ctx, systemd, s.Unit.Name)
+	if err != nil {
+		return err
+	}
+	at := slices.IndexFunc(own.Requires, func(name string) bool { return strings.HasSuffix(name, "-pod.service") })
+	if at < 0 || own.PID == 0 {
+		return s.Unit.Restart(ctx, o)
+	}
+	pod, err := systemd.Properties(ctx, own.Requires[at])
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(units.Property[[]string](pod, "BoundBy"), func(name string) bool {
+		other, err := systemd.Unit(ctx, name)
+		return name != own.Name && (err != nil || other.IsActive())
+	}) {
+		return s.Unit.Restart(ctx, o)
+	}
+	return s.Unit.RestartWith(ctx, o, own.Requires[at])
 }

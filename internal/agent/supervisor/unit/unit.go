@@ -112,8 +112,13 @@ func limitsOf(name string, u units.Unit) supervisor.Limits {
 
 // Restart implements supervisor.Supervisor.
 func (s *Supervisor) Restart(ctx context.Context, o supervisor.Order) error {
-	o.Action.Say("restarting unit %s", s.Name)
-	err := s.Systemd.Restart(ctx, s.Name)
+	return s.RestartWith(ctx, o, s.Name)
+}
+
+// RestartWith restarts the unit by restarting a unit to which it is bound.
+func (s *Supervisor) RestartWith(ctx context.Context, o supervisor.Order, carrier string) error {
+	o.Action.Say("restarting unit %s", carrier)
+	err := s.Systemd.RestartWith(ctx, s.Name, carrier)
 	if failed, is := errors.AsType[*units.NotStartedError](err); is {
 		return &supervisor.NotStartedError{Supervisor: s.String(), End: failed.Unit.End()}
 	}
