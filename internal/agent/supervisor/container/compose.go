@@ -145,7 +145,7 @@ func (s *Supervisor) readService(ctx context.Context, c *container) (*service, e
 	if json.Unmarshal(bytes.ReplaceAll(out, []byte("$$"), []byte("$")), &project) != nil || project.Services[s.File.Service] == nil {
 		return nil, fmt.Errorf("the Compose files have no service %s", s.File.Service)
 	}
-	found, running := project.Services[s.File.Service], map[string]string{}
+	found := project.Services[s.File.Service]
 	found.Image, found.volumeNames = cmp.Or(found.Image, s.File.Project+"-"+s.File.Service), map[string]string{}
 	for key, volume := range project.Volumes {
 		found.volumeNames[key] = volume.Name
@@ -153,7 +153,7 @@ func (s *Supervisor) readService(ctx context.Context, c *container) (*service, e
 	if c == nil {
 		return found, nil
 	}
-	running = variables(c.Config.Env)
+	running := variables(c.Config.Env)
 	for _, name := range slices.Sorted(maps.Keys(found.Environment)) {
 		if found.Environment[name] == nil && running[name] != "" { // it is passed on from the shell
 			return nil, unset(name)
