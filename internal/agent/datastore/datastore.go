@@ -140,7 +140,7 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	case file.Restarts() && file.Replace.Restart == "" && !kind.Restarts:
 		problems = append(problems, errors.New("datastore.allow: the agent has no way to restart the datastore; set datastore.unit or datastore.container, or replace.restart to the name of an action"))
 	case file.Allows("reboot") && file.Replace.Reboot == "" && !file.Accepts(config.AcceptManualStart):
-		problems = append(problems, errors.New("datastore.allow: before a reboot, the agent must verify that the server starts at boot; set datastore.unit, or replace.reboot"))
+		problems = append(problems, errors.New("datastore.allow: before a reboot, the agent must verify that the server starts at boot; set datastore.unit or datastore.container, or replace.reboot"))
 	}
 	return kind, errors.Join(problems...)
 }

@@ -117,6 +117,18 @@ func TestAnUpgradeIsRefusedIfComposeNowGivesAnotherDataPath(t *testing.T) {
 	})
 }
 
+func TestAnUpgradeIsRefusedIfComposeIncludesAFile(t *testing.T) {
+	onEach(t, []kind{compose}, func(m machine) {
+		m.do("start; write")
+		c := m.joinAlone(allowAll)
+		m.do("IMAGE=redis:7.2.11 define; install -m 666 <(echo 'services: {}') /srv/more.yaml; echo 'include: [/srv/more.yaml]' >>$home/compose.yaml")
+		c.wantRefusal("builtin.upgrade", m)
+		m.wantVerdict(c, passes)
+		m.do("sed -i /^include/d $home/compose.yaml")
+		c.run("builtin.upgrade", done)
+	})
+}
+
 func TestTheOnlyContainerOfAPodIsRestarted(t *testing.T) {
 	onEach(t, []kind{quadlet}, func(m machine) {
 		m.do(`mkdir -p $home/data; LINE=Pod=shop.pod; define; cd /etc/containers/systemd

@@ -165,3 +165,18 @@ func TestAFileThatOthersCanChangeIsNotTrusted(t *testing.T) {
 		}
 	}
 }
+
+func TestAComposeFileThatTakesServicesFromAnotherIsRecognized(t *testing.T) {
+	for text, want := range map[string]bool{
+		"include:\n  - a.yaml":                    true,
+		"\ufeffinclude: [a.yaml]":                 true,
+		`{"services": {}, "include": ["a.yaml"]}`: true,
+		"services:\n  db:\n    extends:\n      file: a.yaml\n      service: db": true,
+		"services:\n  db:\n    extends: {service: base}\n    env_file: db.env":  false,
+		"# include: [a.yaml]\nsecrets:\n  word:\n    file: word.txt":            false,
+	} {
+		if got := namesOtherFiles(text); got != want {
+			t.Errorf("%q: want %t; got %t", text, want, got)
+		}
+	}
+}

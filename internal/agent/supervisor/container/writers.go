@@ -4,7 +4,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -43,4 +45,16 @@ func otherWriter(path, socket string) string {
 		}
 	}
 	return ""
+}
+
+var (
+	includeKey = regexp.MustCompile(`(?m)^["']?include["']?\s*:|[{,]\s*["']?include["']?\s*:`)
+	extendsKey = regexp.MustCompile(`(?m)^[^#\n]*\bextends["']?\s*:`)
+	fileKey    = regexp.MustCompile(`(?m)^[^#\n]*\bfile["']?\s*:`)
+)
+
+// namesOtherFiles reports whether the text of a Compose file may take services from another file.
+func namesOtherFiles(text string) bool {
+	text = strings.TrimPrefix(text, "\ufeff")
+	return includeKey.MatchString(text) || extendsKey.MatchString(text) && fileKey.MatchString(text)
 }
