@@ -19,10 +19,11 @@ func TestReadsAreVerifiedCheapAndCanBeCancelled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var offered atomic.Bool
+	ended := make(chan struct{})
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/hang" {
 			cancel()
-			<-r.Context().Done()
+			<-ended // not the request's context: it ends when the agent closes its direction, and an answer could then overtake the cancel
 		}
 		_, _ = io.WriteString(w, "{}")
 	}))
@@ -32,6 +33,7 @@ func TestReadsAreVerifiedCheapAndCanBeCancelled(t *testing.T) {
 	}}
 	server.StartTLS()
 	defer server.Close()
+	defer close(ended)
 
 	recorded.Error(t, newAPI(driver.Config{}).get(ctx, server.URL, new(status)), "certificate")
 	a := newAPI(driver.Config{TLS: server.Client().Transport.(*http.Transport).TLSClientConfig})
