@@ -33,6 +33,15 @@ func Nearest(name string, known []string) string {
 	return best
 }
 
+// Mistyped returns the known name from which an unknown one differs by at most one letter, or "". Unlike Nearest, it is sure enough for a
+// refusal.
+func Mistyped(name string, known []string) string {
+	if near := Nearest(name, known); near != "" && distance(normalized(name), normalized(near)) <= 1 {
+		return near
+	}
+	return ""
+}
+
 // Hint returns "; did you mean NAME?" to append to an error message, or "" if no known name is close.
 func Hint(name string, known []string) string {
 	if near := Nearest(name, known); near != "" {

@@ -20,7 +20,8 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// How long machineCheck caches its result. A result with a refusal expires sooner, because an operator may be fixing the cause.
+// How long machineCheck caches its result. A result with a refusal expires sooner, because an operator may be fixing the cause. Another
+// instance of the server may be there for good, so that result expires when the instance ends.
 const (
 	cleanTTL  = 30 * time.Second
 	caveatTTL = 2 * time.Second
@@ -36,27 +37,34 @@ type machineCheck struct {
 	pid   int
 	until time.Time
 	found []record.NodeReason
+	// others has the other instances of the server at the last check.
+	others []int
 }
 
 // caveats returns the problems on the machine. It caches them for a short time, or until the server's PID changes.
 func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []record.NodeReason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if status.PID != s.pid || time.Now().After(s.until) {
+	if status.PID != s.pid || time.Now().After(s.until) || slices.ContainsFunc(s.others, machine.Gone) {
 		ctx, cancel := context.WithTimeout(ctx, s.file.Timeout)
 		defer cancel()
 		recent := &machineCheck{file: s.file, supervisor: s.host.Recent(status.PID), host: s.host}
-		s.found, s.pid, s.until = recent.fresh(ctx, status), status.PID, time.Now().Add(cleanTTL)
+		s.found, s.pid, s.until = recent.ofSupervisor(ctx, status), status.PID, time.Now().Add(cleanTTL)
 		if len(s.found) > 0 {
 			s.until = time.Now().Add(caveatTTL)
 		}
-		s.found = append(s.found, recent.risks(ctx, status)...)
+		s.others = s.instances(status)
+		s.found = slices.Concat(s.found, s.ofInstances(status, s.others), recent.risks(ctx, status))
 	}
 	return slices.Clone(s.found)
 }
 
 // fresh returns the problems that refuse an action, without using the cache.
-func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
+func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) []record.NodeReason {
+	return append(s.ofSupervisor(ctx, status), s.ofInstances(status, s.instances(status))...)
+}
+
+func (s *machineCheck) ofSupervisor(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
 	var bySupervisor []string
 	if s.file.Replace.Restart == "" && s.file.Restarts() {
 		bySupervisor = append(bySupervisor, record.ActionRestart, record.ActionUpgrade, record.ActionUpgradeSeries)
@@ -75,16 +83,31 @@ func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) (caveats
 			caveats = append(caveats, driver.Obstacle(record.ObstacleUnsupported, why, record.ActionReboot))
 		}
 	}
-	if s.file.Upgrades() && !s.file.UpgradesImage() || s.file.Allows("patch", "reboot") {
-		actions := record.MachineActions
-		if s.file.UpgradesImage() {
-			actions = []string{record.ActionPatch, record.ActionReboot}
-		}
-		if why := otherInstances(status, s.host.Listener); why != "" {
-			caveats = append(caveats, driver.Obstacle(record.ObstacleSharedMachine, reason.New(record.ReasonSharedMachine, "%s", why), actions...))
-		}
-	}
 	return caveats
+}
+
+// instances returns the other instances of the server, if the agent may do something that affects them.
+func (s *machineCheck) instances(status *serverStatus) []int {
+	if s.file.Upgrades() && !s.file.UpgradesImage() || s.file.Allows("patch", "reboot") {
+		return otherInstances(status, s.host.Listener)
+	}
+	return nil
+}
+
+func (s *machineCheck) ofInstances(status *serverStatus, others []int) []record.NodeReason {
+	if len(others) == 0 {
+		return nil
+	}
+	actions := record.MachineActions
+	if s.file.UpgradesImage() {
+		actions = []string{record.ActionPatch, record.ActionReboot}
+	}
+	var names []string
+	for _, pid := range others[:min(len(others), 3)] {
+		names = append(names, fmt.Sprintf("process %d (%s)", pid, cmp.Or(machine.Service(pid), "in no service")))
+	}
+	why := reason.New(record.ReasonSharedMachine, "the machine has another instance of %s: %s", machine.Name(status.PID), strings.Join(names, ", "))
+	return []record.NodeReason{driver.Obstacle(record.ObstacleSharedMachine, why, actions...)}
 }
 
 // wrongSupervisor returns why the supervisor in the agent's file is not the server's, or nil.
@@ -137,10 +160,10 @@ func (s *machineCheck) staysDown(ctx context.Context) *reason.Reason {
 	return nil
 }
 
-// otherInstances names the other processes on the machine that run the server's program, or returns "".
-func otherInstances(status *serverStatus, listener func(address string) (int, error)) string {
+// otherInstances returns the other processes on the machine that run the server's program.
+func otherInstances(status *serverStatus, listener func(address string) (int, error)) []int {
 	if status.PID == 0 {
-		return ""
+		return nil
 	}
 	others := slices.DeleteFunc(machine.Instances(status.PID), machine.OfControlPlane) // see risks
 	for _, address := range status.Companions {
@@ -149,12 +172,5 @@ func otherInstances(status *serverStatus, listener func(address string) (int, er
 			others = slices.DeleteFunc(others, func(other int) bool { return other == pid })
 		}
 	}
-	if len(others) == 0 {
-		return ""
-	}
-	var names []string
-	for _, pid := range others[:min(len(others), 3)] {
-		names = append(names, fmt.Sprintf("process %d (%s)", pid, cmp.Or(machine.Service(pid), "in no service")))
-	}
-	return "the machine has another instance of " + machine.Name(status.PID) + ": " + strings.Join(names, ", ")
+	return others
 }

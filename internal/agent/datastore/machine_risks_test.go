@@ -89,10 +89,10 @@ func TestTheMongodOfTheControlPlaneIsNoOtherInstanceButSharesItsProgram(t *testi
 		t.Error("want no warning without a control plane")
 	}
 	start("/etc/replicante/mongodb/replicore-mongod.conf")
-	if others := otherInstances(&status, machine.Listener); others != "" || !sharesProgramWithControlPlane(status.PID) {
+	if others := otherInstances(&status, machine.Listener); len(others) > 0 || !sharesProgramWithControlPlane(status.PID) {
 		t.Errorf("want only a warning; got %q", others)
 	}
-	if start(); otherInstances(&status, machine.Listener) == "" {
+	if start(); len(otherInstances(&status, machine.Listener)) == 0 {
 		t.Error("want another server of the user named")
 	}
 }

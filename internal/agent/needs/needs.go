@@ -7,6 +7,8 @@ package needs
 import (
 	"fmt"
 	"io/fs"
+
+	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
 // List is what the next start of one process needs. It comes only from the process and its files, and never from the control plane.
@@ -155,6 +157,16 @@ type Fault struct {
 	Proven bool
 	// AtBoot is true if only a reboot shows the fault.
 	AtBoot bool
+}
+
+// UnknownOption returns the fault of a line whose option is not among the known ones. A driver's list may lack an option, so only a mistyped
+// name is fatal.
+func UnknownOption(at Place, name string, known []string, cause string) Fault {
+	f := Fault{Place: at, Cause: cause, Advice: "correct or remove that line", Detail: fmt.Sprintf("The option is %.80q.", name)}
+	if meant := spelling.Mistyped(name, known); meant != "" {
+		f.Fatal, f.Advice = true, "write "+meant+" there, or remove that line"
+	}
+	return f
 }
 
 // Need adds a path without which the server dies.

@@ -117,15 +117,26 @@ func TestAnUpgradeIsRefusedIfComposeNowGivesAnotherDataPath(t *testing.T) {
 	})
 }
 
-func TestAnUpgradeIsRefusedIfComposeIncludesAFile(t *testing.T) {
+func TestAnUpgradeIsRefusedIfOthersCanWriteAnIncludedFile(t *testing.T) {
 	onEach(t, []kind{compose}, func(m machine) {
 		m.do("start; write")
 		c := m.joinAlone(allowAll)
 		m.do("IMAGE=redis:7.2.11 define; install -m 666 <(echo 'services: {}') /srv/more.yaml; echo 'include: [/srv/more.yaml]' >>$home/compose.yaml")
 		c.wantRefusal("builtin.upgrade", m)
 		m.wantVerdict(c, passes)
-		m.do("sed -i /^include/d $home/compose.yaml")
+		m.do("chmod 644 /srv/more.yaml")
 		c.run("builtin.upgrade", done)
+	})
+}
+
+func TestANewPasswordThatWouldLockTheAgentOutRefusesTheRestart(t *testing.T) {
+	onEach(t, []kind{quadlet}, func(m machine) {
+		m.do("start; write")
+		c := m.joinAlone(allowAll)
+		m.do("sed -i '/^Exec=/s/$/ --requirepass new/' /etc/containers/systemd/shop.container; systemctl daemon-reload")
+		c.wantRefusal("builtin.restart", m)
+		m.do("sed -i 's/ --requirepass new//' /etc/containers/systemd/shop.container; systemctl daemon-reload")
+		m.wantVerdict(c, passes)
 	})
 }
 

@@ -162,8 +162,12 @@ func (o *startOptions) unknown(running map[string]runningOption, parameters bson
 		if o.values[name].Line == 0 || runs || strings.Contains(name, "__") || isKnown(name) && (!isParameter || parameters == nil || parameters[parameter] != nil) {
 			continue
 		}
-		faults = append(faults, needs.Fault{Place: needs.Place{File: o.file, Line: o.values[name].Line}, Detail: fmt.Sprintf("The option is %.80q.", name),
-			Cause: flatyaml.Where(o.file, o.values[name].Line) + " has an option that the server does not know", Advice: "correct or remove that line"})
+		known, line := lookUp(func(name string, _ []string) bool { return !strings.HasSuffix(name, ".") }), o.values[name].Line
+		for parameter := range parameters {
+			known = append(known, "setParameter."+parameter)
+		}
+		slices.Sort(known)
+		faults = append(faults, needs.UnknownOption(needs.Place{File: o.file, Line: line}, name, known, flatyaml.Where(o.file, line)+" has an option that the server does not know"))
 	}
 	return faults
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	_ "embed"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -41,6 +40,7 @@ type startOptions struct {
 	// values has the last option for each variable, by the variable's name, and the other known options by their own names.
 	values  map[string]option
 	unknown []namedOption
+	known   []string // the names of all options that the server has
 	// libraries are the arguments of plugin_load and plugin_load_add.
 	libraries []option
 	closed    []string // the files that the server would skip, because its user may not read them
@@ -57,10 +57,9 @@ type namedOption struct {
 func readAllOptions(p process, own *server, all variables, plugins []string) *startOptions {
 	o := &startOptions{values: map[string]option{}}
 	p.skipped = func(path string) { o.closed = append(o.closed, path) }
-	known := slices.Concat(slices.Collect(maps.Keys(all)), otherOptions(own.isMaria()), plugins, filterNames)
-	o.process = p
+	o.process, o.known = p, slices.Concat(slices.Sorted(maps.Keys(all)), otherOptions(own.isMaria()), plugins, filterNames)
 	o.err = readOptions(p, p.optionGroups(own.isMaria(), driver.Release(own.version())), func(written string, value option) error {
-		name, value := resolveName(strings.ToLower(written), value, all, known, own.isMaria())
+		name, value := resolveName(strings.ToLower(written), value, all, o.known, own.isMaria())
 		switch earlier, repeated := o.values[name]; {
 		case name == "":
 			if !value.loose && !slices.ContainsFunc(otherPrefixes, func(prefix string) bool { return strings.HasPrefix(written, prefix) }) {
@@ -174,8 +173,9 @@ func (o *startOptions) faults(all variables, plugins []string) (faults []needs.F
 		case o.loadsNewPlugin(plugins):
 			notChecked = "the agent does not know the options of a plugin that is not loaded yet"
 		default:
-			faults = append(faults, needs.Fault{Place: unknown.at(""), Proven: true, Detail: fmt.Sprintf("The option is %.80q.", unknown.name),
-				Cause: unknown.place() + " has an option that neither the server nor a loaded plugin knows", Advice: "correct or remove that line"})
+			fault := needs.UnknownOption(unknown.at(""), unknown.name, o.known, unknown.place()+" has an option that neither the server nor a loaded plugin knows")
+			fault.Proven = true
+			faults = append(faults, fault)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.values)) {

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -261,14 +263,17 @@ func (p *prediction) judgeIdentity() {
 	}
 }
 
-// judgeOwnPassword checks that requirepass would take effect. If masterauth has the same value, the members use that password to
-// follow each other.
-func (p *prediction) judgeOwnPassword(as role) {
+// judgeOwnPassword checks that requirepass would take effect, and would let the agent in. If masterauth has the same value, the members use
+// that password to follow each other.
+func (p *prediction) judgeOwnPassword(as role, agent driver.Login) {
 	password := p.next["requirepass"].Text
 	rule, rejects := p.files.RejectsPassword(password)
 	followed := as == asSuccessor || len(p.own.replicaAddresses()) > 0
 	switch {
 	case password == "":
+	case p.differs("requirepass") && rule == conf.Place{} && p.next["aclfile"].Text == "" && cmp.Or(agent.User, "default") == "default" && agent.Password != password:
+		p.harm(record.HarmStopsWrites, "requirepass", "It would start with another requirepass, and would reject the agent and all clients that have the present one.",
+			p.keep("requirepass")+" A password changes in three steps, which docs/tasks/rotate.md describes.")
 	case !rejects:
 		if p.differs("requirepass") {
 			p.addNotChecked("requirepass would change, and the agent cannot tell whether all clients and members have the new password; " +

@@ -76,7 +76,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	r.reportUnsavedUsers(ctx, p)
 	p.judgeData(dataOf(p.own), r.returningRole(p.own, inPlace))
 	p.judgeIdentity()
-	p.judgeOwnPassword(r.returningRole(p.own, inPlace))
+	p.judgeOwnPassword(r.returningRole(p.own, inPlace), r.config.Login)
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	var sentTo []string

@@ -80,17 +80,8 @@ func (s *Supervisor) compose(ctx context.Context, args ...string) (out, messages
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, path := range slices.Concat(s.File.Files, s.envFiles()) {
-		if who := otherWriter(path, socket); who != "" {
-			return nil, nil, reason.Errorf("%s can change %s, but may not use %s", who, path, s.Engine).
-				Advise("give that file and its directories to root, and let nobody else write them")
-		}
-	}
-	for _, path := range s.File.Files {
-		if text, _ := machine.SystemFile(path); namesOtherFiles(text) { // Compose reports a missing file
-			return nil, nil, reason.Errorf("%s includes or extends another file, and the agent cannot check who can write that", path).
-				Advise("give all files to Compose with -f and list them in datastore.container.files, or name a command in replace.upgrade")
-		}
+	if err := s.refuseOtherWriters(socket); err != nil {
+		return nil, nil, err
 	}
 	program := "docker-compose"
 	if at := slices.IndexFunc(composePlaces, func(dir string) bool { return !machine.System().Missing(filepath.Join(dir, program)) }); at >= 0 {

@@ -166,17 +166,44 @@ func TestAFileThatOthersCanChangeIsNotTrusted(t *testing.T) {
 	}
 }
 
-func TestAComposeFileThatTakesServicesFromAnotherIsRecognized(t *testing.T) {
-	for text, want := range map[string]bool{
-		"include:\n  - a.yaml":                    true,
-		"\ufeffinclude: [a.yaml]":                 true,
-		`{"services": {}, "include": ["a.yaml"]}`: true,
-		"services:\n  db:\n    extends:\n      file: a.yaml\n      service: db": true,
-		"services:\n  db:\n    extends: {service: base}\n    env_file: db.env":  false,
-		"# include: [a.yaml]\nsecrets:\n  word:\n    file: word.txt":            false,
+func TestAllFilesThatComposeWouldReadAreVisited(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("loop.yaml", "include: [compose.yaml, a.yaml]")
+	for text, want := range map[string]string{
+		"include:\n  - a.yaml":                                 ".env a.yaml",
+		"\ufeffinclude: [sub/a.yaml]\r\n":                      "sub/.env sub/a.yaml",
+		`{"services": {}, "include": ["a.yaml"]}`:              ".env a.yaml",
+		"include: [loop.yaml]":                                 ".env a.yaml loop.yaml",
+		"services: {}\n---\ninclude: [a.yaml]":                 ".env a.yaml",
+		"include: [{path: [a.yaml, b.yaml], env_file: a.env}]": "a.env a.yaml b.yaml",
+		"include: [{path: a.yaml, project_directory: sub}]":    "a.yaml sub/.env",
+		"x-a: &a {extends: {file: a.yaml}}\nservices: {db: {<<: *a, ports: !reset []}, old: !reset null}": "a.yaml",
+		"services:\n  db:\n    extends: {service: base}\n    env_file: db.env":                            "",
+		"# include: [a.yaml]\nsecrets:\n  word:\n    file: word.txt":                                      "",
+		"include: [$HOME/a.yaml]":                "refused",
+		"include: [oci://registry.test/a]":       "refused",
+		"services: {db: {extends: {file: ~/a}}}": "refused",
+		"include: [a.yaml":                       "refused",
 	} {
-		if got := namesOtherFiles(text); got != want {
-			t.Errorf("%q: want %t; got %t", text, want, got)
+		write("compose.yaml", text)
+		var visited []string
+		err := readByCompose(filepath.Join(dir, "compose.yaml"), dir, func(path string) error {
+			if name, _ := filepath.Rel(dir, path); name != "compose.yaml" && !slices.Contains(visited, name) {
+				visited = append(visited, name)
+			}
+			return nil
+		}, map[[2]string]bool{})
+		got := strings.Join(slices.Sorted(slices.Values(visited)), " ")
+		if err != nil {
+			got = "refused"
+		}
+		if got != want {
+			t.Errorf("%q: want %q; got %q, %v", text, want, got, err)
 		}
 	}
 }

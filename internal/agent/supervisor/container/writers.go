@@ -1,6 +1,10 @@
 package container
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -9,8 +13,30 @@ import (
 	"strings"
 	"syscall"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/reason"
 )
+
+// refuseOtherWriters fails if somebody who may not use the engine at a socket can change what Compose reads.
+func (s *Supervisor) refuseOtherWriters(socket string) (err error) {
+	check := func(path string) error {
+		if who := otherWriter(path, socket); who != "" {
+			return reason.Errorf("%s can change %s, but may not use %s", who, path, s.Engine).
+				Advise("give that file and its directories to root, and let nobody else write them")
+		}
+		return nil
+	}
+	seen := map[[2]string]bool{}
+	for _, path := range s.File.Files {
+		err = cmp.Or(err, readByCompose(path, s.directory(), check, seen))
+	}
+	for _, path := range s.envFiles() {
+		err = cmp.Or(err, check(path))
+	}
+	return err
+}
 
 // otherWriter names somebody who can change what a path leads to, and who may not use the engine at a socket. It returns "" if there is
 // nobody. Whoever writes a Compose file can become root by it.
@@ -47,14 +73,94 @@ func otherWriter(path, socket string) string {
 	return ""
 }
 
-var (
-	includeKey = regexp.MustCompile(`(?m)^["']?include["']?\s*:|[{,]\s*["']?include["']?\s*:`)
-	extendsKey = regexp.MustCompile(`(?m)^[^#\n]*\bextends["']?\s*:`)
-	fileKey    = regexp.MustCompile(`(?m)^[^#\n]*\bfile["']?\s*:`)
-)
+// readByCompose calls visit() for a Compose file, and for all that it names under include and extends, before it reads each. Compose resolves
+// some relative paths from the file, and others from dir, so both count. A missing file is left to Compose.
+func readByCompose(path, dir string, visit func(path string) error, seen map[[2]string]bool) error {
+	const maxFiles = 1000
+	if seen[[2]string{path, dir}] {
+		return nil
+	} else if len(seen) == maxFiles {
+		return fmt.Errorf("the Compose files name more than %d others", maxFiles)
+	}
+	seen[[2]string{path, dir}] = true
+	if err := visit(path); err != nil {
+		return err
+	}
+	text, _ := machine.SystemFile(path)
+	refs, err := inclusions(text)
+	if err != nil {
+		return reason.Errorf("%s is no valid YAML", path).Advise("to see why, run docker compose config")
+	}
+	for _, ref := range refs {
+		if slices.ContainsFunc(slices.Concat(ref.files, ref.envFiles, ref.directory), elsewhere.MatchString) {
+			return reason.Errorf("%s includes or extends a remote file, or one whose path has a variable, and the agent cannot check who can write that", path).
+				Advise("write a plain path there, or name a command in replace.upgrade")
+		}
+		for _, base := range []string{dir, filepath.Dir(path)} {
+			from := func(name string) string {
+				if filepath.IsAbs(name) {
+					return name
+				}
+				return filepath.Join(base, name)
+			}
+			project := filepath.Dir(from(ref.files[0]))
+			if ref.directory != nil {
+				project = from(ref.directory[0])
+			}
+			for _, name := range ref.envFiles {
+				err = cmp.Or(err, visit(from(name)))
+			}
+			if ref.included && ref.envFiles == nil {
+				err = cmp.Or(err, visit(filepath.Join(project, ".env")))
+			}
+			for _, name := range ref.files {
+				err = cmp.Or(err, readByCompose(from(name), project, visit, seen))
+			}
+		}
+	}
+	return err
+}
 
-// namesOtherFiles reports whether the text of a Compose file may take services from another file.
-func namesOtherFiles(text string) bool {
-	text = strings.TrimPrefix(text, "\ufeff")
-	return includeKey.MatchString(text) || extendsKey.MatchString(text) && fileKey.MatchString(text)
+// elsewhere matches a path that Compose would expand or download.
+var elsewhere = regexp.MustCompile(`\$|^~|://|^git@|^github\.com/`)
+
+// inclusion is an entry of include or extends. It has at least one file.
+type inclusion struct {
+	files, envFiles, directory []string
+	included                   bool
+}
+
+func inclusions(text string) (found []inclusion, err error) {
+	field := func(of any, key string) any {
+		fields, _ := of.(map[string]any)
+		return fields[key]
+	}
+	for documents := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var file struct {
+			Include  []any
+			Services map[string]any
+		}
+		if err := documents.Decode(&file); errors.Is(err, io.EOF) {
+			return slices.DeleteFunc(found, func(r inclusion) bool { return r.files == nil }), nil
+		} else if err != nil {
+			return nil, err
+		}
+		for _, entry := range file.Include {
+			found = append(found, inclusion{append(texts(entry), texts(field(entry, "path"))...), texts(field(entry, "env_file")), texts(field(entry, "project_directory")), true})
+		}
+		for _, service := range file.Services {
+			found = append(found, inclusion{files: texts(field(field(service, "extends"), "file"))})
+		}
+	}
+}
+
+// texts returns the strings of a value that is a string or a list.
+func texts(value any) (all []string) {
+	list, _ := value.([]any)
+	for _, item := range append(list, value) {
+		if text, is := item.(string); is {
+			all = append(all, text)
+		}
+	}
+	return all
 }
