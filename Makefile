@@ -75,6 +75,7 @@ install: build ## install the programs, systemd units, user definitions, man pag
 		GOOS= GOARCH= $(COMPILING) go run -tags manpages ./cmd/$$program $(DESTDIR)$(PREFIX)/share || exit; done
 	for unit in deploy/systemd/*.service; do \
 		sed 's|/usr/bin/repli|$(PREFIX)/bin/repli|' $$unit >$(DESTDIR)$(PREFIX)/lib/systemd/system/$${unit##*/} || exit; done
+	sed -f deploy/systemd/instance.sed $(DESTDIR)$(PREFIX)/lib/systemd/system/repliagent.service >$(DESTDIR)$(PREFIX)/lib/systemd/system/repliagent@.service
 	$(if $(filter /usr /usr/local,$(PREFIX)),umask 022 && mkdir -p $(DESTDIR)/etc/replicante/actions.d || echo "make that folder as root")
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/sysusers.d deploy/sysusers.d/*.conf
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/lib/tmpfiles.d deploy/tmpfiles.d/*.conf

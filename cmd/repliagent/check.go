@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
+	"github.com/replicante-io/playbooks/cmd/internal/setup"
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -89,7 +90,7 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 func datastoreBesideAgent(c config.Agent) (*datastore.Datastore, error) {
 	// systemd sets this variable only inside the service. Fall back to the running agent's credentials, which root can read.
 	if os.Getenv("CREDENTIALS_DIRECTORY") == "" {
-		_ = os.Setenv("CREDENTIALS_DIRECTORY", "/run/credentials/repliagent.service")
+		_ = os.Setenv("CREDENTIALS_DIRECTORY", "/run/credentials/"+setup.AgentUnit(c.DataDir)+".service")
 	}
 	_, store, err := agentConfig(c, nil, hclog.NewNullLogger())
 	return store, err

@@ -26,8 +26,11 @@ the prompt or with --allow.
 For root, the files go to /etc/replicante and /var/lib/replicante-agent. For other users they go to
 ~/.local/share/replicante/NODE, and join prints the command that starts the agent.
 
-Repeating the command is safe, and does not count as another use of the invitation. If a config file exists, join keeps the
-file and gets a certificate for the node that the file names.
+One call joins one server. For each further server of the machine, run join again as root. That node gets the service
+repliagent@CLUSTER-NODE, and a directory CLUSTER-NODE in /etc/replicante/nodes and in /var/lib/replicante-nodes.
+
+Repeating the command is safe, and does not count as another use of the invitation. If the node has a config file, join
+keeps the file and gets a certificate for the node.
 
 Exit: 0 the node has joined, 1 an error occurred. If the node has joined but is not HEALTHY, join warns and exits with 0.`,
 		Example: `  REPLIAGENT_TOKEN=rpl_… repliagent join https://core.example:16016

@@ -28,13 +28,49 @@ type Place struct {
 	Program string
 	Config  string // the directory of its configuration
 	Data    string // the directory that it writes to
+	// Instance names an instance of the program's template unit. It is empty for the plain unit.
+	Instance string
+}
+
+// The directories of root's agents. The first node of a machine has systemConfig and AgentData. Each further node has its own
+// directory in nodesConfig and in nodesData, as repliagent@.service says.
+const (
+	AgentData   = "/var/lib/replicante-agent"
+	nodesConfig = systemConfig + "/nodes"
+	nodesData   = "/var/lib/replicante-nodes"
+)
+
+// AgentPlace returns the place of an instance of repliagent@.service. Without an instance, it returns that of repliagent.service.
+func AgentPlace(instance string) Place {
+	if instance == "" {
+		return Place{Program: "repliagent", Config: systemConfig, Data: AgentData}
+	}
+	return Place{Program: "repliagent", Config: filepath.Join(nodesConfig, instance), Data: filepath.Join(nodesData, instance), Instance: instance}
+}
+
+// AgentPlaces returns the place of the first node, followed by those of the further nodes. Their config files may be missing.
+func AgentPlaces() []Place {
+	places := []Place{AgentPlace("")}
+	further, _ := os.ReadDir(nodesConfig) // it is missing on a machine with one node
+	for _, dir := range further {
+		places = append(places, AgentPlace(dir.Name()))
+	}
+	return places
+}
+
+// AgentUnit returns the unit of the agent that has the given data directory.
+func AgentUnit(dataDir string) string {
+	if filepath.Dir(filepath.Clean(dataDir)) == nodesData {
+		return AgentPlace(filepath.Base(dataDir)).Unit()
+	}
+	return AgentPlace("").Unit()
 }
 
 // PlaceOf chooses a program's directories. If dir is set, all files go there. Otherwise root uses /etc/replicante and systemData,
 // and other users use $XDG_DATA_HOME/replicante/<own>.
 func PlaceOf(program, dir, systemData, own string) (Place, error) {
 	if dir == "" && os.Geteuid() == 0 {
-		return Place{program, systemConfig, systemData}, nil
+		return Place{Program: program, Config: systemConfig, Data: systemData}, nil
 	}
 	if dir == "" {
 		data := os.Getenv("XDG_DATA_HOME")
@@ -48,16 +84,22 @@ func PlaceOf(program, dir, systemData, own string) (Place, error) {
 		dir = filepath.Join(data, "replicante", own)
 	}
 	dir, err := filepath.Abs(dir)
-	return Place{program, dir, dir}, err
+	return Place{Program: program, Config: dir, Data: dir}, err
 }
 
 // File returns the path of the program's configuration.
 func (p Place) File() string { return filepath.Join(p.Config, p.Program+".yaml") }
 
+// Unit returns the name of the program's unit, without ".service".
+func (p Place) Unit() string { return strings.TrimSuffix(p.Program+"@"+p.Instance, "@") }
+
+// isSystem reports whether the place is one that the packaged units use.
+func (p Place) isSystem() bool { return p.Config == systemConfig || p.Instance != "" }
+
 // Unused returns a hint to use sudo if root could run the program as a systemd service, but this user cannot. Otherwise it returns
 // "". dir is the value of --dir.
 func (p Place) Unused(ctx context.Context, dir string) string {
-	if dir != "" || p.Config == systemConfig || !hasUnit(ctx, p.Program) {
+	if dir != "" || p.isSystem() || !hasUnit(ctx, p.Program) {
 		return ""
 	}
 	return "You are not root, so the service " + p.Program + " is not used. To use the service, repeat this command with sudo."
@@ -65,10 +107,10 @@ func (p Place) Unused(ctx context.Context, dir string) string {
 
 // HasUnit reports whether systemd is running and has a unit that uses the configuration in p.Config.
 func (p Place) HasUnit(ctx context.Context) bool {
-	if p.Config != systemConfig {
+	if !p.isSystem() {
 		return false
 	}
-	return hasUnit(ctx, p.Program) || hasSystemd() && Run(ctx, "systemctl", "daemon-reload") == nil && hasUnit(ctx, p.Program)
+	return hasUnit(ctx, p.Unit()) || hasSystemd() && Run(ctx, "systemctl", "daemon-reload") == nil && hasUnit(ctx, p.Unit())
 }
 
 func hasSystemd() bool {
@@ -90,10 +132,10 @@ func Running(ctx context.Context, unit string) bool {
 
 // Start enables the program's unit, and then runs "systemctl VERB" on it.
 func (p Place) Start(ctx context.Context, out io.Writer, verb string) error {
-	if err := Enable(ctx, p.Program, verb); err != nil {
-		return fmt.Errorf("%w\nThe files are complete. See journalctl -u %s, and repeat this command", err, p.Program)
+	if err := Enable(ctx, p.Unit(), verb); err != nil {
+		return fmt.Errorf("%w\nThe files are complete. See journalctl -u %s, and repeat this command", err, p.Unit())
 	}
-	fmt.Fprintf(out, "service %s runs, and starts at boot\n", p.Program)
+	fmt.Fprintf(out, "service %s runs, and starts at boot\n", p.Unit())
 	return nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +14,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 )
 
-const none = "none"
+// The values of --driver that name no datastore.
+const (
+	none    = "none"
+	service = "service"
+)
 
 func withoutNone(words []string) []string {
 	if slices.Equal(words, []string{none}) {
@@ -28,7 +31,8 @@ func withoutNone(words []string) []string {
 type interview struct {
 	Options
 	*prompt.Terminal
-	file *draft
+	file   *draft
+	others []node // the other nodes of the machine
 }
 
 // run completes the draft, tests it against the datastore, and returns the result of the test.
@@ -43,10 +47,17 @@ func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) 
 	}
 	dialog := &login.Dialog{Terminal: i.Terminal, Block: &i.file.datastore, Passwords: &i.file.passwords, Validate: i.file.load,
 		RightsIntro: "Any user with these rights will do:"}
+	for _, other := range i.others {
+		if d := other.Datastore; d != nil && d.Sentinel != nil {
+			dialog.TakenSentinels = append(dialog.TakenSentinels, d.Sentinel.Address)
+		}
+	}
 	if err := cmp.Or(dialog.TakeFlags(i.Flags), i.takeActionFlags()); err != nil {
 		return trial, err
 	}
-	server, err := dialog.FindServer(ctx, func(found []datastore.Found) (int, error) { return i.askWhich(ctx, found) })
+	server, err := dialog.FindServer(ctx, func(found []datastore.Found) (int, error) {
+		return askWhich(ctx, i.Terminal, &i.Options, found, "Which one is node "+i.file.node.Node+"?")
+	})
 	if err == nil && server != nil && server.Unreachable != nil {
 		err = fmt.Errorf("the server cannot be managed, because %w\n  To join it all the same, give --driver, --address and --restart-command", server.Unreachable)
 	} else if err == nil {
@@ -92,18 +103,21 @@ func (i *interview) takeActionFlags() error {
 }
 
 // askWhich asks the user which of the detected servers this node represents, and returns its index.
-func (i *interview) askWhich(ctx context.Context, found []datastore.Found) (int, error) {
-	list := fmt.Sprintf("this machine has %d datastores, and a node is one of them:%s", len(found), login.List(found))
-	others := "To add another server as a separate node, join again with its flags, --node NAME and --dir DIRECTORY."
-	if i.Dir == "" && os.Geteuid() != 0 { // each node name gets its own directory, so --dir is not needed
-		others = "To add another server as a separate node, join again with its flags and --node NAME."
+func askWhich(ctx context.Context, t *prompt.Terminal, o *Options, found []datastore.Found, question string) (int, error) {
+	which, others := "", "To add another server as a separate node, join again with its flags and --node NAME."
+	switch {
+	case o.usesSystem():
+		which, others = " that have not joined", "To add another server as a separate node, join again."
+	case o.Dir != "":
+		others = "To add another server as a separate node, join again with its flags, --node NAME and --dir DIRECTORY."
 	}
-	if !i.Interactive {
+	list := fmt.Sprintf("this machine has %d datastores%s, and a node is one of them:%s", len(found), which, login.List(found))
+	if !t.Interactive {
 		return 0, errors.New(list + "\nChoose a server by adding its flags to the command. " + others)
 	}
-	i.Say("%s\n%s", list, others)
+	t.Say("%s\n%s", list, others)
 	for {
-		answer, err := i.Ask(ctx, fmt.Sprintf("Which one is node %s? [1-%d]", i.file.node.Node, len(found)))
+		answer, err := t.Ask(ctx, fmt.Sprintf("%s [1-%d]", question, len(found)))
 		if n, _ := strconv.Atoi(answer); err != nil || n >= 1 && n <= len(found) {
 			return n - 1, err
 		}

@@ -46,11 +46,10 @@ type Options struct {
 	Secret func(*config.Secret) func() (string, error)
 }
 
-const (
-	systemData = "/var/lib/replicante-agent"
-	// connectTimeout is how long join waits for the agent that it has started.
-	connectTimeout = 20 * time.Second
-)
+// connectTimeout is how long join waits for the agent that it has started.
+const connectTimeout = 20 * time.Second
+
+const nothingDone = "Nothing was written, and the invitation was not used"
 
 // joiner holds the state of one invocation of "repliagent join".
 type joiner struct {
@@ -61,7 +60,17 @@ type joiner struct {
 	asked        record.JoinRequest
 	trial        datastore.Trial // empty if the datastore was not inspected
 	replacesFile bool            // true if an earlier join wrote a config file that has since been removed
+
+	nodes   []node            // those that the machine had before this call; only root sees them
+	servers []datastore.Found // those of the machine; set only if usesSystem
+	// sibling is the node whose join this call may also repeat, because neither a flag nor the invitation tells the two apart. It is
+	// usually nil.
+	sibling *node
+	renamed string // says why the node is not named after the host, or is empty
 }
+
+// usesSystem reports whether the files go to the places of the packaged units.
+func (o *Options) usesSystem() bool { return o.Dir == "" && os.Geteuid() == 0 }
 
 // Run joins the control plane at the URLs in args. It prompts the user only if the input is a terminal.
 func Run(ctx context.Context, args []string, o Options, in *os.File, out io.Writer) error {
@@ -80,12 +89,15 @@ func Run(ctx context.Context, args []string, o Options, in *os.File, out io.Writ
 		j.asked.Node, _, _ = strings.Cut(host, ".")
 	}
 	j.asked.Token, j.asked.Machine = j.plane.token, machineProof(j.plane.token, j.Dir)
-	if j.Node == "" { // the invitation may name the node, and the directory may depend on that name
-		if invited, err := j.plane.CheckJoin(ctx, j.asked); err == nil {
-			j.asked.Node = invited.Node
+	if j.usesSystem() {
+		unlock, err := lockMachine(ctx, j.Terminal)
+		if err != nil {
+			return err
 		}
+		defer unlock()
 	}
-	if j.place, err = setup.PlaceOf("repliagent", j.Dir, systemData, j.asked.Node); err != nil {
+	j.nodes = findNodes(ctx)
+	if j.place, err = j.choosePlace(ctx); err != nil {
 		return err
 	}
 	if _, err := os.Lstat(j.place.File()); errors.Is(err, fs.ErrNotExist) {
@@ -127,9 +139,18 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 	if err := cmp.Or(mayWrite(j.place.Config), mayWrite(j.place.Data)); err != nil {
 		return err
 	}
-	j.trial, err = (&interview{Options: j.Options, Terminal: j.Terminal, file: file}).run(ctx)
+	j.trial, err = (&interview{Options: j.Options, Terminal: j.Terminal, file: file, others: j.nodes}).run(ctx)
 	if err != nil {
-		return fmt.Errorf("%w\nNothing was written, and the invitation was not used", err)
+		return fmt.Errorf("%w\n%s", err, nothingDone)
+	}
+	if j.sibling != nil && j.isForeign(ctx) {
+		j.Say("the server at %s does not join, because it is no member of the datastore of node %s\n  To join it all the same, add --address %[3]s",
+			j.Address, j.sibling.Node.ID, escape.Shell(j.Address))
+		j.place, j.Node, j.Address, j.trial, j.replacesFile = *j.sibling.place, "", "", datastore.Trial{}, false
+		return j.withExistingFile(ctx)
+	}
+	if j.renamed != "" {
+		j.Say("%s", j.renamed)
 	}
 	if needsCertificate {
 		j.asked.Driver, j.asked.Marks, j.asked.Alone = file.datastore.Driver, j.trial.Marks, j.trial.Alone
@@ -149,7 +170,10 @@ func (j *joiner) withNewFile(ctx context.Context) error {
 func (j *joiner) withExistingFile(ctx context.Context) error {
 	path := j.place.File()
 	again := "  To configure the agent again, move that file away and repeat this command.\n" +
-		"  For a second node on this machine, add --node NAME --dir DIRECTORY"
+		"  For a second node on this machine, add --node NAME"
+	if j.Dir != "" {
+		again += ", and give another --dir"
+	}
 	c, err := config.LoadAgent(path, nil)
 	switch {
 	case err != nil:
@@ -226,6 +250,11 @@ func (j *joiner) getCertificate(ctx context.Context, files config.TLS) (record.J
 // start runs "systemctl VERB" on the agent's unit, and prints the node's status. Without a unit, or with --no-start, it prints
 // how to start the agent instead.
 func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb string) error {
+	if j.usesSystem() {
+		if err := j.pair(ctx); err != nil {
+			return fmt.Errorf("%w\n  Repeat this command, which does not count as another use of the invitation", err)
+		}
+	}
 	service := j.place.HasUnit(ctx)
 	if service && !j.NoStart {
 		if err := j.place.Start(ctx, j.Out, verb); err != nil {
@@ -244,7 +273,11 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 	default:
 		j.Say("node %s has joined cluster %s", joined.Node, joined.Cluster)
 	}
-	j.warnUnlessHealthy(joined) // before the start command, because the Ansible role drops the last two lines
+	// These come before the start command, because the Ansible role drops the last two lines.
+	j.warnUnlessHealthy(joined)
+	if j.usesSystem() {
+		j.describeMachine(joined)
+	}
 	if hint := j.place.Unused(ctx, j.Dir); hint != "" {
 		j.Say("%s", hint)
 	}
@@ -254,7 +287,7 @@ func (j *joiner) start(ctx context.Context, joined record.JoinAnswer, verb strin
 	case !service:
 		j.Say("Start the agent, and keep it running:\n  %s", j.place.Command())
 	case j.NoStart:
-		j.Say("Start the agent:\n  systemctl enable --now repliagent")
+		j.Say("Start the agent:\n  systemctl enable --now %s", j.place.Unit())
 	}
 	return nil
 }
@@ -293,7 +326,7 @@ func (j *joiner) awaitAgent(ctx context.Context) (status record.Status, reason s
 		}
 		if !retry.Sleep(ctx, 200*time.Millisecond) {
 			if status == "" {
-				j.Say("warning: the agent has not connected within %s; see journalctl -u repliagent", connectTimeout)
+				j.Say("warning: the agent has not connected within %s; see journalctl -u %s", connectTimeout, j.place.Unit())
 			}
 			return status, reason
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/escape"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // ErrNoServer is wrapped by the error of FindServer if no running server matches the flags.
@@ -85,15 +86,49 @@ func (d *Dialog) takeContainer(server datastore.Found) {
 	}
 }
 
-// nearSentinel returns the only Sentinel of the machine, or else the first of the server's Compose project, or nil.
-func (d *Dialog) nearSentinel() *datastore.Found {
-	at := slices.IndexFunc(d.sentinels, func(f datastore.Found) bool {
-		return f.Unreachable == nil && (len(d.sentinels) == 1 || f.Container != nil && d.project != "" && f.Container.Project == d.project)
+// nearSentinel returns the only Sentinel of the machine, or else the container that belongs to this server, or nil. Among several
+// containers, it prefers those of the server's Compose project, then one that monitors the server, then one that no other node has.
+func (d *Dialog) nearSentinel(ctx context.Context) *datastore.Found {
+	// Only root can start these containers, so they may be sent the login.
+	near := slices.DeleteFunc(slices.Clone(d.sentinels), func(f datastore.Found) bool {
+		return f.Unreachable != nil || f.Container == nil && len(d.sentinels) > 1
 	})
-	if at < 0 {
-		return nil
+	var free, taken []datastore.Found
+	inProject := func(f datastore.Found) bool {
+		return f.Container != nil && d.project != "" && f.Container.Project == d.project
 	}
-	return &d.sentinels[at]
+	hasProject := slices.ContainsFunc(near, inProject)
+	for _, f := range near {
+		switch {
+		case hasProject && !inProject(f):
+		case slices.ContainsFunc(d.TakenSentinels, f.IsAt):
+			taken = append(taken, f)
+		default:
+			free = append(free, f)
+		}
+	}
+	near = append(free, taken...)
+	certain := len(near) > 0 && (hasProject || len(d.sentinels) == 1)
+	if certain && len(near) == 1 {
+		return &near[0]
+	}
+	if at := slices.IndexFunc(near, func(f datastore.Found) bool { return d.isMonitoredBy(ctx, f) }); at >= 0 {
+		return &near[at]
+	}
+	if certain {
+		return &near[0]
+	}
+	return nil
+}
+
+// isMonitoredBy reports whether the server is healthy with a Sentinel, which requires that the Sentinel lists it.
+func (d *Dialog) isMonitoredBy(ctx context.Context, f datastore.Found) bool {
+	before, tried := d.Block.Sentinel, d.sentinel
+	tried.Address, tried.Container, tried.Unit = f.Address, f.Container, f.Unit
+	d.Block.Sentinel = &tried
+	trial, _, err := d.Try(ctx)
+	d.Block.Sentinel = before
+	return err == nil && trial.Status == record.StatusHealthy
 }
 
 func noServer(wanted *config.Datastore) error {

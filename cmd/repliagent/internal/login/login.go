@@ -36,6 +36,8 @@ type Dialog struct {
 	BeforePrompt func()
 	// Borrowed adds to the login in Block. It may be nil.
 	Borrowed *datastore.Borrowed
+	// TakenSentinels are the addresses of the Sentinels that other nodes of this machine use.
+	TakenSentinels []string
 
 	sentinel  config.Sentinel   // from the flags, which may lack the address
 	sentinels []datastore.Found // the Redis Sentinels on this machine
@@ -185,10 +187,10 @@ func (d *Dialog) askForLogin(ctx context.Context, ofSentinel bool) (err error) {
 	return err
 }
 
-// findSentinel adds a Sentinel to the block. It uses the local Sentinel if there is exactly one, and otherwise prompts for an
+// findSentinel adds a Sentinel to the block. It uses the local Sentinel that belongs to the server, and otherwise prompts for an
 // address. If it gets no address, it returns the error in the argument "missing".
 func (d *Dialog) findSentinel(ctx context.Context, missing error) error {
-	if near := d.nearSentinel(); near != nil {
+	if near := d.nearSentinel(ctx); near != nil {
 		d.sentinel.Address, d.sentinel.Container, d.sentinel.Unit = near.Address, near.Container, near.Unit
 	} else if !d.Interactive {
 		return missing

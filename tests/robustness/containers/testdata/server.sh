@@ -32,6 +32,7 @@ slow_save() { ARGS="--save 3600 1 --rdb-key-save-delay $(($1 * 10000))"; }
 install_product() {
   cp /srv/replicante/{replicore,repliagent,replictl} /usr/bin
   cp "$SHARED"/deploy/systemd/*.service /usr/lib/systemd/system
+  sed -f "$SHARED"/deploy/systemd/{instance.sed,repliagent.service} >/usr/lib/systemd/system/repliagent@.service
   cp -r "$SHARED"/deploy/{sysusers.d,tmpfiles.d} /usr/lib
   systemd-sysusers
   systemd-tmpfiles --create

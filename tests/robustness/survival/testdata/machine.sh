@@ -7,6 +7,7 @@ MF=/etc/mysql/mariadb.conf.d/99-local.cnf EF=/etc/default/etcd GF=/etc/mongod.co
 install_product() {
   ln -s /srv/replicante/{replicore,repliagent,replictl} /usr/bin
   cp "$SHARED"/deploy/systemd/*.service /usr/lib/systemd/system
+  sed -f "$SHARED"/deploy/systemd/{instance.sed,repliagent.service} >/usr/lib/systemd/system/repliagent@.service
   cp -r "$SHARED"/deploy/{sysusers.d,tmpfiles.d} /usr/lib
   systemd-sysusers
   systemd-tmpfiles --create
