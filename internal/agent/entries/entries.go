@@ -117,7 +117,8 @@ func (d Dir) Write(e Entry) error {
 // Refresh replaces the entry of the same node and file after an edit of that file. It adds no entry, and keeps Host.
 func (d Dir) Refresh(e Entry) error {
 	old, err := read(d.Path(e.Key()))
-	if e.Host = old.Host; err != nil || old.File != e.File || reflect.DeepEqual(old, e) {
+	e.Host = old.Host
+	if err != nil || old.File != e.File || reflect.DeepEqual(old, e) {
 		return nil
 	}
 	return d.Write(e)
