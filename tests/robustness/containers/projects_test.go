@@ -90,6 +90,7 @@ func TestSetsOfRedisInOneProject(t *testing.T) {
 		p.edit("?", "include /conf/users.conf")
 		p.edit("?", "hz 20")
 		c := p.join("")
+		p.want("grep -ho 'name: shop-s.-1' $home/agents/*/repliagent.yaml | sort | xargs", "name: shop-sa-1 name: shop-sb-1 name: shop-sc-1")
 		c.wantPlan(`hz +all 3 +10 +20`)
 		c.run("builtin.restart", done)
 		p.want("for name in a b c; do docker exec shop-$name-1 redis-cli config get hz; done | xargs", "hz 20 hz 20 hz 20")

@@ -193,5 +193,5 @@ func longName(host string, server datastore.Found) string {
 func (j *joiner) isForeign(ctx context.Context) bool {
 	theirs, _, _ := login.Try(ctx, *j.sibling.Datastore, j.Secret) // a server that is down has no marks
 	own := &record.Upkeep{Driver: j.Driver, Marks: j.trial.Marks}
-	return j.trial.Alone || own.Foreign(&record.Upkeep{Driver: j.Driver, Marks: theirs.Marks})
+	return j.trial.Alone && len(own.Marks) == 0 || own.Foreign(&record.Upkeep{Driver: j.Driver, Marks: theirs.Marks})
 }
