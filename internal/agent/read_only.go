@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 )
 
@@ -31,12 +32,20 @@ func readOnlyHint(output string, isReadOnly func(directory string) bool) error {
 			for _, directory := range p.directories {
 				if strings.Contains(line, directory+"/") && isReadOnly(p.directories[0]) {
 					return reason.Errorf("the systemd unit of the agent makes %s read-only for commands", directory).
-						Advise("to change that, run `systemctl edit repliagent`, write the lines \"[Service]\" and \"%s\", and restart the agent", p.setting)
+						Advise("to change that, run `systemctl edit %s`, write the lines \"[Service]\" and \"%s\", and restart the agent", ownUnit(), p.setting)
 				}
 			}
 		}
 	}
 	return nil
+}
+
+// ownUnit returns the agent's instance of the template unit, or else the plain unit.
+func ownUnit() string {
+	if unit := machine.Service(os.Getpid()); strings.HasPrefix(unit, "repliagent@") {
+		return unit
+	}
+	return "repliagent"
 }
 
 // isReadOnlyInUnit reports whether a directory is read-only for an agent that systemd has started.
