@@ -32,6 +32,7 @@ contents:
   - {dst: /etc/replicante, type: dir, file_info: {mode: 0750}}
   - {dst: /etc/replicante/actions.d, type: dir, file_info: {mode: 0755}}
   - {src: usr/lib/systemd/system/repliagent.service, dst: /usr/lib/systemd/system/repliagent.service}
+  - {src: usr/lib/systemd/system/repliagent@.service, dst: /usr/lib/systemd/system/repliagent@.service}
   - {src: usr/lib/tmpfiles.d/repliagent.conf, dst: /usr/lib/tmpfiles.d/repliagent.conf}
   - {src: usr/lib/replicante/unattended-upgrade, dst: /usr/lib/replicante/unattended-upgrade, packager: deb}
   - {src: usr/lib/replicante/await-certificate, dst: /usr/lib/replicante/await-certificate}

@@ -48,7 +48,7 @@ systemctl start replicore repliagent
 say without_configuration $(systemctl is-active replicore repliagent)
 
 follow control_plane install/0[45].sh
-say joined "$(env $(tail -n 1 install/05.out) --node db-1 --driver redis --address 127.0.0.1:6379 --allow restart 2>&1 </dev/null | tee -a /root/errors | tail -n 1)"
+say joined "$(env $(tail -n 1 install/05.out) --node db-1 --driver redis --address 127.0.0.1:6379 --allow restart 2>&1 </dev/null | tee -a /root/errors | grep 'has joined')"
 say configured $(systemctl is-active replicore repliagent)
 systemd-tmpfiles --create --prefix=/etc/replicante
 say configuration $(stat -c '%n:%a:%U:%G' /etc/replicante /etc/replicante/*)

@@ -2,7 +2,7 @@ argument_specs:
   main:
     short_description: The agent of Replicante Playbooks on the machine of a node
     description:
-      - Installs the agent, joins its node, and starts it.
+      - Installs the agent, joins its node, and starts it. For a host with several servers, apply the role once for each.
       - The machine that runs Ansible needs replictl, logged in as somebody who may invite nodes.
     options:
       replicante_agent_cluster:
@@ -11,7 +11,7 @@ argument_specs:
         description: The cluster that the node joins. It is required, unless replicante_agent_config is set.
       replicante_agent_node:
         type: str
-        description: The name of the node; by default its name in the inventory.
+        description: The name of the node; by default replicante_node, which replictl inventory sets, or else its name in the inventory.
       replicante_agent_join:
         type: list
         elements: str
@@ -20,7 +20,8 @@ argument_specs:
       replicante_agent_config:
         type: dict
         description:
-          - The content of /etc/replicante/repliagent.yaml. If it is not set, join writes the file. New content is validated first.
+          - The content of the agent's file. If it is not set, join writes the file. New content is validated first.
+          - The file is /etc/replicante/repliagent.yaml. If data_dir is /var/lib/replicante-nodes/NAME, the file is in /etc/replicante/nodes/NAME, and the service is repliagent@NAME.
           - With api.listen set to none, and the URLs of several replicas in replicas, the node needs no open port.
       replicante_agent_apt_source:
         type: str

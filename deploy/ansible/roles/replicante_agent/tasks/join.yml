@@ -31,6 +31,9 @@
       ansible.builtin.debug:
         msg: "{{ replicante_agent_joined.stdout_lines[:-2] }}" # the last two lines only say how to start the agent
       when: not ansible_check_mode
+
+    - name: See which service join has chosen # another host of the inventory may have joined on the same machine meanwhile
+      ansible.builtin.import_tasks: place.yml
   rescue:
     - name: Say why the node has not joined # no_log hides the error along with the token
       ansible.builtin.fail:

@@ -30,26 +30,36 @@
   become: true
   when: replicante_agent_program.stat.exists
   block:
+    - name: Find the node's files
+      ansible.builtin.import_tasks: place.yml
+
+    - name: Create the directories of a further node
+      ansible.builtin.file:
+        path: "{{ replicante_agent_dir }}/actions.d"
+        state: directory
+        mode: "0750"
+      when: replicante_agent_config is defined and replicante_agent_instance | length > 0
+
     - name: Write the configuration
       ansible.builtin.copy:
         content: |
           # Written by Ansible, from replicante_agent_config.
           {{ replicante_agent_config | to_nice_json(sort_keys=false, ensure_ascii=false) }}
-        dest: /etc/replicante/repliagent.yaml
+        dest: "{{ replicante_agent_dir }}/repliagent.yaml"
         owner: root
         group: root
         mode: "0600"
-        validate: >- # validate a copy in /etc/replicante, so that actions.d is found
-          /bin/sh -ec 'trap "rm -f /etc/replicante/.new.yaml" EXIT; install -m 600 "$0" /etc/replicante/.new.yaml;
-          /usr/bin/repliagent check --config /etc/replicante/.new.yaml' %s
+        validate: >- # validate a copy beside the file, so that actions.d is found
+          /bin/sh -ec 'trap "rm -f $1" EXIT; install -m 600 "$0" "$1"; /usr/bin/repliagent check --config "$1"'
+          %s {{ replicante_agent_dir }}/.new.yaml
       when: replicante_agent_config is defined
 
     - name: Look for the file and the certificate of the node
       ansible.builtin.stat:
         path: "{{ item }}"
       loop:
-        - /etc/replicante/repliagent.yaml
-        - "{{ replicante_agent_config.tls.cert_file | default('/var/lib/replicante-agent/tls/node.crt') }}"
+        - "{{ replicante_agent_dir }}/repliagent.yaml"
+        - "{{ replicante_agent_config.tls.cert_file | default(replicante_agent_data ~ '/tls/node.crt') }}"
       register: replicante_agent_files
 
     - name: Join the cluster
@@ -58,14 +68,21 @@
         - replicante_agent_config is not defined or replicante_agent_config.tls.cert_file is defined
         - replicante_agent_files.results | rejectattr('stat.exists') | list | length > 0
 
+    - name: Pair the node with the others of its machine
+      ansible.builtin.command:
+        argv: [/usr/bin/repliagent, pair, "{{ replicante_agent_dir }}/repliagent.yaml"]
+      register: replicante_agent_paired
+      changed_when: replicante_agent_paired.stdout_lines | select('match', 'wrote|removed') | list | length > 0
+
     - name: Start the agent, now and at each boot
       ansible.builtin.systemd:
-        name: repliagent
+        name: "{{ replicante_agent_unit }}.service"
         enabled: true
         state: started
 
     - name: Restart the agent if it runs with an earlier program or configuration
-      ansible.builtin.script: restart.sh {{ replicante_agent_restart }} {{ 'check' if ansible_check_mode else '' }}
+      ansible.builtin.script: >-
+        restart.sh {{ replicante_agent_unit }} {{ replicante_agent_dir }}/repliagent.yaml {{ replicante_agent_restart }} {{ 'check' if ansible_check_mode else '' }}
       check_mode: false
       register: replicante_agent_restarted
       changed_when: replicante_agent_restarted.stdout_lines == ['restarted']

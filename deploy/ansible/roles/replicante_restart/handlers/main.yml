@@ -18,7 +18,7 @@
       - --reason={{ replicante_restart_reason }}
       - --yes
       - --wait
-  loop: "{{ ansible_play_batch | map('extract', hostvars) | map(attribute='replicante_restart_due', default='') | select | unique | list }}"
+  loop: "{{ ansible_play_batch | map('extract', hostvars) | map(attribute='replicante_restart_due', default='') | flatten | select | unique | list }}"
   # Within a loop, the variable holds the result of the previous item. So the first cluster that fails stops the later ones.
   when: ansible_loop.first or replicante_restart_runs.rc | default(1) in [0, 7]
   loop_control: {extended: true}

@@ -6,8 +6,8 @@ argument_specs:
       - The agents need datastore.watch_files. On the machine that runs Ansible, replictl must be logged in with the permission to start runs.
     options:
       replicante_restart_cluster:
-        type: str
-        description: The host's cluster. The default is replicante_cluster, which replictl inventory sets, or else replicante_agent_cluster.
+        type: raw
+        description: The host's cluster, or a list of its clusters. The default is replicante_cluster, which replictl inventory sets, or else replicante_agent_cluster.
       replicante_restart_playbook:
         type: str
         default: builtin.restart

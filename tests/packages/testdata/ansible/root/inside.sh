@@ -74,6 +74,28 @@ sed -i 's/primary: in_place/&, replace: {restart: own}/' /srv/agents.yml
 say replaced "$(play)"
 say files $(ls -A /etc/replicante)
 
+systemctl start etcd
+cp /srv/roles.yml /srv/agents.yml
+say two "$(play | grep failed)" $(systemctl is-active repliagent@dcs-redis-1; systemctl is-enabled repliagent@dcs-redis-1; ls /etc/replicante/machine.d)
+systemd-run -q -u second redis-server --port 6380 --dir /tmp --replicaof 127.0.0.1 6379
+cat >>/srv/agents.yml <<'END'
+    - {role: replicante_agent, replicante_agent_cluster: orders, replicante_agent_node: second, replicante_agent_join: [--address, "127.0.0.1:6380"]}
+    - role: replicante_agent
+      replicante_agent_config:
+        node: {id: redis-1, cluster: spare}
+        api: {listen: none}
+        replicas: [https://core-1.example:16016]
+        data_dir: /var/lib/replicante-nodes/own
+        tls:
+          cert_file: /var/lib/replicante-nodes/own/tls/node.crt
+          key_file: /var/lib/replicante-nodes/own/tls/node.key
+          ca_file: /var/lib/replicante-nodes/own/tls/ca.crt
+END
+say four "$(play | grep failed)" $(systemctl is-active repliagent@{orders-second,own}; ls /etc/replicante/machine.d)
+say four_again "$(play)"
+touch /usr/bin/repliagent
+say all_restarted "$(play)"
+
 sed 's/^/# /' /root/errors
 journalctl -u replicore -u repliagent --no-pager | tail -n 40 | sed 's/^/# /'
 echo complete=yes
