@@ -33,6 +33,7 @@ LONGEST_NAME = 200
 ARGUMENTS = {
     "state": {"choices": ["held", "released"], "required": True},
     "config": {"default": ""},
+    "machine": {"type": "bool", "default": True},
     "holder": {"default": ""},
     "reason": {"default": ""},
     "override": {"type": "list", "elements": "str", "choices": ["bad_start"], "default": []},
@@ -152,6 +153,7 @@ class ActionModule(ActionBase):
 
     def hold(self, args):
         command = ["hold", "--reason", args["reason"], "--for", "%ds" % args["expiry"]] + ["--override=" + rule for rule in args["override"]]
+        command += ["--machine"] if args["machine"] else []
         code, own = None, None
         while code is None:
             code, printed = self.call(command + (["--no-wait"] if own else []))

@@ -10,6 +10,10 @@ argument_specs:
         type: str
         default: ""
         description: The agent's file, if it is not /etc/replicante/repliagent.yaml.
+      replicante_hold_machine:
+        type: bool
+        default: true
+        description: Hold the other nodes of the host too. Set it to false if the play stops only this node's server, and does not reboot.
       replicante_hold_holder:
         type: str
         default: ""

@@ -4,6 +4,7 @@
   replicante_hold:
     state: held
     config: "{{ replicante_hold_config }}"
+    machine: "{{ replicante_hold_machine }}"
     holder: "{{ replicante_hold_holder }}"
     reason: "{{ replicante_hold_reason }}"
     override: "{{ replicante_hold_override }}"
