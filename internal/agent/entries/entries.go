@@ -38,6 +38,7 @@ type Entry struct {
 	Container string   `json:"container,omitempty"`
 	Engine    string   `json:"engine,omitempty"`
 	Packages  []string `json:"packages,omitempty"`
+	Sentinel  string   `json:"sentinel,omitempty"` // its address
 }
 
 // Of returns the entry of the agent whose file has the given path and content.
@@ -47,6 +48,9 @@ func Of(file string, c *config.Agent) Entry {
 	e.Host, _ = os.Hostname()      // an empty name equals that of no other machine
 	if d := c.Datastore; d != nil {
 		e.Driver, e.Address, e.Unit, e.Packages = d.Driver, d.Address, d.Unit, d.Packages
+		if d.Sentinel != nil {
+			e.Sentinel = d.Sentinel.Address
+		}
 		if d.Container != nil {
 			e.Container, e.Engine = d.Container.Name, d.Container.Engine
 		}
@@ -84,7 +88,9 @@ func (d Dir) Read() (all []Entry, err error) {
 			err = cmp.Or(err, fmt.Errorf("read %s: %w", path, failed))
 		}
 	}
-	slices.SortFunc(all, func(a, b Entry) int { return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), record.CompareIDs(a.Node, b.Node)) })
+	slices.SortFunc(all, func(a, b Entry) int {
+		return cmp.Or(cmp.Compare(a.Cluster, b.Cluster), record.CompareIDs(a.Node, b.Node))
+	})
 	return all, err
 }
 
