@@ -260,7 +260,7 @@ func Pair(ctx context.Context, files []string, out io.Writer) error {
 	all, _ := p.dir.Read() // update has reported the error
 	switch len(all) {
 	case 0:
-		return errors.New("found no agent on this machine\n  Start the agents, or name their files: repliagent pair FILE...")
+		return errors.New("found no agent on this machine\n  Start the agents, or name their files: repliagent pair FILE")
 	case 1:
 		p.Say("this machine has one node:")
 	default:
