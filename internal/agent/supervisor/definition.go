@@ -54,6 +54,8 @@ type Container struct {
 	Args []string
 	// Redefined is true if the next start has another command or environment than the running container.
 	Redefined bool
+	// NewFlags has the flags that are new in the definition's command, or have a new value. The values may be secret.
+	NewFlags map[string]string
 	// Prepares is true if a script runs as root before the server, and so may make directories and change owners.
 	Prepares bool
 	// Image is nil if the next container would have the same image.

@@ -103,7 +103,7 @@ var trials = []struct {
 	}},
 	{"mariadb", mariadb, []trial{
 		{name: "an unknown option", twin: "cnf loose-nothing=1 skip-host-cache innodb_file_format=barracuda max_connectio=151 key_buffer=128M", fault: "cnf connection_limit=500", names: "neither the server"},
-		{name: "a mistyped option", twin: "cnf loose-max_conections=1", fault: "cnf max_conections=500", names: "write max_connections", certain: true},
+		{name: "a mistyped option", twin: "cnf loose-max_conections=1", fault: "cnf max_conections=500", names: "Write max_connections", certain: true},
 		{name: "an invalid value", twin: "cnf binlog_format=mixed", fault: "cnf binlog_format=rows", names: "invalid value for binlog_format"},
 		{name: "an edit", twin: "my 'set global max_connections=500, global max_allowed_packet=67108864'; cnf max-connections=500 max_allowed_packet=64M", fault: "cnf max_connections=20",
 			names: "max_connections", state: "my 'select @@max_connections'"},
@@ -152,7 +152,7 @@ var trials = []struct {
 	{"mongodb", mongodb, []trial{
 		{name: "a tab", twin: `add $GF $'# a\tcomment'`, fault: `add $GF operationProfiling: $'\tslowOpThresholdMs: 50'`, names: "tab", certain: true},
 		{name: "an unknown option", twin: "sed -i 's/port: 27017/port: \"27017\"/' $GF", fault: "add $GF '  listen: 127.0.0.1'", names: "does not know"},
-		{name: "a mistyped option", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpp: 127.0.0.1'", names: "write net.bindIp", certain: true},
+		{name: "a mistyped option", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpp: 127.0.0.1'", names: "Write net.bindIp", certain: true},
 		{name: "another data directory", twin: "touch $GF", fault: "install -d -o mongodb /srv/new; sed -i 's|/var/lib/mongodb|/srv/new|' $GF", names: "storage.dbPath", certain: true},
 		{name: "the lock's owner", twin: "chgrp -R root /var/lib/mongodb", fault: "chown root /var/lib/mongodb/WiredTiger.lock", names: "WiredTiger.lock", certain: true},
 		{name: "the data directory's owner", setUp: `sed -i '/dbPath/a\  syncPeriodSecs: 600' $GF`, // the next checkpoint would end the running server

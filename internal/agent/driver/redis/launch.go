@@ -20,6 +20,8 @@ type launch struct {
 	process *needs.Process
 	// hidden says why the command line may have more options than Start lists. It is empty if the options are known.
 	hidden string
+	// password is a new requirepass among such options, or "".
+	password string
 	// inferred is true if only the size of the command line shows that it has no options.
 	inferred bool
 }
@@ -75,6 +77,9 @@ func (r *redis) findLaunch(ctx context.Context, own *server) (l launch, err erro
 			l.hidden = "the files of " + p.Definition.By.String() + " have changed; " + p.Definition.Stale
 		} else if p.Container() != nil && p.Container().Redefined {
 			l.hidden = "the arguments of its next container are unknown"
+			if password := p.Container().NewFlags["--requirepass"]; !strings.Contains(password, "$") { // a shell may expand it
+				l.password = password
+			}
 		}
 	} else {
 		args, size := machine.CommandLine(p.PID)

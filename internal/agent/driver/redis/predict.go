@@ -187,6 +187,9 @@ func (p *prediction) adopt(outcome conf.Outcome, untouched bool, maxOpenFiles ui
 		p.agreed = maps.Clone(p.next)
 		maps.DeleteFunc(p.agreed, func(name string, _ conf.Value) bool { return p.differs(name) })
 		p.next, conflicts = conf.Values{}, nil
+		if password := p.launch.password; password != "" { // an argument overrides the files
+			p.next["requirepass"] = conf.Value{Text: password, Set: true}
+		}
 	}
 	p.addProblems(append(outcome.Problems, conflicts...))
 }

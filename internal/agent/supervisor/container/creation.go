@@ -101,6 +101,8 @@ func (j *judged) addMoves(ctx context.Context, nowGives string, command []string
 	maps.Copy(next, flagValues(command))
 	now := variables(j.c.Config.Env)
 	maps.Copy(now, flagValues(j.c.Config.Cmd))
+	j.d.Container.NewFlags = flagValues(command)
+	maps.DeleteFunc(j.d.Container.NewFlags, func(name, value string) bool { return now[name] == value })
 	for _, name := range slices.Sorted(maps.Keys(now)) {
 		if path := filepath.Clean(now[name]); filepath.IsAbs(path) && next[name] != "" && filepath.Clean(next[name]) != path {
 			j.d.Container.Moved = append(j.d.Container.Moved, supervisor.Area{Path: path, Ends: j.creation, Moved: true,
