@@ -84,8 +84,10 @@ type Config struct {
 	// ScheduleResult is called with the outcome and the reason code of each due time of a schedule. It may be nil.
 	ScheduleResult func(state record.FiringState, code string)
 	// Bindings are the role bindings from the config file. They apply in addition to the stored bindings when a campaign starts a
-	// child run.
+	// child run, and when a run needs a right in another cluster.
 	Bindings []record.Binding
+	// Redundancy checks whether the control plane could spare a machine. If it is nil, or returns nil, that is unknown.
+	Redundancy func(context.Context) *record.Redundancy
 	// Hooks receive notifications about runs. If it is nil, none are sent.
 	Hooks *notify.Hooks
 	// KnownToOthers rejects documents that another replica does not support, because any replica may lead next. It is nil if there

@@ -20,10 +20,12 @@ func (c *Controller) Apply(ctx context.Context, documents record.Documents, writ
 	if err := c.config.KnownToOthers(ctx, documents); err != nil {
 		return stored, err
 	}
-	if written.Audit != nil && written.Audit.Caller.Program() != "" {
+	if written.Audit != nil {
+		by := written.Audit.Caller
 		documents.Schedules = slices.Clone(documents.Schedules)
 		for i := range documents.Schedules {
-			documents.Schedules[i].AppliedThrough = written.Audit.Caller.Program()
+			documents.Schedules[i].AppliedThrough = by.Program()
+			documents.Schedules[i].AppliedAs = &record.Caller{Name: by.Name, Kind: by.Kind, Groups: by.Groups, OnBehalfOf: by.OnBehalfOf}
 		}
 	}
 	err = t.change(ctx, func() error {

@@ -322,8 +322,10 @@ type installation struct {
 	scheduleResult func(state record.FiringState, code string)
 	// knownToOthers is the next leader's Config.KnownToOthers.
 	knownToOthers func(ctx context.Context, documents record.Documents) error
-	stop          context.CancelFunc
-	ended         chan error
+	// configure changes the next leader's Config. It may be nil.
+	configure func(*controller.Config)
+	stop      context.CancelFunc
+	ended     chan error
 }
 
 func newInstallation(t testing.TB, nodes int, spec string) *installation {
@@ -383,7 +385,7 @@ func (h *installation) leadAs(term record.Term) {
 	if h.wrap != nil {
 		leads = h.wrap(leads)
 	}
-	h.current = controller.New(controller.Config{
+	config := controller.Config{
 		Store: leads, Agents: h.fleet, Grace: 30 * time.Second, ForgetAfter: cmp.Or(h.forgetAfter, 72*time.Hour), Log: h.log,
 		SetAside: h.aside, Wall: h.wall, ScheduleResult: h.scheduleResult, KnownToOthers: h.knownToOthers, Hooks: h.hooks, LastCommit: h.lastCommit,
 		Watch: func(ctx context.Context, deliver func(membership.Update) error) error {
@@ -402,7 +404,11 @@ func (h *installation) leadAs(term record.Term) {
 				}
 			}
 		},
-	})
+	}
+	if h.configure != nil {
+		h.configure(&config)
+	}
+	h.current = controller.New(config)
 	ctx, stop := context.WithCancel(h.t.Context())
 	ended := make(chan error, 1)
 	h.stop, h.ended = stop, ended

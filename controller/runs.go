@@ -2,7 +2,9 @@ package controller
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/controller/internal/start"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/record"
@@ -26,6 +28,9 @@ func (c *Controller) Command(ctx context.Context, request record.Request, runID 
 
 // command passes an operator's command to the run's runner and waits for its answer.
 func (t *term) command(ctx context.Context, request record.Request, runID string, command record.Command, written *record.RequestRecord) (record.Run, error) {
+	if err := t.checkOtherClusters(ctx, request.Caller, runID, command.Verb); err != nil {
+		return record.Run{}, err
+	}
 	if command.Verb == record.VerbRetry && (command.Latest || command.Revision > 0) {
 		return t.starter.RetryWithRevision(ctx, request, runID, commandInput(request, command, written))
 	}
@@ -33,6 +38,21 @@ func (t *term) command(ctx context.Context, request record.Request, runID string
 		return record.Run{}, err
 	}
 	return t.runners.Tell(ctx, runID, commandInput(request, command, written))
+}
+
+// checkOtherClusters refuses a command that lets a run go on, unless the caller has that right in all clusters of its shared machines. The
+// API has checked only the run's own cluster, and a campaign has checked its starter.
+func (t *term) checkOtherClusters(ctx context.Context, caller record.Caller, runID string, verb record.Verb) error {
+	permission, goesOn := map[record.Verb]access.Permission{record.VerbApprove: access.Approve, record.VerbConfirm: access.Control,
+		record.VerbResume: access.Control, record.VerbRetry: access.Control}[verb]
+	if !goesOn || caller.Kind == record.CallerCampaign || caller.Kind == record.CallerAnonymous {
+		return nil
+	}
+	run, err := t.shared.Store.Run(ctx, runID)
+	if err != nil {
+		return fmt.Errorf("read run %s: %w", runID, err)
+	}
+	return t.starter.MayIn(ctx, caller, permission, &run)
 }
 
 func commandInput(request record.Request, command record.Command, written *record.RequestRecord) policy.Command {

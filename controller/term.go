@@ -118,7 +118,7 @@ func (t *term) addServices(config Config) {
 	playbooks := start.NewPlaybooks(s.Store, config.KnownToOthers)
 	fleet := &start.Fleet{
 		Inventory: s.Inventory, Capacity: s.Capacity, Rules: t.rules, Playbooks: playbooks,
-		Clock: s.Clock, Wall: t.wall, Term: s.Term.Term, Grace: config.Grace,
+		Clock: s.Clock, Wall: t.wall, Term: s.Term.Term, Grace: config.Grace, Bindings: config.Bindings, Redundancy: config.Redundancy,
 	}
 	t.starter = start.New(s.Store, fleet, selector, t.runners)
 	t.planner = &planner.Planner{Store: s.Store, Fleet: fleet, Selector: selector, Starter: t.starter, Runners: t.runners}
@@ -126,10 +126,11 @@ func (t *term) addServices(config Config) {
 	t.statuses = cluster.NewStatusCache(s.Inventory, t.spawn)
 	t.holds = holds.New(holds.Config{
 		Store: s.Store, Inventory: s.Inventory, Capacity: s.Capacity, Rules: t.rules,
-		Starter: t.starter, Runners: t.runners, Clock: s.Clock, Log: t.log,
+		Starter: t.starter, Runners: t.runners, Clock: s.Clock, Log: t.log, Redundancy: config.Redundancy, Spawn: t.spawn,
 	})
+	s.Linked = t.holds.Tend
 	t.children = children.New(children.Config{
-		Fleet: fleet, Store: s.Store, Starter: t.starter, Runners: t.runners, Bindings: config.Bindings, Log: t.log,
+		Fleet: fleet, Store: s.Store, Starter: t.starter, Runners: t.runners, Log: t.log,
 		Spawn: t.spawn, Once: t.once, Command: t.command,
 	})
 	t.scheduler = scheduler.New(scheduler.Config{
@@ -150,6 +151,7 @@ func (t *term) takeOver(ctx context.Context, ready func(open int)) error {
 		return err
 	}
 	return t.runners.TakeOver(ctx, func(open []record.Run, continued int) {
+		t.holds.TakenOver()
 		ready(continued)
 		t.spawn(func(ctx context.Context) error { return t.children.ReleaseOrphans(ctx, open) })
 	})

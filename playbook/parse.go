@@ -141,6 +141,10 @@ func Load(spec record.Document) (*Spec, error) {
 		read, spec = (*walk).campaignSpec, maps.Clone(spec)
 		delete(spec, "kind")
 	}
+	if spec[record.KeyOfNeighbours] != nil {
+		spec = maps.Clone(spec)
+		delete(spec, record.KeyOfNeighbours)
+	}
 	var loaded *Spec
 	if err := load(spec, func(w *walk, v yamltree.Value) {
 		w.firstDefaults = first

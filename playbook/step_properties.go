@@ -32,6 +32,9 @@ func (s *Step) CaveatKind() string {
 // HandsOver reports whether the step moves the primary role to another node with the built-in action.
 func (s *Step) HandsOver() bool { return s.Action == record.ActionHandOver }
 
+// OrdersReboot reports whether the step is the built-in reboot.
+func (s *Step) OrdersReboot() bool { return s.Action == record.ActionReboot }
+
 // ChangesSeries reports whether a step of the playbook upgrades to another release series with the built-in action.
 func (s *Spec) ChangesSeries() bool {
 	for _, step := range s.AllSteps {

@@ -106,3 +106,10 @@ func (n *Node) hasRoleToMove() bool {
 func (a *Action) MovesRole(node *Node) bool {
 	return a.Kind == ActionHandOver && node.hasRoleToMove()
 }
+
+// ChangedNeighbours returns the paths of the neighbours whose packages a later action of the given kind will change. The second result is
+// false unless this action has found that out.
+func (a *Action) ChangedNeighbours(later string) (paths []any, known bool) {
+	paths, known = a.Payload["neighbours"].([]any)
+	return paths, known && a.Kind == ActionPrepareUpgrade && later == ActionUpgrade
+}

@@ -34,6 +34,8 @@ type Campaign struct {
 	// StartedBy is the caller who started the campaign, or nil if a schedule did. Each child run is authorized against this caller.
 	// The API omits the field.
 	StartedBy *Caller `json:"started_by,omitempty"`
+	// ScheduledBy is Schedule.AppliedAs, if a schedule started the campaign.
+	ScheduledBy *Caller `json:"scheduled_by,omitempty"`
 	// Approvals lists the approvals given so far. The API omits the field.
 	Approvals []Approval `json:"approvals,omitempty"`
 	// Attention lists the first few clusters whose child runs are waiting for an operator. AttentionTotal counts all such clusters.

@@ -118,6 +118,9 @@ const (
 	// The run timed out while a safety rule prevented it from stopping the next node.
 	// Data: stage, timeout, on_timeout, why (`max_unavailable`, `copies`, `failover` or `unsafe_to_stop`).
 	CodeLimitTimeout = "limit_timeout"
+	// A step would affect a neighbour on the node's [machine](shared-machines.md), and the run could not hold that neighbour, or the neighbour has not come back.
+	// Data: machine, cluster, neighbour, run (of its hold), acted (true if the step has begun), and either error or wait and timeout.
+	CodeNeighbourFailed = "neighbour_failed"
 	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most nodes that the stage can get), nodes (the number of
 	// nodes in the stage), failed (the number of failed nodes).
 	CodePickTooFew = "pick_too_few"
@@ -234,6 +237,10 @@ const (
 	CauseDisabled      = "disabled"       // An operator disabled the node. Data: by (the operator), reason.
 	CauseNotNeeded     = "not_needed"     // The node did not need a restart or reboot. Data: need, unwatched (the driver, if the agent watches no files).
 	CauseNeededLater   = "needed_later"   // The node needs a restart or reboot, but the need arose only after the run had begun. Data: need.
+
+	CauseTurnReturned   = "turn_returned"   // The node left its batch before a step that affects its machine. A later batch continues at that step.
+	CauseNeighbourStays = "neighbour_stays" // The machine also has a primary that may neither hand its role over nor stop in place. Data: cluster, neighbour.
+	CauseRebootedWith   = "rebooted_with"   // The machine has already rebooted for another of its nodes. Data: cluster, neighbour.
 )
 
 // Why a node does not count as healthy.
@@ -279,6 +286,15 @@ const (
 	CauseOtherWork = "other_work"
 	// A primary cannot begin its hand-over, for example because no replica has caught up. Data: next (the node), why.
 	CauseHandOverBlocked = "hand_over_blocked"
+	// Another run works on a [shared machine](shared-machines.md) in a cluster that this run needs too. Data: next (the node), machine,
+	// cluster, run, its_machine.
+	CauseMachineTurn = "machine_turn"
+	// The run waits for a neighbour on the machine of its node. Data: machine, cluster, neighbour, run (of its hold), phase, wait (what
+	// that hold waits for).
+	CauseNeighbour = "neighbour"
+	// The control plane cannot spare one of its machines now. Data: down (its members that do not serve), replicas and replicas_before, or
+	// run (which has a server stopped), or stopping (a node on another of its machines).
+	CauseControlPlane = "control_plane"
 )
 
 // Rejected starts and commands.
@@ -328,8 +344,8 @@ const (
 	CodeBadStart = "bad_start"
 	// The run is [certain to fail](../tasks/plan.md#the-verdict), so it was not created. No override lifts this. Data: error.
 	CodeWouldFail = "would_fail"
-	// A built-in upgrade, patch or reboot would affect another node or instance on the same machine. For example, two PostgreSQL
-	// instances share their packages. `--override shared_machine` turns the refusal into a warning.
+	// An upgrade, patch or reboot would affect another server on the same machine, and the run [cannot hold that server](shared-machines.md#what-is-refused).
+	// `--override shared_machine` turns the refusal into a warning.
 	// Data: node, why (the reason), others (a sample of other affected nodes), count (the number of affected nodes).
 	CodeSharedMachine = "shared_machine"
 	// A hand-over would leave a logical replication slot behind, so that its consumer misses changes. `--override lost_slot` turns the

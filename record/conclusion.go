@@ -39,7 +39,7 @@ type OmissionReason struct {
 
 // Undone reports whether the nodes needed the run's work, and no user has left them out.
 func (why OmissionReason) Undone() bool {
-	return why.Code == CodeNoHandOver || why.Code == CauseNeededLater
+	return why.Code == CodeNoHandOver || why.Code == CauseNeededLater || why.Code == CauseNeighbourStays
 }
 
 // Undone reports whether the run has left out a node that needed its work. The receiver may be nil.

@@ -118,6 +118,10 @@ const (
 	EventHoldGranted EventType = "hold.granted"
 	// The hold was released. Data: reason, rebooted.
 	EventHoldReleased EventType = "hold.released"
+	// A neighbour of `node` has handed its role over, because the run will affect their machine. Data: machine, cluster, neighbour.
+	EventNeighbourHandedOver EventType = "neighbour.handed_over"
+	// All neighbours of `node` are held, and the step that affects them begins. Data: machine, neighbours.
+	EventNeighboursHeld EventType = "neighbours.held"
 
 	// A shard has [taken no writes](../tasks/write-outages.md) for 15 seconds, and this downtime was not announced. The run goes on.
 	// Data: shard, since, cause, advice, presumed (true if
@@ -163,7 +167,7 @@ var EventTypes = []EventType{
 	EventStepSkipped, EventActionCannotStop, EventBatchUnhealthy, EventChildStarted, EventChildWaiting,
 	EventMaintenanceEntering, EventMaintenanceEntered, EventMaintenanceExiting, EventMaintenanceExited, EventMaintenanceStuck, EventMaintenanceLeftOn,
 	EventOverridden, EventRunRestored, EventMaintenanceSwitchedOff, EventMaintenanceReleased, EventHoldGranted, EventHoldReleased,
-	EventWritesDown, EventWritesUp, EventMaintenanceSkipped,
+	EventWritesDown, EventWritesUp, EventMaintenanceSkipped, EventNeighbourHandedOver, EventNeighboursHeld,
 }
 
 // Event is one thing that happened in a run. Seq counts from 1 without gaps.

@@ -112,6 +112,22 @@ func (n *Node) WithAnnounced(kind string, args Document, changes []SettingChange
 	return with
 }
 
+// WithHeld adds the argument held, which names the neighbours that the run holds, if the action may affect a neighbour that the agent
+// reports. The agent then affects no other. It does not modify its input.
+func (n *Node) WithHeld(kind string, args Document, run *Run, held []string) Document {
+	if !n.SharesMachine() || run.Overrides(RuleSharedMachine) || kind != ActionRestart && !slices.Contains(MachineActions, kind) {
+		return args
+	}
+	list := []any{}
+	for _, path := range held {
+		list = append(list, path)
+	}
+	with := Document{}
+	maps.Copy(with, args)
+	with["held"] = list
+	return with
+}
+
 // WithDataLoss adds the argument override_data_loss if the run overrides that rule, and the action checks a start on an agent that accepts
 // it. It does not modify its input.
 func (n *Node) WithDataLoss(kind string, args Document, run *Run) Document {

@@ -61,6 +61,10 @@ type Hold struct {
 	// ReleasedBy is who has released the hold: the holder's name, or another caller. It is empty if a reboot has released the hold,
 	// and may be absent in a stored run.
 	ReleasedBy string `json:"released_by,omitempty"`
+	// Machine is true if the holder may stop all nodes of the machine. The hold then has a linked hold on each neighbour.
+	Machine bool `json:"machine,omitempty"`
+	// Link is set if the holder is a run that works on the node's machine.
+	Link *HoldLink `json:"link,omitempty"`
 
 	// Explanation and OnRelease are not stored. The API adds them to nodes and runs. OnRelease says what to check before a release.
 	Explanation *Explanation `json:"explanation,omitempty"`
@@ -136,6 +140,9 @@ func (h *Hold) Data() map[string]any {
 	if h.BootID != "" {
 		data["reboot"] = true
 	}
+	if h.Link != nil {
+		data["machine"], data["for_run"], data["for_cluster"] = h.Link.Machine, h.Link.RunID, h.Link.Cluster
+	}
 	if h.PID != 0 {
 		data["pid"] = int64(h.PID)
 	}
@@ -157,6 +164,7 @@ type HoldRequest struct {
 	For     string `json:"for,omitempty" maxLength:"32" doc:"How long the hold lasts after it is granted, such as 2h. The default is 1h."`
 	Command bool   `json:"command,omitempty" doc:"The holder promises to renew the hold until the release. If the renewals stop, the hold becomes overdue."`
 	Reboot  bool   `json:"reboot,omitempty" doc:"The next boot of the machine releases the hold."`
+	Machine bool   `json:"machine,omitempty" doc:"The other nodes of the machine are held too. A reboot implies this."`
 	ByNode  bool   `json:"by_node,omitempty" doc:"The node requests the hold for itself, which requires nodes_may_hold in the cluster's document. Always true if the caller uses a node certificate."`
 	Inside  string `json:"inside,omitempty" maxLength:"64" doc:"The ID of a run, if the caller is running inside that run's action or hold. If that run already has the node, no new hold is created."`
 	// OverrideFreeze and Override work as in RunRequest. A node that requests its own hold may override only bad_start, and

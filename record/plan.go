@@ -278,7 +278,21 @@ type PlanNode struct {
 	// InPlace is true for a primary that is stopped without a hand-over. A step with the action hand_over does nothing on it.
 	InPlace bool `json:"in_place,omitempty"`
 	Down    bool `json:"down,omitempty"` // the node is UNAVAILABLE now
+	// Machine is set if the steps also stop what AlsoStops lists.
+	Machine   string          `json:"machine,omitempty"`
+	AlsoStops []PlanNeighbour `json:"also_stops,omitempty"`
 }
+
+// PlanNeighbour is a node, or the control plane, that a batch holds because it is on the same machine.
+type PlanNeighbour struct {
+	Cluster string `json:"cluster"`
+	Node    string `json:"node,omitempty"`
+	Role    string `json:"role,omitempty"`
+	InPlace bool   `json:"in_place,omitempty"` // a primary that is stopped without a hand-over
+}
+
+// HandsOver reports whether the neighbour is a primary now, and would hand its role over first.
+func (n PlanNeighbour) HandsOver() bool { return n.Role == RolePrimary && !n.InPlace }
 
 // Revives reports whether the stage would start the server of a node that is down.
 func (s *PlanStage) Revives(n *PlanNode) bool {

@@ -109,10 +109,21 @@ func (w *Wait) Routine(now time.Time) bool {
 	switch {
 	case w == nil || w.NeedsPerson():
 		return false
-	case w.For == WaitGate, w.For == WaitStep, w.For == WaitEffect, w.FollowsHandOver():
+	case w.For == WaitGate, w.For == WaitStep, w.For == WaitEffect, w.FollowsHandOver(), w.PreparesNeighbour():
 		return now.Sub(w.Since) < RoutineFor
 	}
 	return false
+}
+
+// PreparesNeighbour reports whether the wait is for a linked hold that is at work, and that no rule blocks.
+func (w *Wait) PreparesNeighbour() bool {
+	if w.Cause() != CauseNeighbour {
+		return false
+	}
+	inner := KeyWait.Get(w.Data)
+	reason, _ := inner["for"].(string)
+	data, _ := inner["data"].(map[string]any)
+	return slices.Contains([]WaitReason{"", WaitGate, WaitStep, WaitHold}, WaitReason(reason)) || KeyHandedOver.Get(data)
 }
 
 // FollowsHandOver reports whether the wait is for a cluster to settle after the run has moved a primary's role.

@@ -214,6 +214,9 @@ type Run struct {
 	// RestoredTS is when the run last learned that the store has been restored from a backup.
 	RestoredTS *time.Time `json:"restored_ts,omitempty"`
 
+	// AlsoIn lists the other clusters in which the run may hold the neighbours of its nodes. Whoever started it had the right to.
+	AlsoIn []string `json:"also_in,omitempty"`
+
 	// Hold is set if the run carries out a hold.
 	Hold *Hold `json:"hold,omitempty"`
 

@@ -213,6 +213,8 @@ type RunNode struct {
 	Before *NodeChange `json:"before,omitempty"`
 	// Maintenance is the node's state in spec.maintenance, or nil if the node is not involved.
 	Maintenance *NodeMaintenance `json:"maintenance,omitempty"`
+	// Machine is set once the run has had the turn to work on the node's machine.
+	Machine *MachineTurn `json:"machine,omitempty"`
 	// Baseline is a snapshot of the node from when the run was requested. It is set only in runs that need an approval.
 	Baseline *NodeBaseline `json:"baseline,omitempty"`
 	// GoneTS is when the node's etcd key disappeared.

@@ -36,6 +36,8 @@ type Schedule struct {
 	// AppliedThrough and ResumedThrough name the programs that acted on behalf of AppliedBy and ResumedBy.
 	AppliedThrough string `json:"applied_through,omitempty"`
 	ResumedThrough string `json:"resumed_through,omitempty"`
+	// AppliedAs is the caller behind AppliedBy, whose rights count in the other clusters of a shared machine. The API does not show it.
+	AppliedAs *Caller `json:"applied_as,omitempty"`
 	// SinceTS is a cutoff: only later due times are considered. It advances when a due time is handled, when the schedule is
 	// resumed, and when the schedule is applied with different times.
 	SinceTS time.Time `json:"since_ts"`

@@ -129,6 +129,10 @@ type Upkeep struct {
 	NextStart *NextStart `json:"next_start,omitempty" urgent:"value"`
 	// Certificates are those that the server presents. Each Name is a noun phrase for its port, such as "peer port".
 	Certificates []Certificate `json:"certificates,omitempty" urgent:"value"`
+	// Neighbours are the other nodes that have joined on this machine.
+	Neighbours []Neighbour `json:"neighbours,omitempty" urgent:"value"`
+	// ControlPlane is true if the machine runs a replicore process, or the etcd or MongoDB of replicore apply.
+	ControlPlane bool `json:"control_plane,omitempty" urgent:"set"`
 }
 
 // NextStart summarizes the agent's latest prediction of a restart. It names no changed setting and no value.

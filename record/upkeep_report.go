@@ -109,6 +109,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	stored.Individual, stored.Marks = storableList(u.Individual, maxIndividual, storableID), storableList(u.Marks, MaxMarks, storableID)
 	stored.Members = storableList(u.Members, MaxMembers, func(m Member) Member { return Member{storableID(m.ID), storableID(m.Address)} })
 	stored.Caveats = storableList(u.Caveats, maxCaveats, storableCaveat)
+	stored.Neighbours = storableList(u.Neighbours, MaxNeighbours, storableNeighbour)
 	stored.Aliases = storableList(u.Aliases, maxAliases, storableID)
 	stored.Reasons = storableList(u.Reasons, maxReasons, func(r Reason) Reason { return r.Within(MaxReason) })
 	stored.Lasting = storableList(u.Lasting, maxFindings, func(o Obstacle) Obstacle {

@@ -17,6 +17,7 @@ var (
 	KeyRun      = textKey[string]("run")           // the ID of the run that is in the way, or of a campaign's child
 	KeyNeeds    = textKey[WaitReason]("needs")     // why that run waits for a person
 	KeyHold     = plainKey[map[string]any]("hold") // the result of Hold.Data
+	KeyWait     = plainKey[map[string]any]("wait") // what the hold of a neighbour waits for
 	KeyRollback = plainKey[bool]("rollback")       // a rollback waits for the hold
 	KeyFreeze   = textKey[string]("freeze")        // the name of the freeze
 

@@ -246,7 +246,7 @@ func NextSchedule(stored *record.Schedule, applied record.Schedule) (record.Sche
 	if applied.KeepSuspended {
 		applied.Spec.Suspended, applied.KeepSuspended = stored.Spec.Suspended, false
 	}
-	if sameJSON(stored.Labels, applied.Labels) && sameJSON(stored.Spec, applied.Spec) {
+	if sameJSON(stored.Labels, applied.Labels) && sameJSON(stored.Spec, applied.Spec) && (stored.AppliedAs != nil || applied.AppliedAs == nil) {
 		return *stored, false
 	}
 	next := applied

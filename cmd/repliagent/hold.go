@@ -120,7 +120,7 @@ func (f *holdFlags) withDatastore(do func(*datastore.Datastore) error) error {
 	return do(store)
 }
 
-// checkReboot runs the local checks that can refuse a reboot. The control plane checks whether other nodes share this machine.
+// checkReboot runs the local checks that can refuse a reboot. The control plane checks the other nodes of this machine.
 func (f *holdFlags) checkReboot(ctx context.Context) error {
 	return f.withDatastore(func(store *datastore.Datastore) error {
 		if err := store.CheckReboot(ctx); err != nil {
@@ -173,7 +173,7 @@ func userName() string {
 func holdCommand() *cobra.Command {
 	var f holdFlags
 	var lasts time.Duration
-	var reboot bool
+	var reboot, wholeMachine bool
 	var override []string
 	cmd := &cobra.Command{Use: "hold [flags] [-- COMMAND [ARG...]]", Short: "Wait until this node can be taken out of service, then run a command",
 		Long: `Wait until the cluster can spare this node, and hand over its role if it is a primary. Then run the command, and release
@@ -191,12 +191,13 @@ If it was not run: 69 no control plane, 75 --no-wait, 124 --timeout, 125 refused
   repliagent hold --reboot -- systemctl reboot`}
 	f.add(cmd, "the hold to be granted")
 	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold is reported as overdue; the node stays held")
-	cmd.Flags().BoolVar(&reboot, "reboot", false, "keep the hold until the machine has rebooted")
+	cmd.Flags().BoolVar(&reboot, "reboot", false, "keep the hold until the machine has rebooted; implies --machine")
+	cmd.Flags().BoolVar(&wholeMachine, "machine", false, "hold the other nodes of this machine too")
 	cmd.Flags().StringSliceVar(&override, "override", nil, "ignore this `rule` (only bad_start), unless data would be lost; requires --reason")
 	cmd.Flags().SetInterspersed(false)
 	flags.AcceptDays(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		ask := record.HoldRequest{Reason: f.reason, For: lasts.String(), Reboot: reboot, ByNode: true}
+		ask := record.HoldRequest{Reason: f.reason, For: lasts.String(), Reboot: reboot, Machine: wholeMachine, ByNode: true}
 		for _, rule := range override {
 			if rule != string(record.RuleBadStart) {
 				return withExitCode(fmt.Errorf("a node may override only bad_start, not %q; a person can use replictl node hold", rule))

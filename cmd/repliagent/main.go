@@ -22,6 +22,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/internal/node"
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent/entries"
 	"github.com/replicante-io/playbooks/internal/agent/tunnel"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/escape"
@@ -29,6 +30,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/systemd"
 	"github.com/replicante-io/playbooks/internal/transport"
 	"github.com/replicante-io/playbooks/internal/version"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func main() {
@@ -69,7 +71,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 	file := cmd.Flags().String("config", "", "configuration `file` (repliagent.yaml)")
 	config.AgentFlags(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return run(cmd.Context(), func() (config.Agent, error) { return config.LoadAgent(*file, cmd.Flags()) }, hangups)
+		return run(cmd.Context(), *file, func() (config.Agent, error) { return config.LoadAgent(*file, cmd.Flags()) }, hangups)
 	}
 	cmd.AddCommand(inspectCommand(), joinCommand(), pairCommand(), checkCommand(), holdCommand(), releaseCommand(), enrollCommand())
 	flags.AcceptSpaces(cmd)
@@ -101,7 +103,7 @@ func credentialsOf(c config.Agent, log hclog.Logger) (read credentials, err erro
 }
 
 // run serves the agent and keeps its node registered until ctx ends. It reloads the configuration on each SIGHUP.
-func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan os.Signal) error {
+func run(ctx context.Context, file string, load func() (config.Agent, error), hangups <-chan os.Signal) error {
 	c, err := load()
 	if err != nil {
 		return err
@@ -112,6 +114,9 @@ func run(ctx context.Context, load func() (config.Agent, error), hangups <-chan 
 		return err
 	}
 	prepareProcess(c, log)
+	if err := entries.System.Refresh(entries.Of(file, &c)); err != nil {
+		log.Warn("the node's neighbours know an older version of its file; run repliagent pair", "error", err)
+	}
 	reaper, err := agent.NewReaper()
 	if err != nil {
 		return err
@@ -209,10 +214,19 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 	defer secrets.hide()
 	a.Passwords = secrets.all(c.Health.Passwords())
 	var d *datastore.Datastore
+	key := record.NodeKey{Cluster: c.Node.Cluster, Node: c.Node.ID}
+	a.Neighbours = func() (named []record.Neighbour) {
+		all, _ := entries.System.Beside(key) // the datastore reports the error
+		for _, e := range all {
+			named = append(named, record.Neighbour{Cluster: e.Cluster, Node: e.Node, Actions: d.Affects(e)})
+		}
+		return named
+	}
 	if c.Datastore != nil {
 		var err error
 		d, err = datastore.New(datastore.Config{File: *c.Datastore, Secret: secrets.of, Probe: setup.Probe, AskUnit: c.ReadingsReport(),
-			RestartCommand: c.Actions[c.Datastore.Replace.Restart].Command, DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore")})
+			RestartCommand: c.Actions[c.Datastore.Replace.Restart].Command, DataDir: c.DataDir, Reaper: reaper, Log: log.Named("datastore"),
+			Entries: entries.System, Node: key})
 		if err != nil {
 			return a, nil, err
 		}

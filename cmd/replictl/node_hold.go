@@ -83,6 +83,7 @@ The node counts as down until you run replictl node release. Repeat the command 
 	f.add(cmd, "the hold to be granted")
 	cmd.Flags().DurationVar(&lasts, "for", record.DefaultHoldFor, "the `duration` after which the hold is reported as overdue; the node stays held")
 	cmd.Flags().BoolVar(&ask.OverrideFreeze, "override-freeze", false, "hold the node even if the cluster is frozen; --reason is required")
+	cmd.Flags().BoolVar(&ask.Machine, "machine", false, "hold the other nodes of the node's machine too, for example to reboot it")
 	rulesFlag(cmd, &ask.Override)
 	return t.complete.Args(cmd, lookup.Nodes)
 }

@@ -19,6 +19,10 @@ type Capacity struct {
 	mu       sync.Mutex
 	clusters map[string]*clusterState
 	queued   time.Time // the timestamp of the latest queue position
+
+	// See turns.go.
+	turns     map[string]*lock // by cluster
+	turnQueue []*turnWaiter    // in the order of arrival
 }
 
 // clusterState holds the queue and the locks of one cluster.
@@ -44,7 +48,7 @@ type run interface {
 
 // NewCapacity returns a Capacity without runs or locks.
 func NewCapacity(clock record.Clock) *Capacity {
-	return &Capacity{clock: clock, clusters: map[string]*clusterState{}}
+	return &Capacity{clock: clock, clusters: map[string]*clusterState{}, turns: map[string]*lock{}}
 }
 
 // stateOf returns the state of a cluster, and creates it if necessary. The caller holds mu.

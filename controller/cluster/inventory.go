@@ -152,6 +152,40 @@ func (v *Inventory) Known(cluster string) []record.Node {
 	return known
 }
 
+// Lookup returns those of the nodes that are known.
+func (v *Inventory) Lookup(keys []record.NodeKey) map[record.NodeKey]*record.Node {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	found := make(map[record.NodeKey]*record.Node, len(keys))
+	for _, key := range keys {
+		if n := v.nodes[key.Cluster][key.Node]; n != nil {
+			found[key] = new(*n)
+		}
+	}
+	return found
+}
+
+// Size returns the number of a cluster's known nodes.
+func (v *Inventory) Size(cluster string) int {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.nodes[cluster])
+}
+
+// BesideControlPlane returns the nodes whose machines run a part of the control plane.
+func (v *Inventory) BesideControlPlane() (found []record.Node) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, nodes := range v.nodes {
+		for _, n := range nodes {
+			if n.Upkeep != nil && n.Upkeep.ControlPlane {
+				found = append(found, *n)
+			}
+		}
+	}
+	return found
+}
+
 // LeftForHolds returns the nodes whose agents report that they have left service for a hold.
 func (v *Inventory) LeftForHolds() (left []record.NodeKey) {
 	v.mu.Lock()

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"slices"
-	"time"
 
 	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
@@ -15,6 +14,8 @@ type lock struct {
 	unsettled bool
 	// idle is true when the run does not take the node out of service.
 	idle bool
+	// turn is nil unless the run has the turn over the clusters of the node's machine.
+	turn *reservation.Turn
 }
 
 // waiter is a run that could not lock its nodes. Waiters are served in order, so no run can take a node that an earlier waiter
@@ -50,6 +51,10 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 		place.wants = append(without(place.wants, nodes), nodes...)
 		return reservation.Answer{Holders: holders}
 	}
+	if holder := c.awaitTurn(cluster, runID, request, by); holder != nil {
+		state.withdraw(runID)
+		return reservation.Answer{Turn: holder}
+	}
 	if request.Limit != nil {
 		fit, outdated := state.fit(nodes, request.Limit)
 		if fit == 0 {
@@ -74,6 +79,7 @@ func (c *Capacity) Lock(cluster, runID string, request reservation.Request, by r
 	for _, node := range nodes {
 		state.lock(node, runID)
 		state.locks[node].idle = request.Idle
+		c.setTurn(state.locks[node], request.Turn)
 	}
 	if place != nil {
 		place.touched, place.turn, place.unbroken = true, false, place.unbroken || request.Unbroken
@@ -195,7 +201,7 @@ func (c *Capacity) Unlock(cluster, runID string, nodes []string) {
 	defer c.mu.Unlock()
 	state := c.stateOf(cluster)
 	for _, node := range nodes {
-		state.unlock(node, runID, c.clock.Now())
+		c.unlock(state, node, runID)
 	}
 	if p := state.place(runID); p != nil && p.hold != nil {
 		state.wake()
@@ -205,13 +211,14 @@ func (c *Capacity) Unlock(cluster, runID string, nodes []string) {
 	c.dropIfEmpty(cluster)
 }
 
-func (state *clusterState) unlock(node, runID string, now time.Time) {
+func (c *Capacity) unlock(state *clusterState, node, runID string) {
 	held := state.locks[node]
 	if held == nil || held.runID != runID {
 		return
 	}
+	c.setTurn(held, nil)
 	delete(state.locks, node)
-	state.freed[node] = now
+	state.freed[node] = c.clock.Now()
 	wakeWaiters(state.waiters, []string{node})
 }
 
@@ -230,6 +237,7 @@ func (c *Capacity) Withdraw(cluster, runID string) {
 	defer c.mu.Unlock()
 	state := c.stateOf(cluster)
 	state.withdraw(runID)
+	c.leaveTurnQueue(func(w *turnWaiter) bool { return w.runID == runID })
 	c.dropIfEmpty(cluster)
 }
 
@@ -257,7 +265,7 @@ func (c *Capacity) RestoreLocks(cluster, runID string, busy, unsettled []string)
 	}
 	for node, held := range state.locks {
 		if held.runID == runID && !keep[node] {
-			state.unlock(node, runID, c.clock.Now())
+			c.unlock(state, node, runID)
 		}
 	}
 	state.markUnsettled(runID, unsettled)

@@ -30,6 +30,10 @@ func remember(now, before *record.Node) {
 	if now.Status == record.StatusUnknown {
 		now.Upkeep = withLastDangers(now.Upkeep, before.Upkeep)
 	}
+	if now.AgentSilent() && !now.SharesMachine() && before.SharesMachine() { // a new agent has yet to read its entries
+		now.Upkeep = new(*cmp.Or(now.Upkeep, &record.Upkeep{}))
+		now.Upkeep.Neighbours, now.Upkeep.ControlPlane = before.Upkeep.Neighbours, before.Upkeep.ControlPlane
+	}
 	if now.LastShards != nil && now.Upkeep != nil && now.VotingShard() == "" && before.VotingShard() != "" { // it is one of the last shards
 		now.Upkeep = new(*now.Upkeep)
 		now.Upkeep.VotingShard = before.VotingShard()

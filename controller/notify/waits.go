@@ -33,7 +33,8 @@ func needsPerson(reason record.WaitReason, ends bool, about record.Document) boo
 			return false
 		}
 		// A deadline with one of these codes means that nodes need repair first.
-		return ends && slices.Contains([]record.WaitCause{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported}, cause)
+		return ends && slices.Contains([]record.WaitCause{record.CauseMaxUnavailable, record.CauseCopies, record.CodeDataLoss, record.CodeSharedMachine, record.CodeLostSlot, record.CodeUnsupported}, cause) ||
+			ends && cause == record.CauseNeighbour && !(&record.Wait{For: reason, Data: about}).PreparesNeighbour()
 	}
 	return false
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -27,6 +28,8 @@ type group struct {
 	blocked   []string // the nodes of a lock request that another run has blocked
 	refusedAt int      // the value of refusals.changes when a limit last refused this group's batch
 	notAfter  *any     // see choose.TurnVerdict
+	// retryAt is when the group asks again for the turn of a shared machine, or nil.
+	retryAt *time.Time
 
 	// The state of the open batch's health check.
 	polled  bool                  // true once this leader has received facts for the check
@@ -73,7 +76,7 @@ func (e *stager) advanceGroup(g *group) bool {
 func (e *stager) tryBatch(g *group) bool {
 	key := e.selectionKey(g)
 	// A pause or a closed window clears the wait for a limit. The group then has to try again, which starts a new wait.
-	limited := g.refusedAt == e.refusals.changes && choose.LimitWait(e.Records(), g.Group) != nil
+	limited := g.refusedAt == e.refusals.changes && choose.LimitWait(e.Records(), g.Group) != nil && !e.ledger.Due(g.retryAt)
 	b := choose.Batch(e.view, g.Group, choose.Try{
 		Wanted: e.wanted(), Locking: g.locking > 0, Refused: e.isBlocked(g) || limited,
 		NotAfter: g.notAfter, Seen: e.facts.answers[key],
@@ -105,7 +108,7 @@ func (e *stager) tryBatch(g *group) bool {
 	case choose.Spared:
 		e.ledger.SetGroupWait(g.Group, b.Wait)
 		if b.Seen == nil && !choose.Guarded(e.view) {
-			g.refusedAt = e.refusals.changes
+			g.refusedAt, g.retryAt = e.refusals.changes, nil
 		} else {
 			e.refusals.refusedOn = e.facts.open[key].ID
 			e.dropSelectionAnswer(key)
@@ -227,12 +230,13 @@ func (e *stager) dropLimitWaits(groups ...*group) {
 
 // lock requests the locks for a batch's nodes. If the run already owns those locks, it opens the batch.
 func (e *stager) lock(g *group, b *choose.BatchVerdict) bool {
-	if e.view.AllLocked(b.Nodes) {
-		e.openBatch(g, ledger.IDs(b.Nodes))
+	request := choose.Reservation(e.view, g.Group, b.Nodes, b.Seen)
+	if e.view.AllLocked(b.Nodes) && request.Turn == nil {
+		e.openBatch(g, request.Nodes)
 		return true
 	}
-	g.locking = len(b.Nodes)
-	e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{Group: g.Key, Request: choose.Reservation(e.view, g.Group, b.Nodes, b.Seen)})
+	g.locking, g.retryAt = len(b.Nodes), nil
+	e.cycle.effects.LockNodes = append(e.cycle.effects.LockNodes, LockRequest{Group: g.Key, Request: request})
 	return false
 }
 
@@ -245,6 +249,9 @@ func (e *stager) onLockAnswer(in LockAnswer) {
 	}
 	for _, n := range e.ledger.Named(in.Locked) {
 		e.view.Locked[n] = true
+		if in.Request.Turn != nil {
+			e.takeTurn(n, in.Request.Turn)
+		}
 	}
 	if in.Task {
 		return
@@ -271,6 +278,10 @@ func (e *stager) onLockAnswer(in LockAnswer) {
 // awaitLimit makes a group wait after the cluster has refused its request because of a limit.
 func (e *stager) awaitLimit(g *group, in LockAnswer) {
 	switch key := e.selectionKey(g); {
+	case in.Answer.Turn != nil || in.Closed != nil:
+		e.facts.cancel(key)
+		e.ledger.SetGroupWait(g.Group, choose.TurnWait(e.Records(), g.Group, in.Request, in.Answer))
+		g.refusedAt, g.retryAt = e.refusals.changes, e.ledger.After(reservation.TurnRetry)
 	case in.Outdated:
 		e.facts.cancel(key)
 	case len(in.Out) > 0:
@@ -283,6 +294,13 @@ func (e *stager) awaitLimit(g *group, in LockAnswer) {
 			e.ledger.SetGroupWait(g.Group, wait)
 			g.refusedAt, e.refusals.refusedOn = e.refusals.changes, cmp.Or(e.facts.open[key].ID, e.refusals.refusedOn)
 		}
+	}
+}
+
+// retryTurns makes the groups ask again at once for the turns that were refused, because the rules of a neighbour may have changed.
+func (e *stager) retryTurns() {
+	if slices.ContainsFunc(e.batches.groups, func(g *group) bool { return g.retryAt != nil }) {
+		e.retryRefused()
 	}
 }
 

@@ -82,6 +82,7 @@ type stepper struct {
 	stops  stops
 	holder holder
 	writes writesWatch
+	grants map[*ledger.Node]grant
 }
 
 // stager opens and closes stages and their batches, and checks their health.
@@ -111,7 +112,9 @@ func Load(config Config, run record.Run, spec *playbook.Spec, nodes []record.Run
 	e.facts = factRequests{effects: &e.cycle.effects, open: map[FactKey]FactRequest{}}
 	e.orders.effects, e.refusals.changes = &e.cycle.effects, 1
 	e.refused, e.forgotten, e.stops = map[*ledger.Node]string{}, map[*ledger.Node]bool{}, stops{asked: map[*ledger.Node]bool{}}
+	e.grants = map[*ledger.Node]grant{}
 	for _, n := range l.Nodes {
+		e.watchTurn(n)
 		if why := cmp.Or(config.Refused.Nodes[n.ID()], config.Refused.Run); why != "" {
 			e.refused[n] = why
 		}
@@ -154,6 +157,7 @@ func (e *Engine) Resume(now time.Time) (record.Commit, Effects) {
 		}
 		e.adoptRules()
 		e.endRefused()
+		e.followCampaignReboots()
 		e.advance()
 	}
 	return e.finish()
@@ -205,10 +209,12 @@ func (e *Engine) begin(now time.Time) {
 // may exceed the failure budget or pause the run.
 func (e *Engine) advance() {
 	for moved := true; moved && !e.ledger.Ended(); {
-		moved = e.watchHolder() || e.advanceNode() || e.advanceStops() || e.advanceRun() || e.advanceMaintenance() || e.startPrepared()
+		moved = e.watchHolder() || e.advanceNode() || e.advanceTurns() || e.advanceStops() || e.advanceRun() || e.advanceMaintenance() || e.startPrepared()
 	}
 	if e.ledger.Ended() {
 		e.startPrepared() // drops the prepared actions, because the run has ended
+		for e.advanceTurns() {
+		}
 	}
 }
 
@@ -251,7 +257,7 @@ func (e *Engine) finish() (record.Commit, Effects) {
 	effects.UnlockNodes = slices.DeleteFunc(effects.UnlockNodes, func(id string) bool { return e.view.Locked[e.ledger.Node(id)] })
 	e.updateTimers()
 	commit := e.ledger.Commit()
-	effects.WakeAt = e.nextWake(append(e.holderDeadlines(), e.writesDeadlines()...))
+	effects.WakeAt = e.nextWake(slices.Concat(e.holderDeadlines(), e.writesDeadlines(), e.turnDeadlines()))
 	effects.Unbroken = choose.Unbroken(e.Records())
 	return commit, *effects
 }

@@ -40,9 +40,13 @@ func (e *Engine) onAsked(in Asked) {
 	}
 	h.PID = cmp.Or(in.PID, h.PID)
 	n := e.ledger.Node(h.Node)
-	grants := h.Is(record.HoldWaiting) && choose.AtStop(e.view, n) && e.ledger.Step(n).IsHold() && !n.LastEntry().Held && e.mayStart(n) &&
-		e.ledger.Now.Sub(e.holder.cleared) <= clearanceLasts
+	if h.IsLinked() {
+		h = e.followRun(h, n, in)
+	}
+	grants := h.Is(record.HoldWaiting) && e.atHold(n) && e.ledger.Now.Sub(e.holder.cleared) <= clearanceLasts && (!h.IsLinked() || in.Grant) &&
+		!e.lacksGrants(n, e.ledger.Step(n))
 	if grants {
+		e.beginsStep(n)
 		h.State, h.GrantedTS = record.HoldGranted, new(e.ledger.Now)
 		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageAwaiting, nil)
 		e.ledger.AddEvent(record.Event{Type: record.EventHoldGranted, Node: h.Node, Data: record.Document{"holder": h.Holder}})
@@ -57,6 +61,37 @@ func (e *Engine) onAsked(in Asked) {
 		e.ledger.SetHold(h)
 	}
 	e.worklist.add(n)
+}
+
+// atHold reports whether the node of a hold has done all steps before its grant, and no rule is known to block that.
+func (e *stepper) atHold(n *ledger.Node) bool {
+	return choose.AtStop(e.view, n) && e.ledger.Step(n).IsHold() && !n.LastEntry().Held && e.mayStart(n)
+}
+
+// followRun returns a linked hold as its run now wants it. That run takes a grant back only before it has touched the machine.
+func (e *Engine) followRun(h record.Hold, n *ledger.Node, in Asked) record.Hold {
+	link := *h.Link
+	link.Prepares = link.Prepares || in.Prepare
+	if h.Is(record.HoldGranted) && !in.Grant {
+		h.State, h.GrantedTS, h.ExpiresTS, h.Overdue, e.holder.cleared = record.HoldWaiting, nil, nil, "", time.Time{}
+		e.facts.cancel(nodeKey(ForEffect, n))
+		e.ledger.SetEntry(n, n.LastEntry(), record.NodeStageReady, nil)
+	}
+	link.Cleared = h.Is(record.HoldWaiting) && e.atHold(n) && !e.holder.cleared.IsZero()
+	if link.Prepares != h.Link.Prepares || link.Cleared != h.Link.Cleared {
+		h.Link = &link
+	}
+	return h
+}
+
+// followHolder keeps the linked holds of a hold on a whole machine as long as that hold, and on the same terms.
+func (e *stepper) followHolder(n *ledger.Node) {
+	own := e.ledger.Run.Hold
+	if terms := (record.HoldTerms{ForMS: own.ForMS, BootID: own.BootID}); own.Is(record.HoldReleased) || e.ledger.Ending() || e.ledger.Ended() {
+		e.setPhase(n, record.TurnReturning)
+	} else if terms != n.Machine.Terms {
+		e.changeTurn(n, func(t *record.MachineTurn) { t.Terms = terms })
+	}
 }
 
 func (e *Engine) audit(request *record.RequestRecord) {
@@ -205,6 +240,9 @@ func (e *Engine) RestoreHolds(holds Holds) { e.ledger.SetHolds(holds) }
 func (e *Engine) onHolds(holds Holds) {
 	before := e.ledger.Holds
 	e.ledger.SetHolds(holds)
+	if !e.ledger.Ended() {
+		e.followCampaignReboots()
+	}
 	if e.ledger.Ended() || slices.EqualFunc(before, e.ledger.Holds, func(a, b *record.Hold) bool { return a.RunID == b.RunID }) {
 		return
 	}

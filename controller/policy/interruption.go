@@ -56,6 +56,7 @@ func (e *Engine) awaitedDisconnected() map[*ledger.Node]string {
 // A run that is already ending continues to its end.
 func (e *stepper) restored() {
 	e.ledger.SetRestored()
+	e.leaveTurnsAfterRestore()
 	if e.ledger.Run.Outcome != "" || e.ledger.Pass.AfterOutcome() || choose.TraitsOf(e.Records()).ExternalWork {
 		return
 	}

@@ -30,6 +30,7 @@ func (e *core) passStage(n *ledger.Node) {
 	default:
 		e.awaitNextStage(n)
 	}
+	e.skipRebooted(choose.RebootedWith(e.Records(), n), record.NodeKey{Cluster: e.ledger.Run.Cluster, Node: n.ID()})
 	e.leaveBatch(n)
 }
 

@@ -118,6 +118,15 @@ type Asked struct {
 	PID     int // see record.Hold.PID; 0 leaves it unchanged
 	Terms   *record.HoldTerms
 	Request *record.RequestRecord
+	// These say what a linked hold may do. Without Grant, it takes a grant back.
+	Prepare, Grant bool
+}
+
+// Linked reports on one of the holds that the run has asked for. Of is the run's own node, and Round is that of its turn.
+type Linked struct {
+	Of    string
+	Round int
+	choose.Link
 }
 
 // Release ends a hold. The controller has already authorized the actor.
@@ -167,6 +176,7 @@ func (Unlocked) input()     {}
 func (Holds) input()        {}
 func (Blocks) input()       {}
 func (Asked) input()        {}
+func (Linked) input()       {}
 func (Release) input()      {}
 func (Superseded) input()   {}
 func (Command) input()      {}
@@ -182,6 +192,7 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.onWrites(in)
 	case Freezes:
 		e.view.SetFreezes(choose.Freezes(in))
+		e.retryTurns()
 	case Cluster:
 		e.onCluster(in.Cluster)
 	case Keep:
@@ -218,6 +229,8 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.view.BlockedRollback = in.Rollback
 	case Asked:
 		e.onAsked(in)
+	case Linked:
+		e.onLinked(in)
 	case Release:
 		e.onRelease(in)
 	case Superseded:
@@ -247,6 +260,8 @@ type Effects struct {
 	UnsettledNodes []string
 	// UnlockNodes are the nodes to unlock. The runner unlocks them before it handles LockNodes, so that waiting runs keep their order.
 	UnlockNodes []string
+	// ReturnTurns are the nodes whose turns the run gives back, even if it keeps their locks.
+	ReturnTurns []string
 	// EnterQueue puts the run into the queue of its cluster, at its QueuedTS. LeaveQueue takes it out.
 	EnterQueue bool
 	LeaveQueue bool

@@ -71,6 +71,9 @@ func (e *stepper) runSteps(n *ledger.Node) {
 			return
 		}
 	}
+	if n.Machine.Open() && !e.externalWork() { // see awaitEnd
+		return
+	}
 	if e.ledger.StageSpec().Health == nil { // without a health check, the node need not wait for the rest of its batch
 		e.passStage(n)
 	} else {
@@ -90,6 +93,9 @@ func (e *stepper) awaitSettled(n *ledger.Node) {
 
 // tryStep prepares the start of a node's step. It returns true if the step needs no action and the node has moved past it.
 func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
+	if link := choose.TraitsOf(e.Records()).Link; link != nil && !link.Prepares && !n.Unwinding() {
+		return false
+	}
 	key := nodeKey(ForStep, n)
 	seen, known := e.stepFacts(n, step)
 	if !known {
@@ -134,6 +140,8 @@ func (e *stepper) tryStep(n *ledger.Node, step *playbook.Step) (skipped bool) {
 		e.awaitAgent(n)
 	} else if refusal := cmp.Or(choose.Replaced(e.view, n, seen), choose.LosesData(e.view, n, step)); refusal != nil {
 		e.failNode(n, refusal)
+	} else if !e.neighboursReady(n, step, seen) {
+		e.facts.dropAnswer(key)
 	} else if args, secrets, err := e.cycle.steps.Resolve(step.Args, vars); err != nil {
 		e.awaitFact(n, "args", err)
 	} else if failure := e.prepareStart(n, args, secrets, seen, vars); failure != nil {
@@ -286,6 +294,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 	}
 	if step.IsWait() && !e.view.Simulated { // a plan lists a waiting step like an action
 		e.facts.cancel(nodeKey(ForStep, n))
+		e.beginsStep(n)
 		if step.Sleep > 0 {
 			e.await(n, record.NodeStageAwaiting, record.WaitSleep, step.Sleep, record.Document{"sleep": step.Sleep.String()})
 		} else {
@@ -298,6 +307,7 @@ func (e *stepper) prepareStart(n *ledger.Node, args record.Document, secrets []r
 		args = n.Fact.WithPostponing(step.Action, args, e.ledger.Run.Retries, ignoreWork)
 		args = n.Fact.WithUnpredicted(step.Action, args, choose.Unpredicted(e.view, n))
 		args = n.Fact.WithAnnounced(step.Action, args, choose.Announced(e.Records(), n))
+		args = n.Fact.WithHeld(step.Action, args, &e.ledger.Run, heldPaths(n))
 	}
 	action, err := e.ledger.NextActionOf(n, step, args, secrets)
 	if err != nil {
@@ -325,6 +335,8 @@ func (e *stepper) startPrepared() bool {
 		switch entry := n.LastEntry(); {
 		case !e.mayStart(n) || entry.State != record.NodeStageReady || !e.ledger.IsCurrent(entry) || s.step != e.ledger.Step(n):
 			e.worklist.add(n)
+		case e.lacksGrants(n, s.step):
+			e.worklist.add(n)
 		case e.yield():
 			e.postpone(n)
 		default:
@@ -333,6 +345,7 @@ func (e *stepper) startPrepared() bool {
 				e.stops.lifted = nil
 			}
 			e.ledger.SaveAction(n, s.action)
+			e.beginsStep(n)
 			e.orders.send(n)
 			e.checkGone(n)
 		}

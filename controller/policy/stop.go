@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy/choose"
 	"github.com/replicante-io/playbooks/controller/policy/ledger"
@@ -145,6 +146,7 @@ func (e *stepper) decideStop(n *ledger.Node, verdicts *choose.Stops, seen *choos
 		return nil
 	}
 	if step, due := e.handOverDue(n, seen); due {
+		e.holder.cleared = time.Time{}
 		e.endClearanceWait(n)
 		e.ledger.SkipTo(n, step)
 		return nil

@@ -131,3 +131,41 @@ func NotAllowing(create *record.Commit, spec *playbook.Spec, known []record.Node
 	}
 	return nodes
 }
+
+// MachineWork is a step of a new run that may affect the neighbours of a node.
+type MachineWork struct {
+	Node     *record.Node
+	Stage    *playbook.Stage // nil for a step of maintenance
+	Step     *playbook.Step
+	Affected []record.NodeKey
+	// Due is true if the run would take the step according to the current facts.
+	Due bool
+}
+
+// MachineSteps returns the steps of a new run that may affect neighbours, whether or not the run overrides shared_machine.
+func MachineSteps(create *record.Commit, spec *playbook.Spec, known []record.Node) (all []MachineWork) {
+	if !slices.ContainsFunc(known, func(n record.Node) bool { return n.SharesMachine() }) {
+		return nil
+	}
+	l, err := ledger.Load(create.Run, spec, create.Nodes, known)
+	if err != nil {
+		return nil // the runner reports this error later
+	}
+	v, seen := choose.NewView(&l.Records), choose.NewFacts(0, known)
+	for _, n := range l.Filter(l.TakesPart) {
+		for name, step := range spec.AllSteps {
+			work := MachineWork{Node: &n.Fact, Step: step, Affected: choose.MayAffect(step, &n.Fact, choose.TraitsOf(&l.Records).HoldsMachine)}
+			if len(work.Affected) == 0 {
+				continue
+			}
+			if at := l.SpecIndex(name); at >= 0 {
+				work.Stage = &spec.Stages[at]
+				targeted, err := v.Matches(work.Stage.Targets, n, seen)
+				runs, _ := v.Matches(step.When, n, seen) // after an error, the step is not known to be due
+				work.Due = targeted && err == nil && runs && slices.ContainsFunc(work.Stage.Steps, func(s playbook.Step) bool { return s.Name == step.Name })
+			}
+			all = append(all, work)
+		}
+	}
+	return all
+}

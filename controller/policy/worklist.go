@@ -212,6 +212,7 @@ func (e *Engine) addStageDeadlines(next *alarm) {
 		next.add(shifted(&w.Since, slowAfter))
 	}
 	for _, g := range e.batches.groups {
+		next.add(g.retryAt)
 		if w := e.ledger.GroupRecord(g.Group).Waiting; ledger.ByCalendar(w) {
 			next.add(shifted(w.Until, e.ledger.Offset))
 		} else if w != nil {

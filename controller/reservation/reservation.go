@@ -4,6 +4,7 @@ package reservation
 
 import (
 	"slices"
+	"time"
 
 	"github.com/replicante-io/playbooks/record"
 )
@@ -21,7 +22,30 @@ type Request struct {
 	Yields bool
 	// Unbroken is true if the batch needs maintenance mode, or belongs to stages that run together. Such a batch never overlaps with a hold.
 	Unbroken bool
+	// Turn is set if the batch has one node, and will hold that node's neighbours. It gets the lock and the turn, or neither.
+	Turn *Turn
 }
+
+// Turn is the right to hold nodes in all clusters of a machine. A cluster belongs to one turn at a time, so the runs that wait for holds
+// never wait for each other.
+type Turn struct {
+	Machine  string
+	Clusters []string
+	// Affected lists the neighbours that the batch will hold. The windows and freezes of their clusters have to be open.
+	Affected []record.NodeKey
+}
+
+// TurnHolder is a run that has the turn over a cluster, or has asked for it earlier.
+type TurnHolder struct{ RunID, Machine, Cluster string }
+
+// Closed is a neighbour whose cluster allows no hold now.
+type Closed struct {
+	Neighbour record.NodeKey
+	Wait      *record.Wait // for a window or a freeze
+}
+
+// TurnRetry is how often a run that waits for a turn repeats its request. It loses its place if it stops doing so.
+const TurnRetry = 5 * time.Second
 
 // Limit is how many nodes of a cluster may be out at the same time. A node is out if it is not HEALTHY, or if a run has locked it.
 type Limit struct {
@@ -60,6 +84,9 @@ type Answer struct {
 	Outdated bool
 	// Beside is set if Admit refused every node. It lists the nodes that were locked at that time.
 	Beside map[string]Holder
+	// Turn or Closed is set if the request's turn is refused. The run repeats such a request by itself, within TurnRetry.
+	Turn   *TurnHolder
+	Closed *Closed
 }
 
 // Holder is a run that has locked a node, or asked for it earlier.

@@ -92,6 +92,16 @@ func (r *Runner) Nodes() []record.RunNode {
 	return slices.Clone(r.committed.nodes)
 }
 
+// Turn returns the committed turn of a node, or nil, and whether the run has ended.
+func (r *Runner) Turn(node string) (turn *record.MachineTurn, ended bool) {
+	r.committed.mu.Lock()
+	defer r.committed.mu.Unlock()
+	if at, found := slices.BinarySearchFunc(r.committed.nodes, node, byName); found {
+		turn = r.committed.nodes[at].Machine
+	}
+	return turn, r.committed.run.State.Final()
+}
+
 // Unsettled reports whether the committed run has an action on the node whose outcome is unknown and that may still be running.
 func (r *Runner) Unsettled(node string) bool {
 	r.committed.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -24,6 +25,9 @@ func (r *Runner) execute(ctx context.Context, effects policy.Effects, resumed bo
 		r.mailbox.Holds(nil) // holds may have ended while the run was outside the queue; Enqueue reports those that exist
 		r.Capacity.Enqueue(&run, r.mailbox)
 		r.Inventory.WithPresent(r.cluster, func(present []record.Node) { r.mailbox.Members(true, present, nil) }) // a retried run has ignored membership changes since it ended
+	}
+	if len(effects.ReturnTurns) > 0 {
+		r.Capacity.ReturnTurns(r.cluster, r.id, effects.ReturnTurns)
 	}
 	if len(effects.UnlockNodes) > 0 {
 		r.Capacity.Unlock(r.cluster, r.id, effects.UnlockNodes)
@@ -69,7 +73,11 @@ func (r *Runner) lock(requests []policy.LockRequest) (answers []policy.Input) {
 		answers = append(answers, policy.Holds(holds))
 	}
 	for _, request := range requests {
-		answers = append(answers, policy.LockAnswer{LockRequest: request, Answer: r.Capacity.Lock(r.cluster, r.id, request.Request, r.mailbox)})
+		answer := reservation.Answer{Closed: choose.ClosedNeighbour(request.Turn, r.cluster, r.Shared.Rules, r.Clock.Now())}
+		if answer.Closed == nil {
+			answer = r.Capacity.Lock(r.cluster, r.id, request.Request, r.mailbox)
+		}
+		answers = append(answers, policy.LockAnswer{LockRequest: request, Answer: answer})
 	}
 	return answers
 }

@@ -48,6 +48,9 @@ type Shared struct {
 	// Children manages the child runs of campaigns. ChildCommitted is called after each commit of a child run, and must not block.
 	Children       children
 	ChildCommitted func(child record.Run)
+	// Linked is called with the run and some of its node records, when the runner has begun and after each commit. It must not block, and
+	// may be nil.
+	Linked func(run *record.Run, nodes []record.RunNode)
 	// Clock is used for the whole term, so that durations depend only on this leader's own clock.
 	Clock record.Clock
 	Pulse *Pulse
@@ -167,6 +170,9 @@ func (r *Runner) loop(ctx context.Context) error {
 	effects, err := r.carryOut(ctx, commit, effects, true)
 	if err != nil {
 		return err
+	}
+	if run, nodes := r.Records(); r.Linked != nil {
+		r.Linked(&run, nodes)
 	}
 	for {
 		if done, err := r.stampIfFinished(ctx, new(r.engine.Run())); done || err != nil {
@@ -299,6 +305,9 @@ func (r *Runner) commitWithRetry(ctx context.Context, commit record.Commit) erro
 		r.Stored(&commit.Run)
 	}
 	r.Capacity.Committed(&commit.Run)
+	if r.Linked != nil {
+		r.Linked(&commit.Run, commit.Nodes)
+	}
 	if commit.Run.Parent != nil {
 		r.ChildCommitted(Snapshot(commit.Run))
 	}

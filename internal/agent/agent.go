@@ -18,8 +18,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/replicante-io/playbooks/internal/cmdline"
-
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -27,6 +25,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/output"
 	"github.com/replicante-io/playbooks/internal/agent/process"
+	"github.com/replicante-io/playbooks/internal/cmdline"
 	"github.com/replicante-io/playbooks/internal/failpoint"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -83,6 +82,8 @@ type Config struct {
 	// ShutdownFile is the file in which systemd-logind announces a scheduled shutdown. The node is not HEALTHY while a shutdown is
 	// near. The default is systemd's standard path. A simulated node (no DataDir) has no default.
 	ShutdownFile string
+	// Neighbours returns the other nodes of the machine. It is called at each status check, and may be nil.
+	Neighbours func() []record.Neighbour
 	// NoMachine marks a node as simulated even though it has a DataDir. The agent then reports nothing about its machine.
 	NoMachine bool
 	// OnInfo is called when the facts of the node change. It is never called concurrently, and must return quickly.

@@ -82,9 +82,15 @@ func (f *facts) continueCheck(ctx context.Context) (Info, error) {
 func (f *facts) fresh(ctx context.Context) (Info, time.Time, error) {
 	if f.agent.Setup().Probe == nil {
 		now := time.Now()
-		return Info{Status: wire.StatusHealthy}.normalized(f.agent.cfg.Attributes).onMachine(f.agent.cfg.ShutdownFile).withUpkeep(f.machine).withRefusedHold(f.agent.cfg.DataDir), now, nil
+		return f.complete(Info{Status: wire.StatusHealthy}), now, nil
 	}
 	return f.probed(ctx)
+}
+
+// complete adds what the agent knows without its probe.
+func (f *facts) complete(info Info) Info {
+	c := &f.agent.cfg
+	return info.normalized(c.Attributes).onMachine(c.ShutdownFile).withUpkeep(f.machine).withNeighbours(c.Neighbours).withRefusedHold(c.DataDir)
 }
 
 // probed returns the cached facts if they are fresh, and otherwise waits for a probe. Unlike fresh(), it publishes changes even if
@@ -151,7 +157,7 @@ func (f *facts) startProbe() bool {
 		}
 		timedOut := errors.Is(err, context.DeadlineExceeded)
 		info.Hangs, f.timedOut = timedOut && f.timedOut, timedOut
-		info = info.normalized(a.cfg.Attributes).onMachine(a.cfg.ShutdownFile).withUpkeep(f.machine).withRefusedHold(a.cfg.DataDir)
+		info = f.complete(info)
 		if ctx.Err() == nil { // the result of a cancelled probe is meaningless
 			f.publish(info)
 		}

@@ -31,9 +31,21 @@ func (i Info) withUpkeep(watch *machine.Watch) Info {
 		upkeep = *i.Upkeep
 	}
 	seen := watch.Status(i.PID)
-	upkeep.BootTS, upkeep.StoreStartTS = seen.Booted, seen.Started
+	upkeep.BootTS, upkeep.StoreStartTS, upkeep.ControlPlane = seen.Booted, seen.Started, seen.ControlPlane
 	upkeep.NeedsReboot, upkeep.NeedsRestart = cmp.Or(seen.NeedsReboot, upkeep.NeedsReboot), JoinReasons(upkeep.NeedsRestart, seen.Outdated)
 	i.Upkeep = &upkeep
+	return i
+}
+
+// withNeighbours adds the result of Config.Neighbours, which may be nil.
+func (i Info) withNeighbours(read func() []record.Neighbour) Info {
+	if read == nil {
+		return i
+	}
+	if all := read(); len(all) > 0 {
+		i.Upkeep = new(*cmp.Or(i.Upkeep, &record.Upkeep{}))
+		i.Upkeep.Neighbours = all
+	}
 	return i
 }
 

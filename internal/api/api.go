@@ -116,6 +116,8 @@ type Config struct {
 	// EtcdVoters also returns the result of Etcd, so that a checkup asks each member only once.
 	EtcdVoters  func(context.Context) (record.EtcdState, []record.Voter, error)
 	StoreVoters func(context.Context) ([]record.Voter, error)
+	// OfferRedundancy gets the check of the control plane's redundancy, for the leader. It may be nil.
+	OfferRedundancy func(check func(context.Context) *record.Redundancy)
 	// StoreFCV returns the feature compatibility version of the store, and Mongod the version of this machine's program. Both are set
 	// only for the MongoDB of replicore apply.
 	StoreFCV, Mongod func(context.Context) (string, error)

@@ -69,6 +69,9 @@ func (s *server) registerCheckup(shared backend) {
 			return &oneOutput[record.ReplicaState]{Body: state}, nil
 		})
 	r.registerPlaneFindings(s)
+	if s.OfferRedundancy != nil {
+		s.OfferRedundancy(func(ctx context.Context) *record.Redundancy { return r.examiner.Redundancy(ctx, r.replicas()) })
+	}
 }
 
 func (r *checkupRoutes) checkup(ctx context.Context, examiner *checkup.Examiner, cluster string) (*oneOutput[record.Checkup], error) {
@@ -78,6 +81,12 @@ func (r *checkupRoutes) checkup(ctx context.Context, examiner *checkup.Examiner,
 		return nil, problem.ErrBusy
 	}
 	defer r.slots.Leave()
+	leader, _ := r.leader.known()
+	return &oneOutput[record.Checkup]{Body: text.ForCheckup(examiner.Examine(ctx, r.replicas(), leader.Name, cluster))}, nil
+}
+
+// replicas returns all replicas, this one first.
+func (r *checkupRoutes) replicas() []checkup.Replica {
 	replicas := []checkup.Replica{{Name: r.Name, Ask: func(ctx context.Context) (record.ReplicaState, error) { return r.state(ctx), nil }}}
 	if r.Replicas != nil {
 		for _, other := range r.Replicas() {
@@ -89,8 +98,7 @@ func (r *checkupRoutes) checkup(ctx context.Context, examiner *checkup.Examiner,
 			}
 		}
 	}
-	leader, _ := r.leader.known()
-	return &oneOutput[record.Checkup]{Body: text.ForCheckup(examiner.Examine(ctx, replicas, leader.Name, cluster))}, nil
+	return replicas
 }
 
 // state returns what this replica knows about itself.

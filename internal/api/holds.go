@@ -94,7 +94,7 @@ func (r *holdRoutes) hold(ctx context.Context, in *holdInput) (*holdOutput, erro
 	}
 	out, err := r.answer(ctx, "hold", in.HeldNode, func(c controller) (record.Run, error) { return c.Hold(ctx, requestOf(ctx), in.key(), ask, lasts) })
 	// The request comes from inside a run that is already working on the node. Hide that run's details from the caller.
-	if err == nil && out.Body.RunID == ask.Inside {
+	if err == nil && (out.Body.RunID == ask.Inside || out.Body.Hold.IsLinked()) {
 		out.Body = record.HoldStatus{RunID: out.Body.RunID, State: out.Body.State, Hold: out.Body.Hold, Inside: true}
 	}
 	return out, err

@@ -167,7 +167,7 @@ func (s *server) runNode(ctx context.Context, in *runNodeInput) (*oneOutput[reco
 func shownRun(run record.Run) record.Run {
 	if run.Campaign != nil {
 		campaign := *run.Campaign
-		campaign.StartedBy, campaign.Approvals = nil, nil
+		campaign.StartedBy, campaign.ScheduledBy, campaign.Approvals = nil, nil, nil
 		run.Campaign = &campaign
 		run = auth.UnquotedRun(run)
 	}

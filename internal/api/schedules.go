@@ -151,6 +151,7 @@ func (r *documentRoutes) suspend(suspended bool) func(context.Context, *nameInpu
 // scheduleWithTexts adds the next due time and the human-readable messages to a schedule.
 func scheduleWithTexts(schedule record.Schedule) record.Schedule {
 	schedule = text.ForSchedule(schedule)
+	schedule.AppliedAs = nil
 	if !schedule.Spec.Suspended {
 		schedule.NextTS = nextDue(&schedule, record.Now())
 	}

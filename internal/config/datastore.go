@@ -74,6 +74,8 @@ type Replace struct {
 	Upgrade  string `key:"upgrade" usage:"the name of your own action that installs the datastore's packages. It gets a version argument, which may be empty"`
 	Patch    string `key:"patch" usage:"the name of your own action that installs operating system updates"`
 	Reboot   string `key:"reboot" usage:"the name of your own action that reboots the machine"`
+	// OwnServerOnly matters only on a machine with several nodes.
+	OwnServerOnly bool `key:"own_server_only" usage:"says that your upgrade and patch actions stop and change no other server of the machine, so that runs need not hold those"`
 }
 
 // Upgrades reports whether the file allows any upgrade of the datastore's packages.

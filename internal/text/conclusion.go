@@ -49,16 +49,18 @@ func explainUnfinished(v values) draft {
 
 // omissionReasons has a short phrase for each reason to leave a node out. Each phrase fits one node as well as several.
 var omissionReasons = map[string]string{
-	record.CauseNotNeeded:   "no {need} needed",
-	record.CauseNeededLater: "{need} needed by now",
-	record.CodeNoHandOver:   "cannot hand over",
-	record.CauseDisabled:    "disabled",
-	record.CauseSubset:      "not requested",
-	record.CauseJoined:      "joined during the run",
-	record.CauseRemoved:     "removed",
-	record.CauseRoleChanged: "role changed",
-	record.CauseNotPicked:   "not picked",
-	record.CauseNoStage:     "not targeted",
+	record.CauseNotNeeded:      "no {need} needed",
+	record.CauseNeededLater:    "{need} needed by now",
+	record.CodeNoHandOver:      "cannot hand over",
+	record.CauseNeighbourStays: "a primary on the same machine cannot hand over",
+	record.CauseRebootedWith:   "rebooted with another node",
+	record.CauseDisabled:       "disabled",
+	record.CauseSubset:         "not requested",
+	record.CauseJoined:         "joined during the run",
+	record.CauseRemoved:        "removed",
+	record.CauseRoleChanged:    "role changed",
+	record.CauseNotPicked:      "not picked",
+	record.CauseNoStage:        "not targeted",
 }
 
 // OmissionReason says in a few words why nodes were left out.

@@ -120,7 +120,7 @@ var overrides = map[record.Rule]struct{ name, does string }{
 	record.RuleGuard:         {"Ignore the guard", "goes on although the guard of the cluster is not true"},
 	record.RuleWindow:        {"Ignore the window", "goes on outside the windows of the cluster"},
 	record.RuleDataLoss:      {"Accept the loss of data", "stops nodes that lose their data by it"},
-	record.RuleSharedMachine: {"Ignore shared machines", "works on machines that also serve other nodes"},
+	record.RuleSharedMachine: {"Ignore shared machines", "stops the other nodes of a machine without holding them, whatever that does to their clusters"},
 	record.RuleOtherWork:     {"Ignore other work", "stops nodes during backups and data migrations, which breaks that work"},
 	record.RuleLostSlot:      {"Ignore lost slots", "leaves logical slots behind, so that their consumers miss changes"},
 	record.RuleClusterFault:  {"Go on despite the cluster's fault", "accepts nodes whose only problem is a fault of the whole cluster"},

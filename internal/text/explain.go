@@ -242,7 +242,7 @@ var explainers = map[string]explainer{}
 func init() {
 	for _, table := range []map[string]explainer{
 		actionExplainers(), nodeExplainers(), healthExplainers(), limitExplainers(), runExplainers(), warningExplainers(), campaignExplainers(),
-		startExplainers(), writesExplainers(), finalCheckExplainers(), retiredExplainers(),
+		startExplainers(), writesExplainers(), finalCheckExplainers(), retiredExplainers(), neighbourExplainers(),
 	} {
 		maps.Copy(explainers, table)
 	}

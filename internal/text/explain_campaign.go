@@ -33,8 +33,15 @@ func campaignExplainers() map[string]explainer {
 			return v.with("Left", Plural(v.number("clusters"), "cluster")).headline("the campaign ended with {Left} not done").
 				advice("Retry the campaign to do the rest.")
 		},
-		record.CodeNoRight: parts("the campaign may not start {playbook} in cluster {cluster}", "It acts with the rights of {caller}, who started it.",
-			"Grant {caller} the role operator in that cluster, then retry."),
+		record.CodeNoRight: func(v values) draft {
+			if v["beside"] == nil {
+				return v.headline("the campaign may not start {playbook} in cluster {cluster}").cause("It acts with the rights of {caller}, who started it.").
+					advice("Grant {caller} the role operator in that cluster, then retry.")
+			}
+			return v.headline("{caller} lacks the right to {permission} {playbook} in cluster {cluster}").
+				cause("That cluster shares machines with cluster {beside}, so the run stops its nodes too.").
+				advice("Grant that right, or ask somebody who has it. A schedule has the rights of whoever has applied it last.")
+		},
 		record.CodeNotForCampaign: explainNotForCampaign,
 		record.CodeOpenCampaign: func(v values) draft {
 			return v.with("Names", v.names("named", v.number("clusters"))).headline("campaign {campaign} may undo what this run does").

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,6 +59,21 @@ func (m *Memory) KeepFinished(ttl time.Duration) {
 	defer m.mu.Unlock()
 	m.config.FinishedTTL, m.config.SetFinishedTTL = ttl, true
 	m.config.ChangeTTL(m.term)
+}
+
+// Backup copies the runs. The function that it returns replaces all runs with those copies.
+func (m *Memory) Backup() (restore func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	runs := map[string]*memoryRun{}
+	for id, r := range m.runs {
+		runs[id] = &memoryRun{r.run, maps.Clone(r.nodes), slices.Clone(r.events), make(chan struct{}), maps.Clone(r.deliveries)}
+	}
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.runs = runs
+	}
 }
 
 // Know sets the schema migrations that the store knows. The steps lead from schema 1 to the latest schema.

@@ -78,7 +78,8 @@ func (r *Replica) control(ctx context.Context, term record.Term, ready func(open
 		Grace: r.config.Membership.Grace, ForgetAfter: r.config.Membership.ForgetAfter,
 		StoreUnavailable: r.monitor.Unavailable, Ready: ready, SetAside: slices.Collect(maps.Keys(r.raisedTerm)),
 		Wall: record.Now, ScheduleResult: r.metrics.scheduleResult, Hooks: r.hooks, KnownToOthers: r.others.Know,
-		Bindings: r.config.Auth.Records(), LastCommit: r.lastCommit(), Version: r.config.Version, ShownCertificate: api.ShownCertificates(r.config.Credentials.Peers),
+		Redundancy: r.checkRedundancy,
+		Bindings:   r.config.Auth.Records(), LastCommit: r.lastCommit(), Version: r.config.Version, ShownCertificate: api.ShownCertificates(r.config.Credentials.Peers),
 	})
 	outer := ctx
 	ctx, stepDown := context.WithCancelCause(outer)
@@ -98,6 +99,14 @@ func (r *Replica) control(ctx context.Context, term record.Term, ready func(open
 		return cause // this replica has stepped down
 	}
 	return r.notAlone(err)
+}
+
+// checkRedundancy counts this replica as down until its API serves.
+func (r *Replica) checkRedundancy(ctx context.Context) *record.Redundancy {
+	if check := r.redundancy.Load(); check != nil {
+		return (*check)(ctx)
+	}
+	return &record.Redundancy{Gaps: []record.RedundancyGap{{Part: record.PartReplicore, Down: []string{r.config.Name}}}}
 }
 
 // cannotLead records why this replica cannot lead despite winning the election.

@@ -95,10 +95,11 @@ type Replica struct {
 	programs        *openid.Programs // nil unless auth.jwt is set
 	hooks           *notify.Hooks
 
-	leading       atomic.Pointer[leading] // nil while this replica does not lead
-	termFloor     atomic.Int64            // the next term must be higher than this value
-	raisedTerm    map[record.NodeKey]bool // nodes whose agents made this replica step down by reporting a higher term; used only by lead()
-	whyNotLeading atomic.Pointer[string]  // nil unless this replica was elected and cannot lead
+	leading       atomic.Pointer[leading]                                  // nil while this replica does not lead
+	termFloor     atomic.Int64                                             // the next term must be higher than this value
+	raisedTerm    map[record.NodeKey]bool                                  // nodes whose agents made this replica step down by reporting a higher term; used only by lead()
+	whyNotLeading atomic.Pointer[string]                                   // nil unless this replica was elected and cannot lead
+	redundancy    atomic.Pointer[func(context.Context) *record.Redundancy] // nil until the API serves
 	readiness     readiness
 	reportedTTL   atomic.Int64           // the store's TTL when a mismatch with the config was last logged
 	installation  atomic.Pointer[string] // the store's ID, or nil before the first read

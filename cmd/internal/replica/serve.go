@@ -6,14 +6,14 @@ import (
 	"net/http"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/replicante-io/playbooks/internal/api"
 	"github.com/replicante-io/playbooks/internal/ca"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/transport"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/store"
 )
 
@@ -41,7 +41,8 @@ func (r *Replica) serve(ctx context.Context) error {
 			Proxies: r.config.Auth.Proxies(), Authority: authority(r.config.CA), Instance: r.instance, Version: r.config.Version,
 			StoreKind: r.storeKind(), Etcd: r.etcdState, EtcdVoters: r.etcdVoters, StoreVoters: r.storeVoters, Certificates: r.certificates,
 			StoreFCV: r.storeFCV, Mongod: r.mongod, Hooks: r.hookStates, Disks: r.disks, StoreRestarts: r.storeRestarts,
-			Hub: r.hub, Agents: r.agents.Refusing(r.refuseDisabled),
+			OfferRedundancy: func(check func(context.Context) *record.Redundancy) { r.redundancy.Store(&check) },
+			Hub:             r.hub, Agents: r.agents.Refusing(r.refuseDisabled),
 			Metrics: metrics,
 			TLS:     r.config.Credentials.Peers, Log: r.config.Log.Named("api"),
 		}, r.controller),

@@ -31,11 +31,10 @@ const (
 // Config holds the dependencies of a Manager.
 type Config struct {
 	*start.Fleet
-	Store    store.Store
-	Starter  *start.Starter
-	Runners  *runners.Pool
-	Bindings []record.Binding // the role bindings from the config file
-	Log      hclog.Logger
+	Store   store.Store
+	Starter *start.Starter
+	Runners *runners.Pool
+	Log     hclog.Logger
 	// Spawn runs work in a goroutine of the term. It returns false if the term is over.
 	Spawn func(work func(context.Context) error) bool
 	// Once calls do(), unless a request with the same idempotency key has already been carried out.
@@ -229,34 +228,33 @@ func (m *Manager) carry(ctx context.Context, parent *record.Run, order campaign.
 }
 
 // checkRights refuses a child run if the person who started the campaign no longer has the right to start it. It returns the
-// person whose approval covers the child, or "".
-func (m *Manager) checkRights(ctx context.Context, parent *record.Run, order campaign.Order) (approver string, err error) {
-	bindings, err := store.Bindings(ctx, m.Store)
+// person whose approval covers the child, or nil.
+func (m *Manager) checkRights(ctx context.Context, parent *record.Run, order campaign.Order) (approver *record.Caller, err error) {
+	bindings, err := m.Starter.AllBindings(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	bindings = append(bindings, m.Bindings...)
 	target := access.Target{Cluster: order.Cluster, Playbook: order.Child.Playbook}
 	if by := parent.Campaign.StartedBy; by != nil && !access.Can(*by, bindings, access.Start, target) {
-		return "", &record.RejectedError{Code: record.CodeNoRight, Data: record.Document{"caller": by.Actor(), "cluster": target.Cluster, "playbook": target.Playbook}}
+		return nil, &record.RejectedError{Code: record.CodeNoRight, Data: record.Document{"caller": by.Actor(), "cluster": target.Cluster, "playbook": target.Playbook}}
 	}
 	for _, approval := range parent.Campaign.Approvals {
 		if (approval.Stage == "" || approval.Stage == order.Child.Stage) && access.Can(approval.By, bindings, access.Approve, target) {
-			approver = approval.By.Actor()
+			approver = &approval.By
 		}
 	}
 	return approver, nil
 }
 
 // start creates a child run. The start is refused if the cluster has become busy since the campaign checked it.
-func (m *Manager) start(ctx context.Context, parent *record.Run, order campaign.Order, approver string, request record.Request, written *record.RequestRecord) (record.Run, error) {
+func (m *Manager) start(ctx context.Context, parent *record.Run, order campaign.Order, approver *record.Caller, request record.Request, written *record.RequestRecord) (record.Run, error) {
 	child := &order.Child
 	req := start.Request{
 		RunRequest: record.RunRequest{
 			Playbook: child.Playbook, Revision: child.Revision, Cluster: order.Cluster, Params: child.Params, Where: parent.Where,
 			Reason: parent.Reason, IfBusy: "fail", OverrideFreeze: parent.OverrideFreeze, OverrideLimit: parent.OverrideLimit, Override: parent.Override,
 		},
-		Origin: request, RunID: child.RunID, ApprovedBy: approver,
+		Origin: request, RunID: child.RunID, ApprovedBy: approver, RightsOf: cmp.Or(parent.Campaign.StartedBy, parent.Campaign.ScheduledBy), CampaignSince: parent.CreatedTS,
 		Parent: &record.Parent{RunID: parent.ID, Campaign: parent.Playbook.Name, Stage: child.Stage},
 	}
 	if child.From != "" {

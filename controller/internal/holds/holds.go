@@ -41,6 +41,10 @@ type Config struct {
 	Runners   *runners.Pool
 	Clock     record.Clock
 	Log       hclog.Logger
+	// Redundancy checks the control plane. It may be nil.
+	Redundancy func(context.Context) *record.Redundancy
+	// Spawn runs work in a goroutine of the term. It returns false if the term is over.
+	Spawn func(work func(context.Context) error) bool
 }
 
 // Manager handles the holds of one term. It is safe for concurrent use.
@@ -48,11 +52,12 @@ type Manager struct {
 	Config
 	holding  store.OpenKeys // a lock per node, so that a holder who asks twice gets only one hold
 	nodeLeft chan struct{}  // wakes WatchStranded
+	linked   linkedHolds
 }
 
 // New returns a Manager.
 func New(config Config) *Manager {
-	return &Manager{Config: config, nodeLeft: make(chan struct{}, 1)}
+	return &Manager{Config: config, nodeLeft: make(chan struct{}, 1), linked: linkedHolds{tended: map[string]chan struct{}{}, takenOver: make(chan struct{})}}
 }
 
 // Acquire returns the run under which the caller may work on a node. It starts a new hold unless the caller already has one, or
@@ -68,8 +73,8 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	defer done()
 	if outer, inside := m.encloses(node, ask.Inside); inside {
 		// A reboot may release the enclosing hold only if that hold was taken for a single command.
-		if !ask.Reboot || outer.Hold == nil || !outer.Hold.Command {
-			return outer, nil
+		if err := m.refuseToWiden(outer.Hold, ask); err != nil || !ask.Reboot || outer.Hold == nil || !outer.Hold.Command {
+			return outer, err
 		}
 		return m.askAgain(ctx, outer.Hold, outer.Hold.HoldTerms, true, written)
 	}
@@ -77,10 +82,13 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 		return record.Run{}, &record.RejectedError{Code: record.CodeHoldNotAllowed, Data: record.Document{"cluster": node.Cluster, "node": node.Node}}
 	}
 	hold := record.Hold{Cluster: node.Cluster, Node: node.Node, Actor: request.Actor, Holder: cmp.Or(ask.Holder, request.Actor), Reason: ask.Reason,
-		ByNode: ask.ByNode, HoldTerms: record.HoldTerms{ForMS: lasts.Milliseconds(), Command: ask.Command}, State: record.HoldWaiting}
+		ByNode: ask.ByNode, Machine: ask.Machine || ask.Reboot, HoldTerms: record.HoldTerms{ForMS: lasts.Milliseconds(), Command: ask.Command}, State: record.HoldWaiting}
 	open := m.OpenOn(node)
 	named := ask.Holder != "" && !ask.Unnamed
 	if own := ownHold(open, hold.Actor, hold.Holder); own.Is(record.HoldGranted) || own.Is(record.HoldWaiting) && named {
+		if err := m.refuseToWiden(own, ask); err != nil {
+			return record.Run{}, err
+		}
 		hold.Command = hold.Command && own.Command
 		return m.askAgain(ctx, own, hold.HoldTerms, ask.Reboot, written)
 	}
@@ -100,13 +108,29 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	}}, written)
 }
 
+// refuseToWiden fails if a request for the whole machine would share a hold that covers only one of its nodes. The hold may be nil.
+func (m *Manager) refuseToWiden(h *record.Hold, ask record.HoldRequest) error {
+	if h == nil || h.Machine || h.IsLinked() || !ask.Machine && !ask.Reboot {
+		return nil
+	}
+	key := record.NodeKey{Cluster: h.Cluster, Node: h.Node}
+	if n := m.Inventory.Lookup([]record.NodeKey{key})[key]; n == nil || !n.SharesMachine() {
+		return nil
+	}
+	return &record.RejectedError{Code: record.CodeSharedMachine, Data: record.Document{"node": h.Node, "count": int64(1)}.WithNodeReason("why",
+		record.NodeReason{Key: record.ReasonSharedMachine, Cause: "the present hold covers only this node, and not the rest of its machine", Advice: "release it, and ask again with --machine"})}
+}
+
 // encloses looks up a run, and reports whether that run's actions or holder may currently work on the node.
 func (m *Manager) encloses(node record.NodeKey, runID string) (record.Run, bool) {
-	r, _ := m.Runners.Get(runID)
-	if r == nil || m.Capacity.LockedBy(node) != runID {
+	r, _ := m.Runners.Get(m.Capacity.LockedBy(node))
+	if r == nil {
 		return record.Run{}, false
 	}
 	run := r.Committed()
+	if run.ID != runID {
+		return run, run.Hold.IsLinked() && run.Hold.Link.RunID == runID && run.Hold.Is(record.HoldGranted)
+	}
 	return run, run.Hold == nil || run.Hold.Is(record.HoldGranted) || slices.ContainsFunc(r.Nodes(), func(n record.RunNode) bool {
 		return n.Node == node.Node && len(n.Actions) > 0 && n.Actions[len(n.Actions)-1].State.InFlight()
 	})
@@ -173,7 +197,7 @@ func ownHold(holds []*record.Hold, actor, holder string) (own *record.Hold) {
 // Renew returns the run of a hold. If actor is the holder, it also tells the run that the holder is still alive.
 func (m *Manager) Renew(ctx context.Context, actor string, node record.NodeKey, runID string, pid int) (record.Run, error) {
 	run, err := m.holdRun(ctx, node, runID)
-	if err != nil || run.State.Final() || run.Hold.Actor != actor {
+	if err != nil || run.State.Final() || run.Hold.Actor != actor || run.Hold.IsLinked() {
 		return run, err
 	}
 	if run.Hold.Is(record.HoldWaiting) {

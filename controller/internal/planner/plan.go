@@ -110,6 +110,7 @@ func (p *Planner) simulate(ctx context.Context, simulation *preview.Simulation, 
 		return record.Plan{}, runners.ErrNotLeading // a caller that is still waiting should ask the next leader
 	}
 	plan := simulation.Plan(stopped)
+	p.addNeighbours(&plan, spec, known)
 	plan.NodeCount, plan.Products = len(known), record.Products(known)
 	plan.OtherWork, plan.Objections = otherWork(&plan, spec, known), unsafeToStop(&plan, spec, known)
 	for i := range known {

@@ -177,6 +177,7 @@ func (p *Pool) claim(ctx context.Context, id string) (claimed, error) {
 		return c, fmt.Errorf("claim run %s: %w", id, err)
 	}
 	p.shared.Capacity.RestoreLocks(c.run.Cluster, id, policy.Busy(c.nodes), policy.Unsettled(c.nodes))
+	p.shared.Capacity.RestoreTurns(c.run.Cluster, id, c.nodes)
 	return c, nil
 }
 

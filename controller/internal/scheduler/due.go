@@ -90,7 +90,7 @@ func (s *Scheduler) tryDecide(ctx context.Context, schedule *record.Schedule, re
 			return skipped(record.CodeScheduleRunning, record.Document{"run": schedule.LastRunID}), err
 		}
 	}
-	req := start.Request{Origin: request, Selector: schedule.Spec.Selector, RunRequest: record.RunRequest{
+	req := start.Request{Origin: request, RightsOf: schedule.AppliedAs, Selector: schedule.Spec.Selector, RunRequest: record.RunRequest{
 		Playbook: schedule.Spec.Playbook, Revision: schedule.Spec.Revision,
 		Cluster: schedule.Spec.Cluster, Params: schedule.Spec.Params, Where: schedule.Spec.Where, Reason: schedule.Spec.Reason}}
 	if schedule.Spec.IfRunning == record.IfRunningSkip {

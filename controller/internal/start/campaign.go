@@ -50,6 +50,7 @@ func (s *Starter) prepareCampaign(ctx context.Context, d *Draft) error {
 		caller.Address = ""
 		about.StartedBy = &caller
 	}
+	about.ScheduledBy = req.RightsOf
 	if d.Commit, err = s.fleet.newRun(d); err != nil {
 		return err
 	}

@@ -138,8 +138,8 @@ func anyCaveat(nodes []record.Node) bool {
 	return slices.ContainsFunc(nodes, func(n record.Node) bool { return len(n.Upkeep.AllCaveats()) > 0 })
 }
 
-// WithNeighbours returns the nodes, and adds a caveat to each node that shares its machine with another node of any cluster.
-// Agents cannot detect that themselves.
+// WithNeighbours returns the nodes, and adds a caveat to each node that shares its machine with a node that it does not name. Agents cannot
+// detect that themselves.
 func (s *Starter) WithNeighbours(spec *playbook.Spec, known []record.Node) []record.Node {
 	var machines map[string][]record.NodeKey
 	for i := range known {
@@ -156,15 +156,16 @@ func (s *Starter) WithNeighbours(spec *playbook.Spec, known []record.Node) []rec
 		}
 		var names []string
 		for _, other := range machines[n.MachineKey()] {
-			if other != n.Key() && len(names) < MaxNamed {
-				names = append(names, "node "+other.Node+" of cluster "+other.Cluster)
+			if other != n.Key() && !n.Names(other) && len(names) < MaxNamed {
+				names = append(names, nameOf(other))
 			}
 		}
 		if len(names) == 0 {
 			continue
 		}
 		for c := range caveats {
-			caveats[c].Message = "the machine also has " + strings.Join(names, ", ")
+			why := record.Reason{Cause: "the machine also has " + strings.Join(names, ", ") + ", and their agents are not paired", Advice: pairAdvice}
+			caveats[c].Message, caveats[c].Reason = why.Cause+"; "+why.Advice, &why
 		}
 		addCaveats(&known[i], caveats...)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/internal/rules"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/controller/policy/choose"
+	"github.com/replicante-io/playbooks/controller/reservation"
 	"github.com/replicante-io/playbooks/playbook"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -24,7 +25,10 @@ type Fleet struct {
 	Clock     record.Clock
 	Wall      func() time.Time
 	Term      int64
-	Grace     time.Duration // how long a run waits for a vanished node by default
+	Grace     time.Duration    // how long a run waits for a vanished node by default
+	Bindings  []record.Binding // the role bindings from the config file
+	// Redundancy checks the control plane. It may be nil.
+	Redundancy func(context.Context) *record.Redundancy
 }
 
 // Clusters implements campaign.Fleet. The result is sorted.
@@ -99,7 +103,11 @@ func (f *Fleet) FirstWait(req record.RunRequest, spec *playbook.Spec, known []re
 			return nil
 		}
 		for _, request := range effects.LockNodes {
-			inputs = append(inputs, policy.LockAnswer{LockRequest: request, Answer: locks.Lock(id, engine.Run().ID, request.Request, nil)})
+			answer := locks.Lock(id, engine.Run().ID, request.Request, nil)
+			if len(answer.Locked) > 0 && request.Turn != nil {
+				return f.firstWaitBeside(id, request.Request)
+			}
+			inputs = append(inputs, policy.LockAnswer{LockRequest: request, Answer: answer})
 		}
 		for _, request := range effects.RequestFacts {
 			inputs = append(inputs, policy.Facts{Key: request.Key, ID: request.ID, Nodes: known})
@@ -115,6 +123,28 @@ func (f *Fleet) FirstWait(req record.RunRequest, spec *playbook.Spec, known []re
 		return wait
 	}
 	return nil
+}
+
+// holdSpec stands for builtin.hold in a trial.
+var holdSpec = &playbook.Spec{Stages: []playbook.Stage{{Name: "hold", Batch: []playbook.Amount{{Count: 1}}, Health: &playbook.Health{},
+	Steps: []playbook.Step{{Name: "leave", Action: record.ActionLeave}}}}}
+
+// firstWaitBeside returns what the holds of a batch's neighbours in other clusters would wait for, or nil.
+func (f *Fleet) firstWaitBeside(own string, request reservation.Request) *record.Wait {
+	closed := choose.ClosedNeighbour(request.Turn, own, f.Rules.For, f.Wall())
+	for _, key := range request.Turn.Affected {
+		if closed != nil || key.Cluster == own || key.Cluster == record.ControlPlane {
+			continue
+		}
+		hold := record.RunRequest{Playbook: record.HoldPlaybook, Cluster: key.Cluster, Nodes: []string{key.Node}}
+		if wait := f.FirstWait(hold, holdSpec, f.Inventory.EnabledNodes(key.Cluster)); wait != nil {
+			closed = &reservation.Closed{Neighbour: key, Wait: wait}
+		}
+	}
+	if closed == nil {
+		return nil
+	}
+	return &record.Wait{For: record.WaitNode, Since: f.Clock.Now(), Node: request.Nodes[0], Data: choose.TurnWaitData(request, reservation.Answer{Closed: closed})}
 }
 
 // trial returns an engine for a simulated run that has all its approvals. It returns nil if the run would be refused.

@@ -3,6 +3,7 @@
 package start
 
 import (
+	"cmp"
 	"maps"
 	"time"
 
@@ -24,9 +25,12 @@ type Request struct {
 	StartBy  *time.Time
 	// Hold is set if the run is a hold.
 	Hold *record.Hold
-	// Parent is set if a campaign starts the run. ApprovedBy names the person whose approval of the campaign covers the run, if any.
-	Parent     *record.Parent
-	ApprovedBy string
+	// Parent is set if a campaign starts the run. ApprovedBy is the person whose approval of the campaign covers the run, if any.
+	Parent        *record.Parent
+	ApprovedBy    *record.Caller
+	CampaignSince time.Time
+	// RightsOf is the person behind a schedule or a campaign, or nil if that is unknown. See Request.starter.
+	RightsOf *record.Caller
 
 	warnings []record.Error // warnings about the nodes that a retry has left out
 	dryRun   bool
@@ -37,6 +41,14 @@ type Request struct {
 // validation has become stricter since they were stored.
 func (r *Request) acceptedEarlier() bool {
 	return r.Origin.Caller.Kind == record.CallerSchedule || r.Origin.Caller.Kind == record.CallerCampaign
+}
+
+// starter returns whose rights count in the other clusters of a shared machine.
+func (r *Request) starter() record.Caller {
+	if r.acceptedEarlier() {
+		return *cmp.Or(r.RightsOf, &r.Origin.Caller)
+	}
+	return r.Origin.Caller
 }
 
 // bindParams validates params and adds their defaults. It is stricter with new requests than with requests accepted earlier.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/access"
 	"github.com/replicante-io/playbooks/controller/internal/runners"
 	"github.com/replicante-io/playbooks/controller/policy"
 	"github.com/replicante-io/playbooks/playbook"
@@ -175,8 +176,12 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	if err := s.checkArguments(ctx, create, spec, known, selected); err != nil {
 		return err
 	}
+	forbidding, err := s.checkNeighbours(ctx, d)
+	if err != nil {
+		return err
+	}
 	predicted := s.fleet.Forecast(ctx, create, spec, known)
-	forbidding := s.checkCaveats(create, spec, predicted.WithCaveats(known))
+	forbidding = append(s.checkCaveats(create, spec, predicted.WithCaveats(known)), forbidding...)
 	if len(forbidding) > 0 || predicted.Refusal != nil && !req.dryRun {
 		return refuse(append(forbidding, predicted.Refusals...), known)
 	}
@@ -186,10 +191,11 @@ func (s *Starter) prepareNodes(ctx context.Context, d *Draft) error {
 	create.Run.Forecast, d.BadStart, d.Installed = predicted.Forecast, predicted.Refusal, predicted.Installed()
 	create.Run.Warnings = append(create.Run.Warnings, predicted.Warnings...)
 	record.SortWarnings(create.Run.Warnings)
-	if req.ApprovedBy != "" {
-		policy.Preapprove(create, spec, req.ApprovedBy)
+	approved := req.ApprovedBy != nil && s.MayIn(ctx, *req.ApprovedBy, access.Approve, &create.Run) == nil
+	if approved {
+		policy.Preapprove(create, spec, req.ApprovedBy.Actor())
 	}
-	if req.ApprovedBy == "" || spec.Approval != nil && spec.Approval.Confirmation {
+	if !approved || spec.Approval != nil && spec.Approval.Confirmation {
 		policy.AwaitApproval(create, spec, s.fleet.Rules.For(req.Cluster).Document)
 	}
 	return nil

@@ -44,6 +44,7 @@ func (v *View) ownLocks() map[string]reservation.Holder {
 type admission struct {
 	view       *View
 	group      *ledger.Group
+	locked     map[string]reservation.Holder
 	perGroup   int // the default limit, or 0 if it does not apply
 	perCluster int
 	out        map[string]bool // nodes that are down, locked or admitted
@@ -70,7 +71,7 @@ type shortage struct {
 
 func newAdmission(v *View, g *ledger.Group, locked map[string]reservation.Holder) *admission {
 	locked = withHeld(v, locked)
-	a := &admission{view: v, group: g, out: make(map[string]bool, len(locked)), stopped: make(map[string]bool, len(locked)),
+	a := &admission{view: v, group: g, locked: locked, out: make(map[string]bool, len(locked)), stopped: make(map[string]bool, len(locked)),
 		outByShard: shardsOut{}, copies: newCopies(v, locked)}
 	if !v.Simulated && !v.Run.Overrides(record.RuleLimit) {
 		a.perGroup = DefaultLimit(v.StageSpec(), v.Budget(v.StageSpec()))
@@ -156,10 +157,14 @@ func (a *admission) alwaysFits(n *ledger.Node, healthy bool) bool {
 // clusterLimitShortage applies the limit for the whole cluster. If the default limit does not apply, an unhealthy node must still fit
 // into max_unavailable.
 func (a *admission) clusterLimitShortage(n *ledger.Node, healthy bool, more int) *shortage {
-	limit, counted := a.perCluster, len(a.out)
+	limit, out := a.perCluster, a.out
 	if !healthy {
 		explicit, _ := a.view.lowestMaxUnavailable(len(a.view.Nodes))
-		limit, counted = cmp.Or(a.perCluster, explicit), len(a.stopped)
+		limit, out = cmp.Or(a.perCluster, explicit), a.stopped
+	}
+	counted := len(out)
+	if a.perCluster > 0 {
+		counted -= a.countAlong(n, func(id string) bool { return out[id] })
 	}
 	if limit > 0 && counted+more > limit {
 		return &shortage{node: n, rule: record.RuleLimit, limit: limit}
@@ -178,7 +183,8 @@ func (a *admission) successorShortage(n *ledger.Node) *shortage {
 
 // groupLimitShortage applies the default limit of a group to the group's healthy nodes.
 func (a *admission) groupLimitShortage(n *ledger.Node, healthy bool, more int) *shortage {
-	full := a.perGroup > 0 && a.outInGroup+more > a.perGroup
+	along := a.countAlong(n, func(id string) bool { return a.out[id] && inGroup(a.view.Records, a.group, a.view.Node(id)) })
+	full := a.perGroup > 0 && a.outInGroup-along+more > a.perGroup
 	if healthy && full && inGroup(a.view.Records, a.group, n) {
 		return &shortage{node: n, rule: record.RuleLimit, limit: a.perGroup, ofGroup: true}
 	}

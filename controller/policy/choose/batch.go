@@ -148,7 +148,7 @@ func (b *batch) stillHealthy() Outcome {
 		return Open
 	}
 	if lasting := Lasting(r); lasting.Outcome != Open {
-		b.eligible = slices.DeleteFunc(slices.Clone(b.eligible), func(n *ledger.Node) bool { return !knownNotServing(n) || !tookOut(r, n) })
+		b.eligible = slices.DeleteFunc(slices.Clone(b.eligible), func(n *ledger.Node) bool { return !knownNotServing(n) || !TookOut(r, n) })
 		if len(b.eligible) == 0 {
 			b.Lasting = lasting
 		}
@@ -235,7 +235,7 @@ func hasBegun(r *ledger.Records, n *ledger.Node) bool {
 }
 
 func (b *batch) spared() Outcome {
-	b.Nodes, b.Wait = Spare(b.view, b.group, b.Nodes, b.view.ownLocks())
+	b.Nodes, b.Wait = Spare(b.view, b.group, oneMachine(b.view, b.Nodes), b.view.ownLocks())
 	return waitIf(len(b.Nodes) == 0)
 }
 

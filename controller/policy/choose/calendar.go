@@ -133,6 +133,23 @@ func bothOpen(a, b calendar.Windows, from time.Time) (opens, searched *time.Time
 	return nil, at
 }
 
+// NeverOpenTogether reports whether some sets of windows are not all open at any time within a year.
+func NeverOpenTogether(from time.Time, sets ...calendar.Windows) bool {
+	at := from
+	for tries := 0; at.Before(from.AddDate(1, 0, 0)); tries++ {
+		closed := slices.IndexFunc(sets, func(windows calendar.Windows) bool { return !isOpen(windows, at) })
+		if closed < 0 || tries > 10*maxOpenings {
+			return false
+		}
+		opens := nextOpen(sets[closed], at)
+		if opens == nil {
+			break
+		}
+		at = *opens
+	}
+	return true
+}
+
 // NextSearch returns the time at which to resume the search for an overlap between the playbook's and the cluster's windows. The
 // time is on the leader's wall clock. It is nil unless the last search gave up.
 func NextSearch(v *View) *time.Time {

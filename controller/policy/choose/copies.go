@@ -56,10 +56,12 @@ func (s *shard) add(v *View, n *ledger.Node, by int) {
 }
 
 // copiesOn returns the shards that have a copy on a node. A node that an operator has forgotten has no copies.
-func copiesOn(n *ledger.Node) []record.Shard {
-	held, empty := n.Fact.KnownShards(), func(s record.Shard) bool { return !s.IsCopy() }
+func copiesOn(n *ledger.Node) []record.Shard { return copiesOf(&n.Fact) }
+
+func copiesOf(fact *record.Node) []record.Shard {
+	held, empty := fact.KnownShards(), func(s record.Shard) bool { return !s.IsCopy() }
 	switch {
-	case len(held) == 0 && n.Fact.AgentURL != "" && n.Fact.Status != record.StatusNotInCluster && !empty(record.Shard{Role: lastRole(&n.Fact)}):
+	case len(held) == 0 && fact.AgentURL != "" && fact.Status != record.StatusNotInCluster && !empty(record.Shard{Role: lastRole(fact)}):
 		return wholeClusterCopy
 	case slices.ContainsFunc(held, empty):
 		return slices.DeleteFunc(slices.Clone(held), empty)

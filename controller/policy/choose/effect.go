@@ -82,8 +82,8 @@ func LostStep(r *ledger.Records, n *ledger.Node) int {
 	return slices.IndexFunc(r.StageSpec().Steps, func(step playbook.Step) bool { return step.Name == a.Step && !LacksAction(r, n, &step) })
 }
 
-// tookOut reports whether this run may have stopped a node, and has not seen it recover since.
-func tookOut(r *ledger.Records, n *ledger.Node) bool {
+// TookOut reports whether this run may have stopped a node, and has not seen it recover since.
+func TookOut(r *ledger.Records, n *ledger.Node) bool {
 	if diedAfterStart(n) {
 		return true
 	}

@@ -70,7 +70,7 @@ func LeftOutOfService(r *ledger.Records, n *ledger.Node) bool {
 		return false
 	}
 	entry := r.Entry(n)
-	return entry != nil && (tookOut(r, n) || startStep(r, n, entry) >= 0)
+	return entry != nil && (TookOut(r, n) || startStep(r, n, entry) >= 0)
 }
 
 // StepToRepeat returns the earlier step at which a node that was LeftOutOfService begins, or -1 if it begins where it has stopped.

@@ -61,7 +61,7 @@ func mayBeLive(n *ledger.Node) bool {
 
 func findFailovers(v *View) (f failovers) {
 	dead := v.Filter(func(n *ledger.Node) bool {
-		return mayBeDead(n) && (!n.Fact.Disabled || n.DisabledDead) && len(eligibleFor(n)) > 0 && !tookOut(v.Records, n)
+		return mayBeDead(n) && (!n.Fact.Disabled || n.DisabledDead) && len(eligibleFor(n)) > 0 && !TookOut(v.Records, n)
 	})
 	if len(dead) == 0 {
 		return f
@@ -78,7 +78,7 @@ func findFailovers(v *View) (f failovers) {
 			}
 		}
 		for _, id := range LedShards(&n.Fact) { // a primary that this run has stopped needs no failover
-			led[id] = led[id] || !mayBeDead(n) || tookOut(v.Records, n)
+			led[id] = led[id] || !mayBeDead(n) || TookOut(v.Records, n)
 		}
 	}
 	f.awaited, f.allDown, f.mayHaveLed = map[string]*ledger.Node{}, map[string]bool{}, map[*ledger.Node][]string{}

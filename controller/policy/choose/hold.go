@@ -28,6 +28,10 @@ type Traits struct {
 	AgentOptionalOn string
 	// MayRepair is true if the run may take a stray node of a split shard.
 	MayRepair bool
+	// HoldsMachine is true if the outside tool may stop the neighbours of the run's node too.
+	HoldsMachine bool
+	// Link is set if the run works on its node only for another run, and only as far as that run allows.
+	Link *record.HoldLink
 
 	// These traits exempt the run from rules that protect the cluster.
 	IgnoresAllRules     bool
@@ -41,10 +45,10 @@ func TraitsOf(r *ledger.Records) Traits {
 	if h == nil {
 		return Traits{}
 	}
-	t := Traits{ExternalWork: true, OptionalActions: true, RepeatsLostSteps: true}
+	t := Traits{ExternalWork: true, OptionalActions: true, RepeatsLostSteps: true, HoldsMachine: h.Machine, Link: h.Link}
 	t.IgnoresAllRules = h.IsReplacement() // the node of a stranded hold is already out of service
 	// An operator may hold a node whose machine is down. A node that requests its own hold is up, so its agent has to answer.
-	if !h.ByNode {
+	if !h.ByNode && !h.IsLinked() {
 		t.AgentOptionalOn, t.MayRepair = h.Node, true
 	}
 	if n := r.Node(h.Node); n != nil {
@@ -52,6 +56,17 @@ func TraitsOf(r *ledger.Records) Traits {
 		t.IgnoresClusterGuard = isDown(n)      // the guard may stay false until the holder has repaired the node
 	}
 	return t
+}
+
+// ofSameTurn reports whether a lock belongs to the run, to the run that it is a linked hold for, or to a linked hold of either.
+func ofSameTurn(r *ledger.Records, holder reservation.Holder) bool {
+	owner := func(id string, h *record.Hold) string {
+		if h.IsLinked() {
+			return h.Link.RunID
+		}
+		return id
+	}
+	return owner(holder.RunID, holder.Hold) == owner(r.Run.ID, r.Run.Hold)
 }
 
 // How long a holder may be silent before it counts as dead.
@@ -123,7 +138,10 @@ func anyHold(r *ledger.Records) bool { return r.Run.Hold != nil || len(r.Holds) 
 
 // WaitsWithoutTimeout reports whether waits for guards and limits never time out. A hold needs no timeout, because its holder
 // decides how long to wait. Other runs wait as long as a node is held, because an overdue hold already alerts an operator.
-func WaitsWithoutTimeout(r *ledger.Records) bool { return anyHold(r) }
+// The run's own linked holds do not count.
+func WaitsWithoutTimeout(r *ledger.Records) bool {
+	return r.Run.Hold != nil || slices.ContainsFunc(r.Holds, func(h *record.Hold) bool { return !h.IsLinked() || h.Link.RunID != r.Run.ID })
+}
 
 // Unbroken reports whether the run must not be interrupted by a hold. That is the case if the run is in maintenance, is about to enter
 // it, or is in stages that run together.
@@ -168,6 +186,9 @@ func awaits(n *ledger.Node) bool {
 	return n != nil && n.BatchEntry() != nil && n.LastEntry().State == record.NodeStageAwaiting
 }
 
+// notForHolds are the causes of waits for a node that no hold in the run's cluster prolongs.
+var notForHolds = []record.WaitCause{record.CauseKeyGone, record.CauseNeighbour, record.CauseMachineTurn}
+
 // withBlockingHold adjusts a wait for display while the run waits without a timeout. It removes the deadline, which does not apply, and
 // adds the hold that is in the way. The wait may be nil.
 func withBlockingHold(r *ledger.Records, w *record.Wait) *record.Wait {
@@ -175,7 +196,7 @@ func withBlockingHold(r *ledger.Records, w *record.Wait) *record.Wait {
 		return w
 	}
 	at := slices.IndexFunc(r.Holds, func(h *record.Hold) bool { return h.Node == w.Node || w.IsForRun(h.RunID) })
-	blocked := w.For == record.WaitGuard || w.For == record.WaitQueue && at >= 0 || w.For == record.WaitNode && w.Cause() != record.CauseKeyGone
+	blocked := w.For == record.WaitGuard || w.For == record.WaitQueue && at >= 0 || w.For == record.WaitNode && !slices.Contains(notForHolds, w.Cause())
 	if !blocked && (r.Run.Hold == nil || w.For != record.WaitGate) {
 		return w
 	}
@@ -224,7 +245,7 @@ func ElectionOfHold(v *View, n *ledger.Node) *record.Wait {
 	for _, h := range v.Holds {
 		held := v.Node(h.Node)
 		handsOver := held != nil && held.Fact.Role == record.RolePrimary && !held.Fact.HasDowntime() // a primary that announces downtime stops without a hand-over
-		if handsOver && h.Is(record.HoldWaiting) && !h.HandedOver {
+		if handsOver && h.Is(record.HoldWaiting) && !h.HandedOver && (!h.IsLinked() || h.Link.Prepares) {
 			return HeldWait(v.Records, v.Group(n.LastEntry().Group), []string{h.Node}, map[string]reservation.Holder{h.Node: {RunID: h.RunID}})
 		}
 	}

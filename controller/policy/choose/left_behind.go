@@ -39,7 +39,7 @@ func WithLeftBehind(r *ledger.Records, err *record.Error) *record.Error {
 	var pending []any
 	open := r.Filter(unfinished)
 	for _, n := range open {
-		if currentStatus(n).Status == record.StatusUnavailable && (tookOut(r, n) || startStep(r, n, n.LastBatch()) >= 0) {
+		if currentStatus(n).Status == record.StatusUnavailable && (TookOut(r, n) || startStep(r, n, n.LastBatch()) >= 0) {
 			down.Add(n.ID())
 		} else if restartedUnchecked(r, n) {
 			unchecked.Add(n.ID())

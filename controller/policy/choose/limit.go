@@ -1,6 +1,7 @@
 package choose
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -21,6 +22,7 @@ const defaultWaitTimeout = time.Hour
 // Reservation returns the lock request for the nodes of a group's next batch.
 func Reservation(v *View, g *ledger.Group, nodes []*ledger.Node, seen *Facts) reservation.Request {
 	request := reservation.Request{Nodes: ledger.IDs(nodes), Limit: explicitLimit(v, seen)}
+	request.Turn = turnFor(v, nodes[0])
 	request.Idle = !TakesOut(v.StageSpec()) && !slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return stopsAfterOutcome(v, n) })
 	request.Yields = mayBlock(v.Records) && !request.Idle
 	// If stages run together, each of them sets Unbroken, because the first stage may have ended without requesting any lock.
@@ -230,6 +232,15 @@ func Overdue(r *ledger.Records, guardSeen bool) *record.Error {
 		}
 	}
 	return nil
+}
+
+// BlockedTooLong returns the error of a node whose stop step has stayed blocked.
+func BlockedTooLong(r *ledger.Records, n *ledger.Node) *record.Error {
+	w := cmp.Or(r.GroupRecord(r.Group(n.LastEntry().Group)).Waiting, n.LastEntry().Waiting, &record.Wait{For: record.WaitNode})
+	if w.For == record.WaitGuard {
+		return guardTimeout(r, w)
+	}
+	return overdue(r, record.CodeLimitTimeout, map[string]any{"code": string(cmp.Or(w.Cause(), record.CauseNoAnswer)), "data": map[string]any(w.Data)})
 }
 
 func overdue(r *ledger.Records, code string, why any) *record.Error {

@@ -38,7 +38,7 @@ func (v *View) outageRuleApplies() bool {
 // outageBlocker returns the alarm that keeps the current stage from stopping a node, or nil. The run may start a node that is down, and
 // may repeat a restart from which a node has not recovered. If the playbook keeps a node of the shard down, it means the downtime.
 func (v *View) outageBlocker(n *ledger.Node) *shortage {
-	if !v.outageRuleApplies() || knownNotServing(n) || tookOut(v.Records, n) || !MayStopNode(v.StageSpec(), &n.Fact) {
+	if !v.outageRuleApplies() || knownNotServing(n) || TookOut(v.Records, n) || !MayStopNode(v.StageSpec(), &n.Fact) {
 		return nil
 	}
 	if slices.ContainsFunc(v.Nodes, func(other *ledger.Node) bool {
@@ -57,7 +57,7 @@ func (v *View) outageBlocker(n *ledger.Node) *shortage {
 // keptDown reports whether a node has passed a stage that stops it, and that does not expect it back.
 func keptDown(r *ledger.Records, n *ledger.Node) bool {
 	entry := n.LastBatch()
-	return entry != nil && entry.State == record.NodeStageDone && tookOut(r, n) && uncompared("", r.SpecOf(entry.Name).Steps, &n.Fact) == record.EffectStop
+	return entry != nil && entry.State == record.NodeStageDone && TookOut(r, n) && uncompared("", r.SpecOf(entry.Name).Steps, &n.Fact) == record.EffectStop
 }
 
 func outageData(s *record.ShardWrites) record.Document {

@@ -159,6 +159,12 @@ func asOpened(v *View, seen *Facts) *Facts {
 			then.Role, then.Shards = now.Role, now.Shards
 		}
 		nodes[n.ID()] = &then
+		for _, id := range v.along(n) { // the guard was true when they were reserved
+			if other := nodes[id]; other != nil {
+				nodes[id] = new(*other)
+				nodes[id].Status = record.StatusHealthy
+			}
+		}
 	}
 	return &Facts{Nodes: nodes}
 }

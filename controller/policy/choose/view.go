@@ -16,6 +16,7 @@
 //	NodeEnd, RunEnd how nodes and the run end              end.go, with conclusion.go and left_behind.go
 //	Maintenance     whether to enter or exit maintenance   maintenance.go
 //	TraitsOf        how a hold differs from other runs     hold.go
+//	NextMachineStep which neighbours a step affects        neighbours.go
 //	Waiting         which wait the run reports             waiting.go, with person.go
 package choose
 
@@ -85,6 +86,9 @@ type View struct {
 	Disconnected map[*ledger.Node]string
 	// BlockedRollback is the ID of a run whose rollback waits for this run's hold, or "".
 	BlockedRollback string
+	// Turns are the nodes whose machine's turn the run has, or whose linked holds are open. Links has the reports on those, by run ID.
+	Turns []*ledger.Node
+	Links map[string]Link
 	// LookedAfter is the number of batches that had opened at the last status check of all nodes, or NotChecked.
 	LookedAfter int
 
@@ -111,7 +115,7 @@ type Silence struct {
 func NewView(r *ledger.Records) *View {
 	v := &View{
 		Records: r, Locked: map[*ledger.Node]bool{}, Holders: map[string]reservation.Holder{}, Silent: map[*ledger.Node]Silence{},
-		Blocked: map[*ledger.Node]string{}, BlockedParts: map[*ledger.Node]*record.Reason{},
+		Blocked: map[*ledger.Node]string{}, BlockedParts: map[*ledger.Node]*record.Reason{}, Links: map[string]Link{},
 		runVar: map[string]any{"id": r.Run.ID, "cluster": r.Run.Cluster, "playbook": r.Run.Playbook.Name, "requested_by": r.Run.RequestedBy},
 	}
 	v.LookedAfter = NotChecked

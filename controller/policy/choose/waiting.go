@@ -59,7 +59,7 @@ func mostImportantWait(v *View, queue Queue) *record.Wait {
 		return &record.Wait{For: record.WaitStep, Since: v.Now, Node: n.ID(),
 			Data: record.WaitData(data, record.KeyStep.Is(n.LastAction().Step))}
 	}
-	if wait := stageWait(v.Records); wait != nil {
+	if wait := cmp.Or(neighbourWait(v), stageWait(v.Records)); wait != nil {
 		return wait
 	}
 	if wait := nodeWait(v.Records); wait != nil || v.Ending() {

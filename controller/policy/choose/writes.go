@@ -32,7 +32,7 @@ func RunWrites(r *ledger.Records, old, now record.ShardWrites, nodes []*ledger.N
 	announced := slices.ContainsFunc(nodes, func(n *ledger.Node) bool { return causesAnnouncedDowntime(r, n, old.Announced) })
 	// The announced downtime of one node does not cover a crash of the shard's primary on another node.
 	reporter := r.Node(now.Node)
-	crashed := reporter != nil && reporter.Fact.Status == record.StatusUnavailable && !reporter.NeedsLock() && r.HoldOn(reporter) == nil && !tookOut(r, reporter)
+	crashed := reporter != nil && reporter.Fact.Status == record.StatusUnavailable && !reporter.NeedsLock() && r.HoldOn(reporter) == nil && !TookOut(r, reporter)
 	now.Continue(&old, announced && !crashed, r.Now)
 	return now
 }
@@ -44,7 +44,7 @@ func causesAnnouncedDowntime(r *ledger.Records, n *ledger.Node, before bool) boo
 	case r.HoldOn(n) != nil, entry != nil && TraitsOf(r).ExternalWork:
 		return before || n.Fact.HasDowntime()
 	case entry == nil:
-		return before && !serves(n) && tookOut(r, n)
+		return before && !serves(n) && TookOut(r, n)
 	case entry.State == record.NodeStageChecking:
 		return before && !n.Healthy()
 	case n.Acts():

@@ -36,3 +36,9 @@ func (r *Records) grantedBy(t time.Time) bool {
 	h := r.Run.Hold
 	return h != nil && h.GrantedTS != nil && !h.GrantedTS.After(t)
 }
+
+// SetTurn replaces the record of a run's work with the neighbours of a node.
+func (l *nodeWriter) SetTurn(n *Node, t record.MachineTurn) {
+	n.Machine = &t
+	l.mark(n)
+}

@@ -265,7 +265,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 
 // worthAnEvent returns w, or nil if w only waits for healthy nodes to settle. That wait follows every batch, so it gets no event.
 func worthAnEvent(w *record.Wait) *record.Wait {
-	if w != nil && w.For == record.WaitGate && w.OnlySettles() {
+	if w != nil && w.For == record.WaitGate && w.OnlySettles() || w.PreparesNeighbour() {
 		return nil
 	}
 	return w

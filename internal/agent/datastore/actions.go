@@ -99,6 +99,7 @@ type attempt struct {
 		IgnoreOtherWork   bool              `json:"ignore_other_work"`
 		OverrideDataLoss  bool              `json:"override_data_loss"`
 		RunRetries        int               `json:"run_retries"`
+		Held              *[]string         `json:"held"` // see neighbours.go
 
 		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // the unpredicted changes that other nodes had after their restarts
 		Announced   []record.SettingChange     `json:"announced"`   // what the run has announced for this node

@@ -42,6 +42,7 @@ func (d *Datastore) CheckAndPredict(ctx context.Context, out io.Writer, predicti
 		line("Watched", pattern+" matches no file now")
 	}
 	line("Allowed", cmp.Or(strings.Join(d.file.Allow, ", "), "nothing; datastore.allow turns the built-in actions on"))
+	line("Neighbours", strings.Join(pathsOf(d.neighbours()), ", "))
 	for _, caveat := range d.caveats(ctx, &status) {
 		if caveat.Obstacle == record.ObstacleUnsupported {
 			problems = append(problems, reason.Wrap(caveat))
@@ -81,8 +82,11 @@ func (d *Datastore) CheckReboot(ctx context.Context) error {
 	file := d.file
 	file.Allow = []string{"reboot"}
 	var problems []error
-	for _, caveat := range (&machineCheck{file: &file, supervisor: d.supervisor, host: d.host}).fresh(ctx, &status) {
-		problems = append(problems, reason.Wrap(caveat))
+	check := &machineCheck{file: &file, supervisor: d.supervisor, host: d.host, neighbours: d.machineCheck.neighbours}
+	for _, caveat := range slices.Concat(check.fresh(ctx, &status), check.ofControlPlane(ctx), check.unreadable(), check.ofUnjoined(ctx, &status, true)) {
+		if caveat.Obstacle != record.ObstacleRisk {
+			problems = append(problems, reason.Wrap(caveat))
+		}
 	}
 	return errors.Join(problems...)
 }

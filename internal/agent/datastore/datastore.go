@@ -20,10 +20,12 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/entries"
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Config is the configuration of a Datastore.
@@ -37,6 +39,9 @@ type Config struct {
 	AskUnit bool
 	// RestartCommand is the command of the action in File.Replace.Restart, or nil.
 	RestartCommand []string
+	// Entries has the entries of the machine's nodes, among which this one has the key Node. It may be empty.
+	Entries entries.Dir
+	Node    record.NodeKey
 	// DataDir may be empty if only Try and Inspect are called.
 	DataDir string
 	Reaper  *agent.Reaper
@@ -48,6 +53,7 @@ type Config struct {
 // Datastore is the datastore of one node.
 type Datastore struct {
 	file         config.Datastore
+	cluster      string
 	kind         driver.Kind
 	log          hclog.Logger
 	host         *host.Host
@@ -91,14 +97,14 @@ func New(c Config) (*Datastore, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Datastore{file: c.File, kind: kind, log: c.Log, reaper: c.Reaper, host: host.New(&c.File, c.RestartCommand, c.Reaper), pending: newPendingFile(c.DataDir)}
+	d := &Datastore{file: c.File, cluster: c.Node.Cluster, kind: kind, log: c.Log, reaper: c.Reaper, host: host.New(&c.File, c.RestartCommand, c.Reaper), pending: newPendingFile(c.DataDir)}
 	d.supervisor, d.probed = d.host.Named, make(chan struct{}, 1)
-	d.installing = installer.Config{Systemd: d.host.Systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand}
+	d.installing = installer.Config{Systemd: d.host.Systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand, Beside: d.keptBeside}
 	d.packages = &installer.Audit{Installer: newInstaller(d.installing)}
 	if c.File.Allows("patch") && c.File.Replace.Patch == "" {
 		d.updates = &installer.Counter{Installer: d.packages.Installer, Packages: c.File.Packages, Unit: c.File.Unit, Log: c.Log}
 	}
-	d.machineCheck = &machineCheck{file: &d.file, supervisor: d.supervisor, host: d.host}
+	d.machineCheck = &machineCheck{file: &d.file, supervisor: d.supervisor, host: d.host, neighbours: func() ([]entries.Entry, error) { return c.Entries.Beside(c.Node) }}
 	if c.Probe != nil {
 		d.ReplaceProbe(c.Probe)
 		c.Probe = func(ctx context.Context) (agent.Info, error) { return (*d.probe.Load())(ctx) }

@@ -49,18 +49,13 @@ func Find(ctx context.Context) (found, companions []Found, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("look for servers: %w", err)
 	}
-	manages := func(manager, s machine.Server) bool {
-		return kindOfServer(manager).Manages == s.Program && machine.Service(manager.PID) == machine.Service(s.PID) &&
-			machine.ContainerOf(manager.PID) == machine.ContainerOf(s.PID)
-	}
 	for _, s := range servers {
 		kind := kindOfServer(s)
 		managed := slices.ContainsFunc(servers, func(other machine.Server) bool { return manages(other, s) })
-		isCompanion := slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.IsCompanion != nil && k.IsCompanion(s.Program, s.Title) })
 		switch {
-		case isCompanion && len(s.Addresses) > 0:
+		case isCompanion(s) && len(s.Addresses) > 0:
 			companions = append(companions, Found{Address: s.Addresses[0].String(), Ports: []uint16{s.Addresses[0].Port()}, PID: s.PID})
-		case !isCompanion && kind.Name != "" && !managed && !machine.OfControlPlane(s.PID):
+		case !isCompanion(s) && kind.Name != "" && !managed && !machine.OfControlPlane(s.PID):
 			one, behind := describeServer(s, kind), s
 			if theirs := slices.DeleteFunc(slices.Clone(servers), func(other machine.Server) bool { return !manages(s, other) }); len(theirs) == 1 {
 				behind = theirs[0]
@@ -90,6 +85,15 @@ func Find(ctx context.Context) (found, companions []Found, err error) {
 		return cmp.Or(strings.Compare(a.Driver, b.Driver), slices.Compare(a.Ports, b.Ports), strings.Compare(a.Address, b.Address))
 	})
 	return found, companions, nil
+}
+
+func manages(manager, s machine.Server) bool {
+	return kindOfServer(manager).Manages == s.Program && machine.Service(manager.PID) == machine.Service(s.PID) &&
+		machine.ContainerOf(manager.PID) == machine.ContainerOf(s.PID)
+}
+
+func isCompanion(s machine.Server) bool {
+	return slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.IsCompanion != nil && k.IsCompanion(s.Program, s.Title) })
 }
 
 // addContainer asks the engine for the server's container, and replaces the addresses inside it with those that the machine can use.

@@ -78,9 +78,9 @@ func aliases(f *driver.Facts, address string) []string {
 	return slices.DeleteFunc(slices.Compact(all), func(alias string) bool { return alias == "" || alias == driver.PrimaryID }) // that ID moves with the role
 }
 
-// neighbours returns up to record.MaxMembers members that follow this member in ID order, wrapping around at the end. In a large
+// nearMembers returns up to record.MaxMembers members that follow this member in ID order, wrapping around at the end. In a large
 // datastore each node thus reports different members, and together the nodes report all members.
-func neighbours(self string, members []record.Member) []record.Member {
+func nearMembers(self string, members []record.Member) []record.Member {
 	others := slices.DeleteFunc(slices.Clone(members), func(m record.Member) bool { return m.ID == self || m.ID == "" })
 	slices.SortFunc(others, func(a, b record.Member) int {
 		return cmp.Or(strings.Compare(a.ID, b.ID), strings.Compare(a.Address, b.Address))

@@ -33,7 +33,7 @@ func TestTheNodesOfALargeDatastoreListFewMembersEachAndAllTogether(t *testing.T)
 	}
 	listed := map[string]bool{}
 	for i := 0; i < len(members); i += 2 { // only every second member has an agent
-		some := neighbours(members[i].ID, members)
+		some := nearMembers(members[i].ID, members)
 		if len(some) != record.MaxMembers {
 			t.Fatalf("want %d members; got %v", record.MaxMembers, some)
 		}

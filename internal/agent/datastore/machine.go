@@ -11,6 +11,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/entries"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
@@ -32,36 +33,41 @@ type machineCheck struct {
 	file       *config.Datastore
 	supervisor supervisor.Supervisor
 	host       *host.Host
+	neighbours func() ([]entries.Entry, error)
+	owners     sync.Map // the record.NodeKey of each machine.Process that is known to be a neighbour's
 
 	mu    sync.Mutex // no other lock of this package is taken while mu is held
 	pid   int
 	until time.Time
 	found []record.NodeReason
-	// others has the other instances of the server at the last check.
+	// At the last check, others had the other instances of the server that had not joined, and named was the number of neighbours.
 	others []int
+	named  int
 }
 
 // caveats returns the problems on the machine. It caches them for a short time, or until the server's PID changes.
 func (s *machineCheck) caveats(ctx context.Context, status *serverStatus) []record.NodeReason {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if status.PID != s.pid || time.Now().After(s.until) || slices.ContainsFunc(s.others, machine.Gone) {
+	beside, _ := s.neighbours() // unreadable reports the error
+	if status.PID != s.pid || len(beside) != s.named || time.Now().After(s.until) || slices.ContainsFunc(s.others, machine.Gone) {
 		ctx, cancel := context.WithTimeout(ctx, s.file.Timeout)
 		defer cancel()
 		recent := &machineCheck{file: s.file, supervisor: s.host.Recent(status.PID), host: s.host}
-		s.found, s.pid, s.until = recent.ofSupervisor(ctx, status), status.PID, time.Now().Add(cleanTTL)
+		s.found = slices.Concat(recent.ofSupervisor(ctx, status), s.ofControlPlane(ctx), s.unreadable())
+		s.pid, s.named, s.until = status.PID, len(beside), time.Now().Add(cleanTTL)
 		if len(s.found) > 0 {
 			s.until = time.Now().Add(caveatTTL)
 		}
-		s.others = s.instances(status)
-		s.found = slices.Concat(s.found, s.ofInstances(status, s.others), recent.risks(ctx, status))
+		s.others = s.instances(ctx, status)
+		s.found = slices.Concat(s.found, s.ofInstances(status, s.others), recent.risks(ctx, status), s.ofUnjoined(ctx, status, len(s.others) > 0))
 	}
 	return slices.Clone(s.found)
 }
 
 // fresh returns the problems that refuse an action, without using the cache.
 func (s *machineCheck) fresh(ctx context.Context, status *serverStatus) []record.NodeReason {
-	return append(s.ofSupervisor(ctx, status), s.ofInstances(status, s.instances(status))...)
+	return append(s.ofSupervisor(ctx, status), s.ofInstances(status, s.instances(ctx, status))...)
 }
 
 func (s *machineCheck) ofSupervisor(ctx context.Context, status *serverStatus) (caveats []record.NodeReason) {
@@ -86,10 +92,11 @@ func (s *machineCheck) ofSupervisor(ctx context.Context, status *serverStatus) (
 	return caveats
 }
 
-// instances returns the other instances of the server, if the agent may do something that affects them.
-func (s *machineCheck) instances(status *serverStatus) []int {
+// instances returns the other instances of the server that have not joined, if the agent may do something that affects them.
+func (s *machineCheck) instances(ctx context.Context, status *serverStatus) []int {
 	if s.file.Upgrades() && !s.file.UpgradesImage() || s.file.Allows("patch", "reboot") {
-		return otherInstances(status, s.host.Listener)
+		joined := s.joined(ctx)
+		return slices.DeleteFunc(otherInstances(status, s.host.Listener), func(pid int) bool { return joined(pid) != nil })
 	}
 	return nil
 }
@@ -106,7 +113,8 @@ func (s *machineCheck) ofInstances(status *serverStatus, others []int) []record.
 	for _, pid := range others[:min(len(others), 3)] {
 		names = append(names, fmt.Sprintf("process %d (%s)", pid, cmp.Or(machine.Service(pid), "in no service")))
 	}
-	why := reason.New(record.ReasonSharedMachine, "the machine has another instance of %s: %s", machine.Name(status.PID), strings.Join(names, ", "))
+	why := reason.New(record.ReasonSharedMachine, "the machine has another instance of %s, which has not joined: %s", machine.Name(status.PID), strings.Join(names, ", ")).
+		Advise("%s", joinAdvice)
 	return []record.NodeReason{driver.Obstacle(record.ObstacleSharedMachine, why, actions...)}
 }
 

@@ -3,7 +3,6 @@ package datastore
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
@@ -38,22 +37,6 @@ func (s *machineCheck) risks(ctx context.Context, status *serverStatus) (caveats
 		why := reason.New(record.ReasonSharedMachine, "the upgrade also replaces the %s of the control plane, which runs the new version from its next start", name).
 			Advise("afterwards, restart that service on one control machine after the other, and run replictl doctor")
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("control plane"), record.ActionUpgrade, record.ActionUpgradeSeries))
-	}
-	if !s.file.Allows("patch", "reboot") {
-		return caveats
-	}
-	var services []string
-	for pid, name := range machine.QuorumMembers() {
-		if pid != status.PID && (name != s.file.Driver || machine.OfControlPlane(pid)) && (s.file.Unit == "" || machine.Service(pid) != s.file.Unit) {
-			services = append(services, name)
-		}
-	}
-	slices.Sort(services)
-	if len(services) > 0 {
-		names := strings.Join(slices.Compact(services), " and ")
-		why := reason.New(record.ReasonSharedMachine, "the machine also runs %s, whose quorum the run does not check; "+
-			"a reboot or a package update stops that member, so make sure that all other members are healthy", names)
-		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On(names), record.ActionPatch, record.ActionReboot))
 	}
 	return caveats
 }

@@ -90,7 +90,7 @@ func TestTheMongodOfTheControlPlaneIsNoOtherInstanceButSharesItsProgram(t *testi
 	}
 	start("/etc/replicante/mongodb/replicore-mongod.conf")
 	if others := otherInstances(&status, machine.Listener); len(others) > 0 || !sharesProgramWithControlPlane(status.PID) {
-		t.Errorf("want only a warning; got %q", others)
+		t.Errorf("want only a warning; got %v", others)
 	}
 	if start(); len(otherInstances(&status, machine.Listener)) == 0 {
 		t.Error("want another server of the user named")

@@ -45,6 +45,7 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 		return reason.New(record.ReasonNoHandOver, "%s", cause).On("allow").Advise("add hand_over to datastore.allow")
 	}
 	f.Mark(record.ObstacleUnsupported, status.Why(driver.Unsupported), append([]string{record.ActionHandOver, record.ActionPatch}, record.StopActions...)...)
+	f.Mark(record.ObstacleSharedMachine, d.ofOtherSeries(), record.ActionUpgradeSeries)
 	if d.file.BeforeStop+d.file.AfterStart != "" && !d.allows(record.ActionLeave) {
 		f.Mark(record.ObstacleRisk, notAllowed("a hold runs neither before_stop nor after_start"), record.ActionLeave)
 	}

@@ -72,6 +72,9 @@ func (a *attempt) prepareUpgrade(ctx context.Context) error {
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	payload["needed"], payload["versions"] = len(plan.Changes) > 0 || a.wrongVersion(plan, &status, &status) != nil, plan.Versions
+	if len(a.neighbours()) > 0 {
+		payload["neighbours"] = pathsOf(a.changedBy(plan))
+	}
 	return a.call.SetPayload(payload)
 }
 
@@ -124,6 +127,9 @@ func (a *attempt) upgrade(ctx context.Context) error {
 		return a.upgradeImage(ctx)
 	}
 	plan, err := a.planUpgrade(ctx)
+	if err == nil {
+		err = a.refuseOtherUpgrades(plan)
+	}
 	if err != nil {
 		return err
 	}
@@ -150,6 +156,7 @@ func (a *attempt) upgrade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.warnOfUpgraded(a.changedBy(plan))
 	return a.checkVersion(plan, &before, &after)
 }
 
@@ -295,8 +302,11 @@ func (a *attempt) patch(ctx context.Context) error {
 	if err == nil {
 		plan, err = a.withoutRuntime(ctx, plan)
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = a.install(ctx, plan)
 	}
-	return a.install(ctx, plan)
+	if err == nil {
+		a.warnOfOldPrograms(ctx)
+	}
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/retry"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // inhibitorTimeout is how long a reboot waits for the programs that block a shutdown.
@@ -16,11 +17,21 @@ const inhibitorTimeout = 10 * time.Minute
 
 // reboot returns once the reboot has been ordered. The agent completes the pending work after the machine has booted.
 func (a *attempt) reboot(ctx context.Context) error {
+	stops := pathsOf(a.neighbours())
+	if machine.HasControlPlane() {
+		stops = append(stops, record.ControlPlane)
+	}
+	if err := a.postponeUnlessHeld(stops); err != nil {
+		return err
+	}
 	if err := a.leaveForReboot(ctx); err != nil {
 		return err
 	}
 	// At a shutdown, an engine would give the server only seconds.
 	if err := a.stopRecorded(ctx, a.supervisor, a.server.latest.Load().PID, true); err != nil {
+		return err
+	}
+	if err := a.stopContainers(ctx, true); err != nil {
 		return err
 	}
 	order := &stop{Step: a.call.Step(), BootID: machine.BootID(), Until: time.Now().Add(rebootTimeout)}
@@ -65,6 +76,9 @@ func (a *attempt) leaveForReboot(ctx context.Context) error {
 			return err
 		}
 		if time.Since(began) >= time.Second { // the run's own check is outdated
+			if a.args.Held != nil && len(*a.args.Held) > 0 { // and only the run can repeat it for the neighbours
+				return a.postpone(errors.New("the reboot has had to wait, so the run checks the machine's other nodes again"))
+			}
 			if _, err := a.awaitSafe(ctx, before.Has(driver.Unsafe)); err != nil {
 				return err
 			}

@@ -24,6 +24,8 @@ type runtimeUpdate struct {
 	RunID             string   `json:"run_id"`
 	Packages          []string `json:"packages"`
 	SkipFailedSources bool     `json:"skip_failed_sources,omitempty"`
+	// Neighbour is set if only that node's server is in a container.
+	Neighbour string `json:"neighbour,omitempty"`
 }
 
 // reason says why the server needs a restart. It returns "" for nil.
@@ -31,7 +33,11 @@ func (u *runtimeUpdate) reason() string {
 	if u == nil {
 		return ""
 	}
-	return "the update of " + strings.Join(u.Packages, ", ") + " can stop the server's container"
+	stops := "the server's container"
+	if u.Neighbour != "" {
+		stops = "the container of " + u.Neighbour
+	}
+	return "the update of " + strings.Join(u.Packages, ", ") + " can stop " + stops
 }
 
 // runtimesIn returns the container runtimes that a plan updates.
@@ -48,14 +54,19 @@ func (a *attempt) saveRuntimeUpdate(update *runtimeUpdate) error {
 	return a.pending.change(func(p *pendingWork) { p.Runtime = update })
 }
 
-// withoutRuntime returns the part of a patch that cannot stop the server. A server whose process is unknown may be in a container too.
+// withoutRuntime returns the part of a patch that cannot stop the server or a neighbour. A server whose process is unknown may be in a container too.
 func (a *attempt) withoutRuntime(ctx context.Context, plan installer.Plan) (installer.Plan, error) {
-	update := &runtimeUpdate{a.call.RunID(), runtimesIn(plan), a.args.SkipFailedSources}
+	update := &runtimeUpdate{RunID: a.call.RunID(), Packages: runtimesIn(plan), SkipFailedSources: a.args.SkipFailedSources}
 	if len(update.Packages) == 0 {
 		return plan, nil
 	}
-	switch status, _ := a.server.check(ctx); {
-	case machine.Find(status.PID).Runs() && !machine.InContainer(status.PID):
+	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
+	outside := machine.Find(status.PID).Runs() && !machine.InContainer(status.PID)
+	if outside {
+		update.Neighbour = machine.Some(pathsOf(a.inContainers()))
+	}
+	switch {
+	case outside && update.Neighbour == "":
 		return plan, a.saveRuntimeUpdate(nil)
 	case !a.file.Allows("restart"):
 		a.call.WarnOf(reason.Errorf("%s, so the patch has left it out", update.reason()).Advise("add restart to datastore.allow"))
@@ -71,6 +82,9 @@ func (a *attempt) withoutRuntime(ctx context.Context, plan installer.Plan) (inst
 // restartWithRuntime installs what a patch has left out, and makes sure that the server restarts once.
 func (a *attempt) restartWithRuntime(ctx context.Context, update *runtimeUpdate) error {
 	a.args.SkipFailedSources = update.SkipFailedSources
+	if err := a.postponeUnlessHeld(pathsOf(a.inContainers())); err != nil {
+		return err
+	}
 	before, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	plan, err := a.planPatch(ctx)
 	if err != nil {
@@ -90,6 +104,10 @@ func (a *attempt) restartWithRuntime(ctx context.Context, update *runtimeUpdate)
 	if _, err := a.stopAndStart(ctx, func(ctx context.Context, before *serverStatus) error {
 		return a.installAndRestart(ctx, before, func() error {
 			if err := a.stopRecorded(ctx, a.supervisor, before.PID, false); err != nil { // the engine would give the server only seconds
+				return err
+			}
+			defer a.startContainers(ctx)
+			if err := a.stopContainers(ctx, false); err != nil {
 				return err
 			}
 			return a.install(ctx, plan)

@@ -86,7 +86,7 @@ func (d *Datastore) startStopped(ctx context.Context) {
 		state, err := by.State(ctx)
 		switch {
 		case err != nil:
-		case rebooted && d.file.Accepts(config.AcceptManualStart):
+		case rebooted && entry.Ref == d.supervisor.Ref() && d.file.Accepts(config.AcceptManualStart):
 			err = d.forgetStopped(entry.Ref)
 		case state.Stopped():
 			d.log.Info("starting a container that an action has stopped", "container", entry.Container)

@@ -269,6 +269,8 @@ type Kind struct {
 	// Manages names the program that the manager runs, such as Patroni's postgres. It applies only if Manager is true. Processes of
 	// that program do not count as separate servers.
 	Manages string
+	// DependsOn returns the driver of the service without whose quorum the server with this process takes no writes, or "". It may be nil.
+	DependsOn func(pid int) string
 	// Options are the keys of datastore.options that the driver accepts.
 	Options []string
 	// Section names this driver's own subsection of "datastore" in the config file. It may be empty. See Config.Keys.

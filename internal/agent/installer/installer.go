@@ -26,7 +26,7 @@ type Installer interface {
 	// Only versions from the manager's own lists reach a command line. Installed packages from the same sources follow, because a
 	// patch leaves them out.
 	PlanUpgrade(ctx context.Context, packages []string, version string, chosen map[string]string) (Plan, error)
-	// PlanPatch plans all available updates, except for the packages of Sources.Kept.
+	// PlanPatch plans all available updates, except for the packages of Tool.Kept.
 	PlanPatch(ctx context.Context, packages []string, unit string) (Plan, error)
 	// CountPatch counts the changes that PlanPatch would plan with the cached lists. It takes no lock, waits for none, and needs no
 	// Config.Action. It returns a PartialError if the lists do not show all updates.
@@ -61,6 +61,15 @@ type Config struct {
 	SkipFailedSources bool
 	// Series is the release series to which an upgrade may move the datastore's packages, or "".
 	Series string
+	// Beside returns the machine's other servers, whose packages a patch leaves out too. It may be nil.
+	Beside func(context.Context) []Server
+}
+
+// Server says from which packages a server comes. Any field may be empty.
+type Server struct {
+	Packages []string
+	Unit     string
+	Programs []string // absolute paths
 }
 
 // action is the running action on whose behalf the package manager is called. See agent.Call.

@@ -1,6 +1,8 @@
 package installer
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -124,18 +126,34 @@ func (s Sources) Siblings(versions map[string]string) map[string]string {
 	return siblings
 }
 
-// Kept returns the packages that a patch leaves out: the datastore's packages, packages built from the same sources, and Replicante's
-// packages. The package that owns the datastore's unit counts as a datastore package, because its scripts would restart the unit.
-// The function ownerOf() gets the name of a unit file, and returns "" if no package has that file.
-func (s Sources) Kept(packages []string, unit string, ownerOf func(string) (string, error)) ([]string, error) {
-	if template, _, instance := strings.Cut(unit, "@"); instance {
-		unit = template + "@.service"
+// Kept returns the packages that a patch leaves out: those of the datastore and of the machine's other servers, packages built from the
+// same sources, and Replicante's packages. The package that owns a server's unit counts too, because its scripts would restart the unit.
+// The functions get the name of a unit file and a path, and return "" if no package has that file.
+func (t *Tool) Kept(ctx context.Context, s Sources, own Server, ownerOfUnit, ownerOf func(string) (string, error)) ([]string, error) {
+	if err := s.CheckInstalled(own.Packages); err != nil {
+		return nil, err
 	}
-	owner, err := "", s.CheckInstalled(packages)
-	if err == nil && unit != "" {
-		owner, err = ownerOf(unit)
+	servers := []Server{own}
+	if t.Beside != nil {
+		servers = append(servers, t.Beside(ctx)...)
 	}
-	kept := s.related(append([]string{owner}, packages...))
+	var names []string
+	var err error
+	add := func(name string, failed error) { names, err = append(names, name), cmp.Or(err, failed) }
+	for _, server := range servers {
+		names = append(names, server.Packages...)
+		if template, _, instance := strings.Cut(server.Unit, "@"); instance {
+			add(ownerOfUnit(template + "@.service"))
+		} else if server.Unit != "" {
+			add(ownerOfUnit(server.Unit))
+		}
+		for _, path := range server.Programs {
+			if filepath.IsAbs(path) {
+				add(ownerOf(path))
+			}
+		}
+	}
+	kept := s.related(names)
 	for name := range s {
 		if strings.HasPrefix(name, "replicante-") {
 			kept = append(kept, name)

@@ -42,10 +42,11 @@ var Booted = sync.OnceValue(func() *time.Time {
 
 // Facts describes the machine and one process.
 type Facts struct {
-	Booted      *time.Time
-	NeedsReboot string     // why a reboot is needed, or ""
-	Started     *time.Time // when the process started; nil if unknown
-	Outdated    string     // lists the files that were replaced since the process started; empty if there are none
+	Booted       *time.Time
+	ControlPlane bool       // see HasControlPlane
+	NeedsReboot  string     // why a reboot is needed, or ""
+	Started      *time.Time // when the process started; nil if unknown
+	Outdated     string     // lists the files that were replaced since the process started; empty if there are none
 }
 
 // keepFor is how long a Watch caches its facts. Reading the memory map of a large process takes milliseconds.
@@ -75,7 +76,7 @@ func (w *Watch) Status(pid int) Facts {
 	if pid == w.pid && time.Since(w.read) < keepFor {
 		return w.facts
 	}
-	w.pid, w.read, w.facts = pid, time.Now(), Facts{Booted: Booted()}
+	w.pid, w.read, w.facts = pid, time.Now(), Facts{Booted: Booted(), ControlPlane: HasControlPlane()}
 	if w.facts.Booted != nil {
 		w.facts.NeedsReboot = needsReboot("/", runningKernel(), *w.facts.Booted)
 	}

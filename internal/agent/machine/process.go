@@ -323,7 +323,7 @@ func identity(pid int) string {
 		return ""
 	}
 	name := filepath.Base(path)
-	if !slices.Contains([]string{"java", "python", "node", "perl", "ruby", "sh", "bash", "dash"}, strings.TrimRight(name, "0123456789.")) {
+	if !isInterpreter(name) {
 		return name
 	}
 	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
@@ -336,4 +336,8 @@ func identity(pid int) string {
 		}
 	}
 	return name
+}
+
+func isInterpreter(name string) bool {
+	return slices.Contains([]string{"java", "python", "node", "perl", "ruby", "sh", "bash", "dash"}, strings.TrimRight(name, "0123456789."))
 }

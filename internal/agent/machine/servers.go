@@ -83,6 +83,27 @@ func Servers(programs ...string) ([]Server, error) {
 	return servers, nil
 }
 
+// Running returns the processes with one of the programs, without their addresses. It skips workers, whose parent has the same program.
+func Running(programs ...string) (found []Server) {
+	all, _ := procfs.AllProcs()
+	for _, p := range all {
+		if name, _ := p.Comm(); !slices.Contains(programs, name) && !isInterpreter(name) {
+			continue
+		}
+		stat, err := p.Stat()
+		if program := programOf(p.PID); err == nil && stat.State != "Z" && slices.Contains(programs, program) && programOf(stat.PPID) != program {
+			args, _ := p.CmdLine()
+			found = append(found, Server{PID: p.PID, Program: program, Title: strings.Join(args, " ")})
+		}
+	}
+	return found
+}
+
+// KeepsRaftLog reports whether a process has a file open in a folder named raft.
+func KeepsRaftLog(pid int) bool {
+	return slices.ContainsFunc(openFiles(pid), func(path string) bool { return strings.Contains(path, "/raft/") })
+}
+
 func programOf(pid int) string { return filepath.Base(cmp.Or(Script(pid), Name(pid))) }
 
 // Script returns the script or class that an interpreter runs, or "" for another program.

@@ -112,12 +112,7 @@ func (e *Examiner) Examine(ctx context.Context, replicas []Replica, leader, clus
 	if ofStore != nil || x.Findings.Has(record.FindingIncomplete) {
 		x.agents.notChecked = "the store could not be read"
 	}
-	if e.StoreVoters != nil {
-		gaps := slices.Concat(replicaGaps(replicas, answers), etcdGaps, storeGaps, x.agents.gaps())
-		x.Redundancy = &record.Redundancy{Gaps: append([]record.RedundancyGap{}, gaps...)}
-	} else if e.StoreKind == "sqlite" {
-		x.Redundancy = &record.Redundancy{Gaps: []record.RedundancyGap{{Part: record.PartSQLite}}}
-	}
+	x.Redundancy = e.redundancy(replicas, answers, slices.Concat(etcdGaps, storeGaps, x.agents.gaps()))
 	return x.Checkup
 }
 

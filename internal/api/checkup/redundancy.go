@@ -1,12 +1,50 @@
 package checkup
 
 import (
+	"context"
 	"net"
 	"net/url"
 	"slices"
+	"sync"
 
 	"github.com/replicante-io/playbooks/record"
 )
+
+// Redundancy checks only whether replicore, etcd and MongoDB could each spare a machine. It returns nil if that is unknown.
+func (e *Examiner) Redundancy(ctx context.Context, replicas []Replica) *record.Redundancy {
+	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	defer cancel()
+	answers := make([]answer, len(replicas))
+	var etcdGaps, storeGaps []record.RedundancyGap
+	var all sync.WaitGroup
+	if e.StoreVoters != nil {
+		for i, replica := range replicas {
+			all.Go(func() { answers[i] = ask(ctx, replica) })
+		}
+		all.Go(func() {
+			_, voters, err := e.EtcdVoters(ctx)
+			etcdGaps = quorumGaps(record.PartEtcd, voters, err)
+		})
+		all.Go(func() {
+			voters, err := e.StoreVoters(ctx)
+			storeGaps = quorumGaps(record.PartMongoDB, voters, err)
+		})
+	}
+	all.Wait()
+	return e.redundancy(replicas, answers, append(etcdGaps, storeGaps...))
+}
+
+// redundancy adds the replicas to the gaps of the other parts.
+func (e *Examiner) redundancy(replicas []Replica, answers []answer, others []record.RedundancyGap) *record.Redundancy {
+	switch {
+	case e.StoreVoters != nil:
+		serving := slices.DeleteFunc(replicaVoters(replicas, answers), func(v record.Voter) bool { return !v.Serves })
+		return &record.Redundancy{Gaps: append([]record.RedundancyGap{}, slices.Concat(replicaGaps(replicas, answers), others)...), Replicas: len(serving)}
+	case e.StoreKind == "sqlite":
+		return &record.Redundancy{Gaps: []record.RedundancyGap{{Part: record.PartSQLite}}}
+	}
+	return nil
+}
 
 // quorumGaps checks etcd or MongoDB, given the result of listing its voters. Its result has at most one gap.
 func quorumGaps(part string, voters []record.Voter, err error) []record.RedundancyGap {

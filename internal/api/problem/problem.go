@@ -196,7 +196,7 @@ func rejectionStatus(code string) int {
 	switch code {
 	case record.CodeNotSupported, record.CodeBadValue:
 		return http.StatusBadRequest
-	case record.CodeOwnRequest, record.CodeHoldNotAllowed:
+	case record.CodeOwnRequest, record.CodeHoldNotAllowed, record.CodeNoRight:
 		return http.StatusForbidden
 	case record.CodeNoSuchNode, record.CodePlaybookNotFound:
 		return http.StatusNotFound

@@ -37,7 +37,7 @@ datastore:
   container: {name: db, engine: podman}
   packages: [redis-server]
   allow: [restart]
-  replace: {hand_over: other, restart: other, upgrade: other, patch: other, reboot: other}
+  replace: {hand_over: other, restart: other, upgrade: other, patch: other, reboot: other, own_server_only: true}
   before_stop: other
   after_start: other
 log: {level: info, format: text}

@@ -140,6 +140,9 @@ func planBatchLines(plan *record.Plan, st *record.PlanStage, width int) []string
 	if len(st.Batches) == 0 {
 		return nil
 	}
+	if slices.ContainsFunc(st.Batches, func(b record.PlanBatch) bool { return len(b.Nodes) > 0 && len(b.Nodes[0].AlsoStops) > 0 }) {
+		return append(machineBatchLines(plan, st, width), moreBatches(st)...)
+	}
 	table := [][]string{{"  BATCH", "SIZE", "ROLE", "NODES"}}
 	if len(st.Groups) > 0 {
 		table = [][]string{{"  BATCH", "GROUP", "SIZE", "ROLE", "NODES"}}
@@ -158,13 +161,33 @@ func planBatchLines(plan *record.Plan, st *record.PlanStage, width int) []string
 	for i, names := range nodes {
 		table[i+1][len(table[i+1])-1] = fitting(names, left)
 	}
-	lines := strings.Split(strings.TrimSuffix(layout.Rows(table), "\n"), "\n")
-	if more := len(st.Batches) - maxPlanRows; more > 0 {
-		batches := fmt.Sprintf("%d more batches", more)
-		if more == 1 {
-			batches = "1 more batch"
+	return append(strings.Split(strings.TrimSuffix(layout.Rows(table), "\n"), "\n"), moreBatches(st)...)
+}
+
+func moreBatches(st *record.PlanStage) []string {
+	switch more := len(st.Batches) - maxPlanRows; {
+	case more == 1:
+		return []string{"  … and 1 more batch (use -o json to see all)"}
+	case more > 1:
+		return []string{fmt.Sprintf("  … and %d more batches (use -o json to see all)", more)}
+	}
+	return nil
+}
+
+// machineBatchLines returns the table of a stage that also stops the neighbours of its nodes.
+func machineBatchLines(plan *record.Plan, st *record.PlanStage, width int) (lines []string) {
+	table, moves := [][]string{{"  BATCH", "MACHINE", "NODE", "ALSO STOPS"}}, false
+	for i := range st.Batches[:min(len(st.Batches), maxPlanRows)] {
+		b := &st.Batches[i]
+		var also []string
+		for _, other := range b.Nodes[0].AlsoStops {
+			also, moves = append(also, text.PlanNeighbour(other)), moves || other.HandsOver()
 		}
-		lines = append(lines, fmt.Sprintf("  … and %s (use -o json to see all)", batches))
+		table = append(table, []string{fmt.Sprintf("  %d", i+1), cmp.Or(b.Nodes[0].Machine, "-"), fitting(batchNames(plan, st, b), width/3), cmp.Or(fitting(also, width/2), "-")})
+	}
+	lines = strings.Split(strings.TrimSuffix(layout.Rows(table), "\n"), "\n")
+	if moves && len(st.Batches) > 1 {
+		lines = append(lines, "  "+text.NeighboursMayMoveAgain)
 	}
 	return lines
 }

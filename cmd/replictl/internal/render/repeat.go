@@ -45,6 +45,9 @@ func OverrideAtHold(node record.NodeKey, holder string, ask record.HoldRequest, 
 	if holder != "" {
 		line += " --holder " + escape.Shell(holder)
 	}
+	if ask.Machine {
+		line += " --machine"
+	}
 	if ask.For != record.DefaultHoldFor.String() {
 		line += " --for " + ask.For
 	}

@@ -80,7 +80,8 @@ func (a *Apt) CountPatch(ctx context.Context, packages []string, unit string) (i
 var readOnly = []string{"-o", "Dir::Cache::pkgcache=", "-o", "Dir::Cache::srcpkgcache=", "-o", "Dir::Log::Planner="}
 
 func (a *Apt) planPatch(ctx context.Context, have database, packages []string, unit, pinFile string, options ...string) (installer.Plan, error) {
-	kept, err := have.sources().Kept(packages, unit, func(file string) (string, error) { return a.search(ctx, "*/systemd/system/"+file) })
+	kept, err := a.Kept(ctx, have.sources(), installer.Server{Packages: packages, Unit: unit},
+		func(file string) (string, error) { return a.search(ctx, "*/systemd/system/"+file) }, func(path string) (string, error) { return a.search(ctx, path) })
 	if err != nil {
 		return installer.Plan{}, err
 	}

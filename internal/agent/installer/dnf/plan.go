@@ -199,9 +199,9 @@ func (d *Dnf) PlanPatch(ctx context.Context, packages []string, unit string) (pl
 }
 
 func (p planner) planPatch(ctx context.Context, packages []string, unit string) (plan installer.Plan, err error) {
-	kept, err := p.have.sources().Kept(packages, unit, func(file string) (string, error) {
+	kept, err := p.Kept(ctx, p.have.sources(), installer.Server{Packages: packages, Unit: unit}, func(file string) (string, error) {
 		return p.ownerOf(ctx, "/usr/lib/systemd/system/"+file, "/etc/systemd/system/"+file)
-	})
+	}, func(path string) (string, error) { return p.ownerOf(ctx, path) })
 	if err != nil {
 		return plan, err
 	}
