@@ -116,6 +116,14 @@ type LinkedHold struct {
 // Key names the neighbour.
 func (h LinkedHold) Key() NodeKey { return NodeKey{Cluster: h.Cluster, Node: h.Node} }
 
+// Paths names the neighbours of the turn.
+func (t *MachineTurn) Paths() (paths []string) {
+	for _, h := range t.Holds {
+		paths = append(paths, h.Key().Path())
+	}
+	return paths
+}
+
 // Is reports whether the turn is in one of the phases. The receiver may be nil.
 func (t *MachineTurn) Is(phases ...TurnPhase) bool {
 	return t != nil && slices.Contains(phases, t.Phase)

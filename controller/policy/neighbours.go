@@ -148,13 +148,11 @@ func (e *stepper) beginsStep(n *ledger.Node) {
 }
 
 // heldPaths names the neighbours that are held for a node's current step.
-func heldPaths(n *ledger.Node) (paths []string) {
+func heldPaths(n *ledger.Node) []string {
 	if n.Machine.Is(record.TurnGranting, record.TurnActing) {
-		for _, h := range n.Machine.Holds {
-			paths = append(paths, h.Key().Path())
-		}
+		return n.Machine.Paths()
 	}
-	return paths
+	return nil
 }
 
 func (e *Engine) onLinked(in Linked) {

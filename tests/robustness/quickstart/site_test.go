@@ -47,7 +47,7 @@ func boot(t *testing.T, script string, names ...string) (machines []*lab.Machine
 	base := testenv.MachineRoot(t, "../../../tools/machine", "patroni")
 	network.Do(func() {
 		network.hosts = map[string]string{}
-		for i, kind := range []string{"core", "db", "pg", "mongo", "fresh", "grown", "whole", "lost", "again"} {
+		for i, kind := range []string{"core", "db", "pg", "mongo", "fresh", "grown", "whole", "lost", "again", "pair", "plane", "single"} {
 			for n := 1; n <= 6; n++ {
 				network.hosts[fmt.Sprintf("%s-%d.example", kind, n)] = fmt.Sprintf("10.77.%d.%d", i+1, n)
 			}

@@ -391,6 +391,7 @@ export interface Campaign {
   revisions: {
     [k: string]: number
   }
+  scheduled_by?: Caller
   selector?: {
     [k: string]: string
   }
@@ -414,6 +415,7 @@ export interface Run {
   accepted?: UnpredictedChange[]
   activity?: string
   after_together?: boolean
+  also_in?: string[]
   also_requested_by?: string[]
   approval_until?: string
   campaign?: Campaign
@@ -559,6 +561,8 @@ export interface Hold {
   granted_ts?: string
   handed_over?: boolean
   holder: string
+  link?: HoldLink
+  machine?: boolean
   node: string
   on_release?: string
   overdue?: string
@@ -568,6 +572,17 @@ export interface Hold {
   replaces?: string
   run_id: string
   state: string
+}
+export interface HoldLink {
+  campaign?: string
+  cleared?: boolean
+  cluster: string
+  machine: string
+  node: string
+  playbook: string
+  prepares?: boolean
+  run_id: string
+  with?: string[]
 }
 export interface LastCommand {
   actor?: string
@@ -851,6 +866,7 @@ export interface FleetState {
 }
 export interface Redundancy {
   gaps: RedundancyGap[]
+  replicas?: number
 }
 export interface RedundancyGap {
   count?: number
@@ -1154,6 +1170,7 @@ export interface Upkeep {
   caveats?: Caveat[]
   certificates?: Certificate[]
   cluster_fault?: boolean
+  control_plane?: boolean
   crash_safe?: boolean
   driver?: string
   elects?: boolean
@@ -1171,6 +1188,7 @@ export interface Upkeep {
   members?: Member[]
   needs_reboot?: string
   needs_restart?: string
+  neighbours?: Neighbour[]
   next_start?: NextStart
   other_work?: OtherWork[]
   product?: string
@@ -1209,6 +1227,11 @@ export interface Obstacle {
 export interface Member {
   address?: string
   id: string
+}
+export interface Neighbour {
+  actions?: string[]
+  cluster: string
+  node: string
 }
 export interface NextStart {
   changes?: number
@@ -1475,6 +1498,8 @@ export interface HoldRequest {
   holder?: string
   /** The ID of a run, if the caller is running inside that run's action or hold. If that run already has the node, no new hold is created. */
   inside?: string
+  /** The other nodes of the machine are held too. A reboot implies this. */
+  machine?: boolean
   override?: string[]
   override_freeze?: boolean
   reason?: string
@@ -1494,6 +1519,11 @@ export interface HoldStatus {
   waiting?: Wait
   warnings?: Error[]
   writes?: RunWrites
+}
+export interface HoldTerms {
+  boot_id?: string
+  command?: boolean
+  for_ms: number
 }
 export interface HookTest {
   answer: string
@@ -1597,6 +1627,14 @@ export interface Leader {
   term: number
   tunnels?: boolean
   version?: string
+}
+export interface LinkedHold {
+  cluster: string
+  handed_over?: boolean
+  node?: string
+  replicas?: number
+  run_id: string
+  was_healthy?: boolean
 }
 export interface ListAuditEntry {
   items: AuditEntry[]
@@ -1869,6 +1907,7 @@ export interface RunNode {
     [k: string]: string
   }
   lost_ts?: string
+  machine?: MachineTurn
   maintenance?: NodeMaintenance
   meant_for?: string
   membership: string
@@ -1892,6 +1931,20 @@ export interface NodeChange {
   reason?: string
   state: string
   ts: string
+}
+export interface MachineTurn {
+  acted?: boolean
+  action?: string
+  clusters?: string[]
+  holds?: LinkedHold[]
+  machine: string
+  phase?: string
+  preparing?: number
+  reboots?: boolean
+  round?: number
+  since: string
+  step?: string
+  terms: HoldTerms
 }
 export interface NodeMaintenance {
   entered?: boolean
@@ -1978,6 +2031,7 @@ export interface ListWarnedSchedule {
   partial?: boolean
 }
 export interface WarnedSchedule {
+  applied_as?: Caller
   applied_by?: string
   applied_through?: string
   /** The collisions of the next start. Each also appears in warnings, with the code collision. */
@@ -2374,11 +2428,19 @@ export interface PlanBatch {
   nodes: PlanNode[]
 }
 export interface PlanNode {
+  also_stops?: PlanNeighbour[]
   down?: boolean
   in_place?: boolean
+  machine?: string
   node: string
   role?: string
   steps: PlanNodeStep[]
+}
+export interface PlanNeighbour {
+  cluster: string
+  in_place?: boolean
+  node?: string
+  role?: string
 }
 export interface PlanNodeStep {
   args?: {

@@ -4,6 +4,7 @@ import {Missing} from '../access/missing'
 import {read} from '../api/client'
 import type {Condition, Node, PictureNode} from '../api/types'
 import {useLoaded} from '../data/load'
+import {neighbourName} from '../data/nodes'
 import {useMay} from '../data/rights'
 import {PendingUpdates} from '../fleet/behind'
 import {NodeHistory} from '../history/node'
@@ -77,6 +78,7 @@ export function NodePanel({node, nodes, condition, again, close}: Props): JSX.El
           ['restart due', upkeep?.needs_restart ?? (upkeep?.restart_unknown && 'unknown: ' + upkeep.restart_unknown)],
           ['reboot due', upkeep?.needs_reboot],
           ['updates', upkeep?.updates && <PendingUpdates of={upkeep.updates} />],
+          ['same machine', [...(upkeep?.neighbours ?? []), ...(upkeep?.control_plane ? [{cluster: 'control plane'}] : [])].map(neighbourName).join(', ')],
           ['attributes', pairs(node.attributes)],
           ['datastore', [upkeep?.driver, node.store_id].filter(Boolean).join(', ')],
           ['probe', node.no_probe && 'none, so the health of the datastore is unknown'],

@@ -64,3 +64,6 @@ export function bytesOf(text: string): Uint8Array {
   for (let i = 0; i < binary.length; i++) bytes[i] = binary.charCodeAt(i)
   return bytes
 }
+
+/** neighbourName names a neighbour on a node's machine. The control plane has no node. */
+export const neighbourName = ({cluster, node}: {cluster: string; node?: string}): string => (node ? `${cluster}/${node}` : 'the ' + cluster)

@@ -8,6 +8,7 @@ import {flagsOf, Variant} from '../campaigns/variant'
 import {LabelLinks} from '../clusters/links'
 import type {Live} from '../data/live'
 import {useLast, useLoaded} from '../data/load'
+import {neighbourName} from '../data/nodes'
 import {capital, isFinal, unitOf} from '../data/runs'
 import {AttemptOutput} from '../output/attempt'
 import {showBatchOf} from '../output/batch'
@@ -42,6 +43,18 @@ export function NodePanel({live, run, node, close}: {live: Live; run: Run; node:
           ) : (
             <p>
               <State of={n.state} /> {stage && `in stage ${stage.name}, batch ${stage.batch}${stage.group ? ' of ' + stage.group : ''}`}
+            </p>
+          )}
+          {n.machine?.holds && (
+            <p>
+              Machine {n.machine.machine} also has{' '}
+              {n.machine.holds.map((hold, i) => (
+                <span key={hold.run_id}>
+                  {i > 0 && ', '}
+                  {hold.node ? <a href={'/runs/' + hold.run_id}>{neighbourName(hold)}</a> : neighbourName(hold)}
+                  {hold.handed_over && ' (has handed its role over)'}
+                </span>
+              ))}
             </p>
           )}
           {n.labels && (

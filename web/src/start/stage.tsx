@@ -1,6 +1,7 @@
 import type {JSX} from 'preact'
 import {useState} from 'preact/hooks'
 import type {Plan, PlanStage, PlanStep} from '../api/types'
+import {neighbourName} from '../data/nodes'
 import {count} from '../data/runs'
 import {nameOf} from '../run/figures'
 import {causedBy, Message} from '../ui/message'
@@ -112,6 +113,10 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
 
 const isPrimary = (node: Batch['nodes'][number]): boolean => node.role === 'PRIMARY'
 
+function neighbourText(other: NonNullable<Batch['nodes'][number]['also_stops']>[number]): string {
+  return neighbourName(other) + (other.role !== 'PRIMARY' ? '' : other.in_place ? ' (without a hand-over)' : ' (hands over first)')
+}
+
 /** Batches lists the batches in the order in which they open. It always shows the last batch, which usually contains the primary. */
 function Batches({batches}: {batches: Batch[]}): JSX.Element {
   const [most, setMost] = useState(firstBatches)
@@ -145,6 +150,7 @@ function BatchItem({batch}: {batch: Batch}): JSX.Element {
       {nodes.slice(0, most).map((node) => (
         <span key={node.node} title={node.steps.map((step) => `${step.step} ${step.skipped ? 'is skipped' : argsText(step.args)}`).join('\n')}>
           {node.node} {isPrimary(node) && <span class="primary">primary</span>}
+          {node.also_stops && <span class="soft"> on {node.machine}, which also stops {node.also_stops.map(neighbourText).join(', ')}</span>}
         </span>
       ))}
       {nodes.length > most && (

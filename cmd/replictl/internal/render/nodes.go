@@ -212,6 +212,16 @@ func upkeepLines(n *record.Node) (lines [][]string) {
 			lines = append(lines, line)
 		}
 	}
+	var beside []string
+	for _, other := range u.Neighbours {
+		beside = append(beside, other.Key().Path())
+	}
+	if u.ControlPlane {
+		beside = append(beside, "the "+record.ControlPlane)
+	}
+	if beside != nil {
+		lines = append(lines, []string{"Beside:", text.List(beside) + ", on machine " + n.HostName()})
+	}
 	for _, change := range u.Unpredicted {
 		lines = append(lines, []string{"Unpredicted:", layout.OneLine(text.Unpredicted(change))})
 	}

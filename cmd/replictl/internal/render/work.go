@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/cmd/replictl/internal/layout"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -25,6 +26,11 @@ func workLines(v View, now time.Time) []string {
 		rows[i] = []string{"  " + n.Node, layout.Dash(v.Roles[n.Node]), layout.Dash(step), layout.OneLine(doing)}
 	}
 	lines := strings.Split("\n"+strings.TrimSuffix(layout.Rows(rows), "\n"), "\n")
+	for i := range v.Working {
+		if t := v.Working[i].Machine; t.Open() {
+			lines = append(lines, "  machine "+t.Machine+" also stops "+text.List(t.Paths()))
+		}
+	}
 	if more := v.Run.Counts[record.NodeRunning] - len(v.Working); more > 0 && len(v.Working) == MaxWorking {
 		lines = append(lines, fmt.Sprintf("  and %d more: replictl run nodes %s --state RUNNING", more, v.Run.ID))
 	}

@@ -32,9 +32,23 @@ form)
   primary 'create table writes (i int)' ;;
 write)
   for ((i = 0; ; i++)); do
-    ! primary "insert into writes values ($i)" || echo $i >>/root/acknowledged
+    ! primary "insert into writes values ($i)" || { echo $i >>/root/acknowledged && echo "$EPOCHREALTIME" >>/root/times; }
     sleep 0.1
   done ;;
+pause) awk 'NR > 1 && $1 - last > most {most = $1 - last} {last = $1} END {printf "%.1f", most}' /root/times ;;
+offer) # an update that needs a reboot, and one of etcd
+  build() {
+    mkdir -p "/root/$1-$2/DEBIAN" /srv/updates
+    printf 'Package: %s\nVersion: %s\nArchitecture: %s\nMaintainer: Lab <lab@example.com>\nDescription: %s\n' "$1" "$2" "$(dpkg --print-architecture)" "$1" >"/root/$1-$2/DEBIAN/control"
+    printf '#!/bin/sh\n[ -z "$2" ] || touch /run/reboot-required\n' | install /dev/stdin "/root/$1-$2/DEBIAN/postinst"
+    dpkg-deb --build "/root/$1-$2" "/srv/updates/$1-$2.deb"
+  }
+  build tool 1 && build tool 2 && build etcd-server 99
+  cd /srv/updates && dpkg -i tool-1.deb
+  for deb in tool-2.deb etcd-server-99.deb; do
+    dpkg-deb -f $deb && printf 'Filename: ./%s\nSize: %s\nSHA256: %s\n\n' $deb "$(stat -c %s $deb)" "$(sha256sum <$deb | cut -c -64)"
+  done >Packages
+  echo 'deb [trusted=yes] file:/srv/updates ./' >/etc/apt/sources.list.d/updates.list ;;
 read) primary 'select i from writes' ;;
 starts) for n in 1 2 3; do sql pg-$n.example 'select extract(epoch from pg_postmaster_start_time())'; done ;;
 esac
