@@ -296,6 +296,10 @@ func (d *disturber) disturb() {
 		command(record.VerbCancel)
 	case fault < 14:
 		d.change(func() {
+			if waiting := d.where(func(s *server) bool { return s.leftFor != "" }); len(waiting) > 0 { // the worst moment
+				copies := d.copies(waiting[d.random.IntN(len(waiting))])
+				s = copies[d.random.IntN(len(copies))]
+			}
 			if !s.primary && s.runs() {
 				d.note("FAULT: %s crashes", s.id)
 				s.crashed = time.Now()

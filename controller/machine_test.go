@@ -1,6 +1,7 @@
 package controller_test
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,8 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/controller"
 	"github.com/replicante-io/playbooks/internal/text"
+	"github.com/replicante-io/playbooks/membership"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -368,4 +371,33 @@ func TestARunThatHoldsNeighboursCannotBeReadWithoutKnowingOfThem(t *testing.T) {
 			}
 		}
 	})
+}
+
+// BenchmarkAPlanOfARebootOf3000Nodes compares machines with one node and machines with three.
+func BenchmarkAPlanOfARebootOf3000Nodes(b *testing.B) {
+	for _, each := range []int{1, 3} {
+		b.Run(fmt.Sprint(each, " on each machine"), func(b *testing.B) {
+			h, keys := newInstallation(b, 3000, slow), map[string]membership.Node{}
+			h.fleet.reports, h.wrap = map[string]wire.NodeInfo{}, withBuiltins
+			for i, name := range h.nodes {
+				n, first := h.key(name).Node, i/each*each
+				n.Machine, n.BootID, n.Kinds, n.Effects, n.Upkeep = h.nodes[first], h.nodes[first], record.BuiltinActions, effects, &record.Upkeep{}
+				for _, other := range slices.DeleteFunc(slices.Clone(h.nodes[first:first+each]), func(other string) bool { return other == name }) {
+					n.Upkeep.Neighbours = append(n.Upkeep.Neighbours, record.Neighbour{Cluster: "c", Node: other})
+				}
+				upkeep, _ := json.Marshal(n.Upkeep)
+				keys[name], h.fleet.reports[n.AgentURL] = n, wire.NodeInfo{NodeID: name, NodeStatus: wire.FormatStatus("HEALTHY", ""), Role: "SECONDARY", BootID: n.BootID,
+					OneProbe: true, Shards: []wire.Shard{{ID: fmt.Sprint(i % 1000), Role: json.RawMessage(`"Secondary"`)}}, Upkeep: upkeep}
+			}
+			h.editKey = func(n *membership.Node) { *n = keys[n.NodeID] }
+			h.lead()
+			defer h.kill()
+			for b.Loop() {
+				plan, err := h.current.Plan(b.Context(), anybody, record.RunRequest{Playbook: "builtin.reboot", Cluster: "c"})
+				if err != nil || plan.Error != nil || len(plan.Stages[0].Batches) != 3000/each {
+					b.Fatalf("%v, %+v, %d stages", err, plan.Error, len(plan.Stages))
+				}
+			}
+		})
+	}
 }
