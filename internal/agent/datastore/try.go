@@ -84,7 +84,9 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 		if caveat.Obstacle == record.ObstacleUnsupported && !byDriver {
 			return t, fmt.Errorf("%w: %s", ErrUnsupported, caveat)
 		}
-		t.Warnings = append(t.Warnings, caveat.String())
+		if caveat.Key != record.ReasonSharedMachine { // the node has no entry yet, and join names the other servers at its end
+			t.Warnings = append(t.Warnings, caveat.String())
+		}
 	}
 	// If a manager such as Patroni listens at the address, the PID is the manager's and differs from status.PID.
 	own, _ := d.host.Listener(d.file.Address)
