@@ -194,8 +194,15 @@ func TestWithoutFaultsEveryRunEndsAndRebootsEachMachineOnce(t *testing.T) {
 				patched[b] = patched[b] || has && playbook == "patch"
 			}
 		}
+		h.until("all runs end", func() bool {
+			time.Sleep(10 * time.Second)
+			return len(h.open()) == 0
+		})
 		for _, id := range runs {
-			h.await(id, record.RunDone)
+			// Another team's patch may make a machine need a further reboot before the final check, which then says so.
+			if run := h.read(id); run.State != record.RunDone && (run.Error.Code != record.CodeFinalCheck || !slices.ContainsFunc(h.machines, func(b *box) bool { return patched[b] })) {
+				h.t.Error(describeRun(run))
+			}
 		}
 		h.change(func() {
 			for _, b := range h.machines {
@@ -212,6 +219,21 @@ func TestACampaignRebootsEachMachineOnce(t *testing.T) {
 		h.begin(fmt.Sprintf(`stages: [{name: all, at_once: %d, run: {playbook: builtin.reboot, params: {first_settle: 2s, settle: 1s}}}]`, 1+random.IntN(4)))
 		h.await(h.run, record.RunDone)
 		h.wantReboots(strings.TrimSpace(strings.Repeat("1 ", len(h.machines))))
+	})
+}
+
+func TestARunThatIsPausedAtAnyMomentBlocksNoOtherTeam(t *testing.T) {
+	sweep(t, 15, func(h *machines, random *rand.Rand, _ []string) {
+		id := h.launch([]string{"reboot", "patch", "upgrade", "restart"}[random.IntN(4)], "a")
+		time.Sleep(time.Duration(random.IntN(40_000)) * time.Millisecond)
+		h.change(func() { h.note("pause") })
+		if _, err := h.current.Command(h.t.Context(), anybody, id, record.Command{Verb: record.VerbPause}); err != nil {
+			return // it has ended
+		}
+		time.Sleep(time.Minute)
+		h.await(h.launch("reboot", "b"), record.RunDone)
+		_, _ = h.current.Command(h.t.Context(), anybody, id, record.Command{Verb: record.VerbResume})
+		h.await(id, record.RunDone)
 	})
 }
 

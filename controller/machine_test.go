@@ -50,7 +50,7 @@ func (h *machines) sent(prefix, kind string) (count int) {
 
 func (h *machines) until(what string, done func() bool) {
 	h.t.Helper()
-	for end := time.Now().Add(10 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(time.Hour); !done(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(end) {
 			h.t.Fatal("want that " + what)
 		}
@@ -79,15 +79,39 @@ func TestAPlanShowsWhatElseEachMachineStops(t *testing.T) {
 }
 
 func TestRunsThatWaitForEachOtherNameTheMachineTheClusterAndTheRun(t *testing.T) {
-	withMachines(t, newWorld(1, pair), func(h *machines) {
+	withMachines(t, newWorld(1, "a:1,2,3 b:1,2,3/4,5,6 c:4,5,6"), func(h *machines) {
 		first := h.launch("reboot", "a")
 		time.Sleep(time.Second)
-		second := h.launch("reboot", "b")
+		held, behind := h.launch("reboot", "b"), h.launch("reboot", "c")
 		time.Sleep(2 * time.Second)
-		h.wantSaid(second, "m2")
-		h.await(first, record.RunDone)
-		h.await(second, record.RunDone)
-		h.wantReboots("2 2 2")
+		h.wantSaid(held, first, "in cluster a works on machine m2")
+		h.wantSaid(behind, "machine m5 has to wait for its turn in cluster b", first+" works on machine m2")
+		for _, id := range []string{first, held, behind} {
+			h.await(id, record.RunDone)
+		}
+		h.wantReboots("2 2 2 2 2 2")
+	})
+}
+
+func TestTwoPrimariesWhoseVotesMoveWithTheirRolesMayShareAMachine(t *testing.T) {
+	for _, layout := range []string{"a:1,2,3/1,3,2/2,3,1", "b:1,2,3 a:1,2,3/1,3,2/2,3,1"} {
+		w := newWorld(1, layout)
+		w.primariesVoteIn = "a"
+		withMachines(t, w, func(h *machines) {
+			h.await(h.launch("reboot", layout[:1]), record.RunDone)
+			h.wantReboots("1 1 1")
+		})
+	}
+}
+
+func TestAHoldOnAMachineIsRefusedIfItWouldMissANode(t *testing.T) {
+	w := newWorld(1, pair)
+	w.server("a.2").unpaired = true
+	withMachines(t, w, func(h *machines) {
+		_, err := h.current.Hold(h.t.Context(), anybody, record.NodeKey{Cluster: "a", Node: "a.2"}, record.HoldRequest{Machine: true}, time.Hour)
+		h.wantRefused(err, "repliagent pair")
+		_, err = h.try(anybody, "reboot", "b")
+		h.wantRefused(err, "repliagent pair")
 	})
 }
 

@@ -29,7 +29,9 @@ type world struct {
 	onAction func(s *server, request wire.ActionRequest)
 	// A hand-over takes handOverAtLeast, and up to handOverTakes more.
 	handOverAtLeast, handOverTakes time.Duration
-	log                            []string
+	// primariesVoteIn names a cluster of three shards whose primaries are its voters.
+	primariesVoteIn string
+	log             []string
 }
 
 type box struct {
@@ -51,6 +53,7 @@ type server struct {
 	starts, journal    int
 	version            *int               // servers with the same pointer share their packages
 	claims             []record.Neighbour // what it says besides the truth
+	unpaired           bool
 	caveats            []record.Caveat
 	forbids            string // an action that its agent does not allow
 	actions            map[string]*fakeAction
@@ -349,9 +352,18 @@ func (w *world) report(s *server) membership.Node {
 		}
 		n.Upkeep.Neighbours = append(n.Upkeep.Neighbours, named)
 	}
+	if s.unpaired {
+		n.Upkeep.Neighbours = nil
+	}
 	if s.runs() {
 		n.Status, n.Role, n.StartID = "HEALTHY", map[bool]string{true: "PRIMARY", false: "SECONDARY"}[s.primary], strconv.Itoa(s.starts)
 		n.Shards = []membership.Shard{{ID: s.shard, Role: n.Role, MinHealthyCopies: len(w.copies(s))/2 + 1}}
+		if s.cluster == w.primariesVoteIn {
+			n.Upkeep.VotingShard = "votes"
+		}
+		if s.cluster == w.primariesVoteIn && s.primary {
+			n.Shards = append(n.Shards, membership.Shard{ID: "votes", Role: n.Role, MinHealthyCopies: 2})
+		}
 		if s.leftFor != "" {
 			n.Status = "UNHEALTHY"
 		}

@@ -238,7 +238,7 @@ const (
 	CauseNotNeeded     = "not_needed"     // The node did not need a restart or reboot. Data: need, unwatched (the driver, if the agent watches no files).
 	CauseNeededLater   = "needed_later"   // The node needs a restart or reboot, but the need arose only after the run had begun. Data: need.
 
-	CauseTurnReturned   = "turn_returned"   // The node left its batch before a step that affects its machine. A later batch continues at that step.
+	CauseTurnReturned   = "turn_returned"   // The node left its batch to wait for the turn of its machine, or to let another run have it. A later batch continues at the same step.
 	CauseNeighbourStays = "neighbour_stays" // The machine also has a primary that may neither hand its role over nor stop in place. Data: cluster, neighbour.
 	CauseRebootedWith   = "rebooted_with"   // The machine has already rebooted for another of its nodes. Data: cluster, neighbour.
 )

@@ -289,10 +289,11 @@ type PlanNeighbour struct {
 	Node    string `json:"node,omitempty"`
 	Role    string `json:"role,omitempty"`
 	InPlace bool   `json:"in_place,omitempty"` // a primary that is stopped without a hand-over
+	Stays   bool   `json:"stays,omitempty"`    // a primary that may not stop, so the run skips the machine if the step affects it
 }
 
 // HandsOver reports whether the neighbour is a primary now, and would hand its role over first.
-func (n PlanNeighbour) HandsOver() bool { return n.Role == RolePrimary && !n.InPlace }
+func (n PlanNeighbour) HandsOver() bool { return n.Role == RolePrimary && !n.InPlace && !n.Stays }
 
 // Revives reports whether the stage would start the server of a node that is down.
 func (s *PlanStage) Revives(n *PlanNode) bool {

@@ -124,3 +124,17 @@ func (c *Capacity) StoppingRun(except []string) string {
 	}
 	return ""
 }
+
+// PausedWithLocks returns the paused runs that have locked nodes of a cluster.
+func (c *Capacity) PausedWithLocks(cluster string) (runs []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if state := c.clusters[cluster]; state != nil {
+		for _, held := range state.locks {
+			if p := state.place(held.runID); p != nil && p.needs == record.WaitPause && !slices.Contains(runs, held.runID) {
+				runs = append(runs, held.runID)
+			}
+		}
+	}
+	return runs
+}

@@ -129,6 +129,9 @@ type Linked struct {
 	choose.Link
 }
 
+// MakeWay asks a paused run to give up the nodes that are in service, because a linked hold waits for them.
+type MakeWay struct{}
+
 // Release ends a hold. The controller has already authorized the actor.
 type Release struct {
 	Actor, Reason string
@@ -177,6 +180,7 @@ func (Holds) input()        {}
 func (Blocks) input()       {}
 func (Asked) input()        {}
 func (Linked) input()       {}
+func (MakeWay) input()      {}
 func (Release) input()      {}
 func (Superseded) input()   {}
 func (Command) input()      {}
@@ -231,6 +235,8 @@ func (e *Engine) take(input Input) *record.RejectedError {
 		e.onAsked(in)
 	case Linked:
 		e.onLinked(in)
+	case MakeWay:
+		e.makeWay()
 	case Release:
 		e.onRelease(in)
 	case Superseded:

@@ -67,11 +67,9 @@ var eventWordings = map[record.EventType]wording{
 	record.EventChildWaiting: {summary: "its run in cluster {node} waits for a person", line: "cluster {node}: run {run} {child_needs}",
 		message: func(e event) string { return e.fill("run {run} in cluster {node} {child_needs}", e.text) }},
 
-	record.EventNeighbourHandedOver: {summary: "{cluster}/{neighbour} on machine {machine} has handed its role over", line: "{cluster}/{neighbour} on machine {machine} handed its role over"},
-	record.EventNeighboursHeld: {summary: "the neighbours of node {node} are held", line: "machine {machine}: neighbours held", message: func(e event) string {
-		return "this also stops " + e.values.list("neighbours", "and")
-	}},
-	record.EventHoldGranted: {summary: "the hold on node {node} was granted", line: "node {node} held by {holder}"},
+	record.EventNeighbourHandedOver: {summary: "a neighbour of node {node} has handed its role over", line: "{cluster}/{neighbour} on machine {machine} handed its role over"},
+	record.EventNeighboursHeld:      {summary: "the neighbours of node {node} are held", line: "machine {machine}: the step also stops {neighbour_list}"},
+	record.EventHoldGranted:         {summary: "the hold on node {node} was granted", line: "node {node} held by {holder}"},
 	record.EventHoldReleased: {summary: "the hold on node {node} was released", line: "node {node} released{because}", message: func(e event) string {
 		return map[bool]string{true: "its machine has rebooted"}[e.values["rebooted"] == true]
 	}},

@@ -27,20 +27,29 @@ func (v values) withNeighbour() values {
 	return v.with("Neighbour", v.text("cluster")+"/"+v.text("neighbour"))
 }
 
-// explainHoldWait explains what the hold of a neighbour waits for. The draft is empty if it waits for nothing. The hold's advice may name
-// commands for the wrong run, so only its text stays.
-func (v values) explainHoldWait() draft {
+// holdWait returns what the hold of a neighbour waits for, or nil.
+func (v values) holdWait() *record.Wait {
 	wait := v.object("wait")
 	if wait == nil {
-		return draft{}
+		return nil
 	}
-	w := &record.Wait{For: record.WaitReason(wait.text("for")), Node: wait.text("node"), Until: wait.time("until"), Data: record.Document(wait.object("data"))}
-	return explainSteadily(w, record.Now()).command("")
+	return &record.Wait{For: record.WaitReason(wait.text("for")), Node: wait.text("node"), Until: wait.time("until"), Data: record.Document(wait.object("data"))}
+}
+
+// explainHoldWait returns an empty draft if the hold waits for nothing. The hold's advice may name commands for the wrong run, so only its
+// text stays.
+func (v values) explainHoldWait() draft {
+	if w := v.holdWait(); w != nil {
+		return explainSteadily(w, record.Now()).command("")
+	}
+	return draft{}
 }
 
 func explainNeighbourWait(v values) draft {
 	headline := "machine {machine} also has {Neighbour}, which cannot stop now"
 	switch phase := record.TurnPhase(v.text("phase")); {
+	case phase == record.TurnReturning && v.holdWait() != nil && v.holdWait().For == record.WaitGate && v.holdWait().OnlySettles():
+		return v.withNeighbour().headline("{Neighbour} on machine {machine} is back, and has to stay healthy for a few seconds")
 	case phase == record.TurnActing || phase == record.TurnReturning:
 		headline = "{Neighbour} on machine {machine} is not back yet"
 	case phase == record.TurnWithdrawing:
@@ -78,6 +87,8 @@ const NeighboursMayMoveAgain = "A neighbour's role may move to a machine that co
 func PlanNeighbour(n record.PlanNeighbour) string {
 	name := record.NodeKey{Cluster: n.Cluster, Node: n.Node}.Path()
 	switch {
+	case n.Stays:
+		return name + " (cannot hand over, so the machine is skipped)"
 	case n.HandsOver():
 		return name + " (hands over first)"
 	case n.Role == record.RolePrimary:

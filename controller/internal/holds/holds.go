@@ -98,6 +98,8 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	id, err := uuid.NewV7()
 	if err == nil && ask.Reboot {
 		hold.BootID, err = m.bootBefore(ctx, node)
+	} else if err == nil && ask.Machine {
+		err = m.refuseUnpaired(node)
 	}
 	if err != nil {
 		return record.Run{}, err
@@ -146,17 +148,35 @@ func (m *Manager) askAgain(ctx context.Context, h *record.Hold, terms record.Hol
 	return m.Runners.Tell(ctx, h.RunID, policy.Asked{Terms: &terms, Request: written})
 }
 
+// reboots stands for work on a whole machine.
+var reboots = &playbook.Spec{Stages: []playbook.Stage{{Steps: []playbook.Step{{Action: record.ActionReboot}}}}}
+
+func refusalBy(caveat *record.Caveat, node record.NodeKey) error {
+	return &record.RejectedError{Code: caveat.Code, Data: record.Document{"node": node.Node, "count": int64(1)}.WithNodeReason("why", caveat.AsReason())}
+}
+
+// refuseUnpaired fails if a hold on a node's machine would miss a node there.
+func (m *Manager) refuseUnpaired(node record.NodeKey) error {
+	n := m.Inventory.Lookup([]record.NodeKey{node})[node]
+	if n == nil { // the start refuses it
+		return nil
+	}
+	if all := m.Starter.WithNeighbours(reboots, []record.Node{*n})[0].Upkeep.AllCaveats(); len(all) > len(n.Upkeep.AllCaveats()) {
+		return refusalBy(&all[len(all)-1], node)
+	}
+	return nil
+}
+
 // bootBefore returns the present boot id of a node's machine. It returns an error if builtin.reboot would refuse to reboot the machine.
 func (m *Manager) bootBefore(ctx context.Context, node record.NodeKey) (string, error) {
 	known := slices.DeleteFunc(m.Inventory.EnabledNodes(node.Cluster), func(n record.Node) bool { return n.NodeID != node.Node })
 	if len(known) == 0 {
 		return "", &record.RejectedError{Code: record.CodeUnknownNodes, Data: record.Document{"cluster": node.Cluster, "nodes": []any{node.Node}, "count": int64(1)}}
 	}
-	reboots := &playbook.Spec{Stages: []playbook.Stage{{Steps: []playbook.Step{{Action: record.ActionReboot}}}}}
 	n := m.Starter.WithNeighbours(reboots, m.Inventory.CheckOnce(ctx, node.Cluster, known))[0]
 	for _, caveat := range n.Upkeep.AllCaveats() {
 		if caveat.Forbids(&record.Run{}) && slices.Contains(caveat.Actions, record.ActionReboot) {
-			return "", &record.RejectedError{Code: caveat.Code, Data: record.Document{"node": node.Node, "count": int64(1)}.WithNodeReason("why", caveat.AsReason())}
+			return "", refusalBy(&caveat, node)
 		}
 	}
 	if n.Status == record.StatusUnreachable || n.BootID == "" {

@@ -181,10 +181,16 @@ func (t *tender) drive(ctx context.Context, turn *record.MachineTurn, prepares b
 			run, err = t.m.Runners.Tell(ctx, t.id, asked)
 		}
 	}
-	if err == nil {
-		t.describe(&run, link)
+	if err != nil {
+		return err
 	}
-	return err
+	t.describe(&run, link)
+	if run.Waiting != nil && link.State < choose.LinkCleared {
+		for _, paused := range t.m.Capacity.PausedWithLocks(link.Cluster) {
+			_, _ = t.m.Runners.Tell(ctx, paused, policy.MakeWay{}) // the next request tries again
+		}
+	}
+	return nil
 }
 
 func (t *tender) describe(run *record.Run, link *choose.Link) {

@@ -18,7 +18,7 @@ import (
 
 // This file decides whether a run may hold the neighbours of its nodes. The start asks for all of them, and each linked hold asks again.
 
-const pairAdvice = "run repliagent pair as root on that machine"
+const pairAdvice = "run repliagent pair as root on that machine, after upgrading any agent there that is of an earlier release"
 
 func nameOf(key record.NodeKey) string {
 	if key == record.ControlPlaneKey {
@@ -69,7 +69,7 @@ func (s *Starter) checkNeighbours(ctx context.Context, d *Draft) (forbidding []r
 	var refused []string
 	for _, w := range work {
 		o := cmp.Or(s.objectToMachine(run, w, known), objectToStep(d.Spec, w))
-		stays := slices.IndexFunc(w.Affected, func(key record.NodeKey) bool { return staysPrimary(known[key]) })
+		stays := slices.IndexFunc(w.Affected, func(key record.NodeKey) bool { return StaysPrimary(known[key]) })
 		switch {
 		case o != nil && (first == nil || o.code == first.code):
 			first, refused = cmp.Or(first, o), append(refused, w.Node.NodeID)
@@ -104,8 +104,8 @@ func otherClusters(own string, work []policy.MachineWork, known map[record.NodeK
 	return slices.Sorted(maps.Keys(clusters))
 }
 
-// staysPrimary reports whether a node, which may be nil, is a primary that may neither hand its role over nor stop in place.
-func staysPrimary(n *record.Node) bool {
+// StaysPrimary reports whether a node, which may be nil, is a primary that may neither hand its role over nor stop in place.
+func StaysPrimary(n *record.Node) bool {
 	return n != nil && slices.ContainsFunc(n.Upkeep.AllCaveats(), func(c record.Caveat) bool { return c.ExcludesNode() })
 }
 
@@ -320,7 +320,8 @@ func (s *Starter) machineWarnings(ctx context.Context, work []policy.MachineWork
 			for _, c := range cmp.Or(other, &record.Node{}).Upkeep.AllCaveats() {
 				if c.Code == record.CodeDowntime || c.Code == record.CodeBadBoot && choose.RebootsMachine(w.Step, w.Node) {
 					why := c.AsReason()
-					warn(w, key.Cluster+why.Cause, objection{record.CodeRisk, "for its neighbour, " + nameOf(key) + ": " + why.Cause, why.Advice})
+					lead := map[bool]string{true: "clients will notice the stop of", false: "for"}[c.Code == record.CodeDowntime]
+					warn(w, key.Cluster+why.Cause, objection{record.CodeRisk, lead + " its neighbour, " + nameOf(key) + ": " + why.Cause, why.Advice})
 				}
 			}
 		}

@@ -209,7 +209,7 @@ func (a *admission) spreadShortage(n *ledger.Node, healthy bool) *shortage {
 
 // copiesShortage leaves each shard of a node the copies that it needs.
 func (a *admission) copiesShortage(n *ledger.Node, healthy bool, more int) *shortage {
-	if shard, lacks := a.copies.lacking(n, healthy, more); lacks && !a.view.Run.Overrides(record.RuleCopies) {
+	if shard, lacks := a.copies.lacking(n, healthy, more, func(id string) int { return a.movingVotes(n, id) }); lacks && !a.view.Run.Overrides(record.RuleCopies) {
 		return &shortage{node: n, rule: record.RuleCopies, shard: shard}
 	}
 	return nil
@@ -226,7 +226,7 @@ func canRepairByRestart(v *View, g *ledger.Group, n *ledger.Node) bool {
 		return false
 	}
 	a := newAdmission(v, g, v.ownLocks())
-	_, lacksHealthyCopies := a.copies.lacking(n, true, 0)
+	_, lacksHealthyCopies := a.copies.lacking(n, true, 0, nil)
 	return !lacksHealthyCopies && a.admit(n) == nil
 }
 

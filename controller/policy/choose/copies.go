@@ -17,11 +17,12 @@ var wholeClusterCopy = []record.Shard{{ID: wholeCluster}}
 
 // shard counts the copies of one shard. A copy on a node that is down or disabled still counts toward the total.
 type shard struct {
-	copies  int
-	healthy int
-	serving int  // the number of copies that serve clients, including the healthy copies
-	needs   int  // the required number of healthy copies according to the probes, or 0 if they report none
-	voting  bool // see record.Upkeep.VotingShard
+	copies    int
+	healthy   int
+	serving   int // the number of copies that serve clients, including the healthy copies
+	needs     int // the required number of healthy copies according to the probes, or 0 if they report none
+	primaries int
+	voting    bool // see record.Upkeep.VotingShard
 }
 
 func countCopies(v *View) map[string]*shard {
@@ -34,6 +35,9 @@ func countCopies(v *View) map[string]*shard {
 				shards[held.ID] = s
 			}
 			s.copies++
+			if held.Role == record.RolePrimary {
+				s.primaries++
+			}
 			s.needs = max(s.needs, held.MinHealthyCopies)
 			s.voting = s.voting || held.ID != wholeCluster && held.ID == n.Fact.VotingShard()
 			if held.ID == wholeCluster {
@@ -152,11 +156,15 @@ func (c copies) needed(id string) int {
 // lacking returns the first shard that would have too few copies without a node. If the node is healthy, lacking() counts healthy
 // copies. Otherwise it counts all copies that serve. Pass more = 1 for a new node, and 0 for a node that is already counted as out
 // of service.
-func (c copies) lacking(n *ledger.Node, healthy bool, more int) (id string, lacks bool) {
+// The function moving() counts the copies of a shard that are out, but will have moved to other nodes before the stop. It may be nil.
+func (c copies) lacking(n *ledger.Node, healthy bool, more int, moving func(id string) int) (id string, lacks bool) {
 	for _, held := range copiesOn(n) {
 		left := c.shard(held.ID).serving
 		if healthy {
 			left = c.shard(held.ID).healthy
+		}
+		if moving != nil {
+			left += moving(held.ID)
 		}
 		if left-more < c.needed(held.ID) {
 			return held.ID, true

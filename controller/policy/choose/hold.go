@@ -158,11 +158,11 @@ func Unbroken(r *ledger.Records) bool {
 }
 
 // heldSuccessor reports whether a held node could take over from a primary. If so, the primary must not stop, because the holder
-// may stop the successor at any time.
+// may stop the successor at any time. A node of the same turn stops only together with the primary.
 func heldSuccessor(r *ledger.Records, primary *ledger.Node) bool {
 	return slices.ContainsFunc(r.Holds, func(h *record.Hold) bool {
 		held := r.Node(h.Node)
-		return held != nil && held != primary &&
+		return held != nil && held != primary && !ofSameTurn(r, reservation.Holder{RunID: h.RunID, Hold: h}) &&
 			slices.ContainsFunc(LedShards(&primary.Fact), func(id string) bool { return slices.Contains(eligibleFor(held), id) })
 	})
 }

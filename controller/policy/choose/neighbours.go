@@ -176,6 +176,19 @@ func (a *admission) countAlong(n *ledger.Node, matches func(id string) bool) (co
 	return count
 }
 
+// movingVotes counts the votes in a shard that the locked nodes of n's turn will hand over before anything stops. Where only primaries vote,
+// as in Redis Cluster, earlier hand-overs can bring a majority of them onto one machine.
+func (a *admission) movingVotes(n *ledger.Node, id string) int {
+	if s := a.view.state().shards[id]; !s.voting || s.primaries < 2 {
+		return 0
+	}
+	return a.countAlong(n, func(name string) bool {
+		other := a.view.Node(name)
+		_, locked := a.locked[name]
+		return locked && other != nil && other.Steady() && other.Fact.VotingShard() == id && other.Fact.Role == record.RolePrimary && !other.Fact.Upkeep.StopsInPlace
+	})
+}
+
 // SharedCopy returns a shard of which both nodes have a copy. The voters of a cluster are no such shard, because the rule copies counts them.
 func SharedCopy(a, b *record.Node) (id string, shared bool) {
 	theirs := copiesOf(b)

@@ -134,11 +134,11 @@ func (c *control) joinRedis(n int) (cluster string) {
 func rebootControlMachines(c *control) {
 	events, start := filepath.Join(network.lab.Shared(), c.name+"-events"), ""
 	for n := 1; n <= 3; n++ {
-		start += "replictl run start builtin.reboot -c " + c.joinRedis(n) + quickly + " >>runs; "
+		start += "replictl run start builtin.reboot -c " + c.joinRedis(n) + quickly + " >>runs & "
 		c.run(n, fmt.Sprintf(`mkdir -p /etc/systemd/system/replicore.service.d && printf '[Service]\nExecStop=+/bin/sh -c "echo down >>%s"\n`+
 			`ExecStartPost=+/bin/sh -c "echo up >>%[1]s"\n' >/etc/systemd/system/replicore.service.d/events.conf && systemctl daemon-reload`, events))
 	}
-	c.run(1, "replictl freeze create together -c 'cache-*' --for 15s --reason test && "+start+"sync")
+	c.run(1, start+"wait; sync; test $(wc -l <runs) = 3")
 	got := ""
 	counts := rebooting(c.machines, nil, func() {
 		wait.Within(10*time.Minute).Until(c.t, "three reboots", func() bool {

@@ -2441,6 +2441,7 @@ export interface PlanNeighbour {
   in_place?: boolean
   node?: string
   role?: string
+  stays?: boolean
 }
 export interface PlanNodeStep {
   args?: {

@@ -114,7 +114,7 @@ function Step({step, batches}: {step: PlanStep; batches: Batch[]}): JSX.Element 
 const isPrimary = (node: Batch['nodes'][number]): boolean => node.role === 'PRIMARY'
 
 function neighbourText(other: NonNullable<Batch['nodes'][number]['also_stops']>[number]): string {
-  return neighbourName(other) + (other.role !== 'PRIMARY' ? '' : other.in_place ? ' (without a hand-over)' : ' (hands over first)')
+  return neighbourName(other) + (other.stays ? ' (cannot hand over, so the machine is skipped)' : other.role !== 'PRIMARY' ? '' : other.in_place ? ' (without a hand-over)' : ' (hands over first)')
 }
 
 /** Batches lists the batches in the order in which they open. It always shows the last batch, which usually contains the primary. */
