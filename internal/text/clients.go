@@ -41,7 +41,7 @@ func (i *impact) addStage(stage *record.PlanStage) {
 				i.handingOver[n.Node] = true
 			}
 			if i.addNode(&n, steps) {
-				out++
+				out += 1 + i.addNeighbours(&n)
 			}
 		}
 		i.together = max(i.together, out*max(1, min(stage.AtOnce, len(stage.Groups))))
@@ -62,6 +62,16 @@ func (i *impact) addNode(n *record.PlanNode, steps map[string]*record.PlanStep) 
 		}
 	}
 	return stops
+}
+
+// addNeighbours returns how many other nodes stop with a node.
+func (i *impact) addNeighbours(n *record.PlanNode) (count int) {
+	for _, other := range n.AlsoStops {
+		if name := other.Cluster + "/" + other.Node; other.Node != "" {
+			i.stopped[name], count = true, count+1
+		}
+	}
+	return count
 }
 
 // forClients says what the clients of a datastore will notice of a planned run.

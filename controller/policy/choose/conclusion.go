@@ -123,7 +123,7 @@ func Conclusion(r *ledger.Records) *record.Conclusion {
 		why := omissionReason(cmp.Or(NeededLater(n), n.LastCause()))
 		why.Forgotten = why.Code == record.CauseDisabled && n.Forgotten()
 		// A node is DONE if it has passed one stage, and did not need another. Its cause says so.
-		missedStage := n.State == record.NodeDone && why.Code != "" && why.Code != record.CauseResolved
+		missedStage := n.State == record.NodeDone && why.Code != "" && why.Code != record.CauseResolved && why.Code != record.CauseRebootedWith
 		if missedStage || n.State == record.NodeSkipped || n.State == record.NodeRemoved {
 			c.Add(n.ID(), why)
 		}

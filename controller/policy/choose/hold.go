@@ -245,7 +245,7 @@ func ElectionOfHold(v *View, n *ledger.Node) *record.Wait {
 	for _, h := range v.Holds {
 		held := v.Node(h.Node)
 		handsOver := held != nil && held.Fact.Role == record.RolePrimary && !held.Fact.HasDowntime() // a primary that announces downtime stops without a hand-over
-		if handsOver && h.Is(record.HoldWaiting) && !h.HandedOver && (!h.IsLinked() || h.Link.Prepares) {
+		if handsOver && h.Is(record.HoldWaiting) && !h.HandedOver && (!h.IsLinked() || h.Link.Prepares && h.Link.RunID != v.Run.ID) {
 			return HeldWait(v.Records, v.Group(n.LastEntry().Group), []string{h.Node}, map[string]reservation.Holder{h.Node: {RunID: h.RunID}})
 		}
 	}

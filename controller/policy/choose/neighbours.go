@@ -44,7 +44,7 @@ func Affected(r *ledger.Records, n *ledger.Node, step *playbook.Step) []record.N
 		return nil
 	}
 	for _, a := range slices.Backward(n.Actions) {
-		if changed, known := a.ChangedNeighbours(step.Action); known && upgradedBeside(r, n, step) {
+		if changed, known := a.ChangedNeighbours(step.Action); known && upgradedBeside(r, n, step.Action) {
 			return nil
 		} else if known {
 			return keysWhere(n, func(key record.NodeKey) bool { return slices.Contains(changed, any(key.Path())) })
@@ -62,12 +62,23 @@ func keysWhere(n *ledger.Node, matches func(record.NodeKey) bool) (keys []record
 	return keys
 }
 
-// upgradedBeside reports whether the run has held a node for a neighbour's upgrade. Their packages are installed then.
-func upgradedBeside(r *ledger.Records, n *ledger.Node, step *playbook.Step) bool {
+// heldBeside reports whether the run holds or has held a node for a neighbour's turn that matches.
+func heldBeside(r *ledger.Records, n *ledger.Node, matches func(owner *ledger.Node, h record.LinkedHold) bool) bool {
 	return slices.ContainsFunc(ownNeighbours(r, n), func(other *ledger.Node) bool {
-		return other.Machine != nil && other.Machine.Action == step.Action && other.Machine.Acted && other.DoneWith(r.StageSpec().Name) &&
-			slices.ContainsFunc(other.Machine.Holds, func(h record.LinkedHold) bool { return h.Key() == record.NodeKey{Cluster: r.Run.Cluster, Node: n.ID()} })
+		return other.Machine != nil && slices.ContainsFunc(other.Machine.Holds, func(h record.LinkedHold) bool { return h.Key() == n.Fact.Key() && matches(other, h) })
 	})
+}
+
+// upgradedBeside reports whether a neighbour has run an action, such as an upgrade, that has done that work for a node too.
+func upgradedBeside(r *ledger.Records, n *ledger.Node, action string) bool {
+	return heldBeside(r, n, func(owner *ledger.Node, _ record.LinkedHold) bool {
+		return owner.Machine.Action == action && owner.Machine.Acted && owner.DoneWith(r.StageSpec().Name)
+	})
+}
+
+// handsOverBeside reports whether a node's linked hold has handed its role over, or may be doing so.
+func handsOverBeside(r *ledger.Records, n *ledger.Node) bool {
+	return heldBeside(r, n, func(owner *ledger.Node, h record.LinkedHold) bool { return h.HandedOver || owner.Machine.Prepares() })
 }
 
 // ownNeighbours returns the nodes of the run's cluster that name a node, and that it names.

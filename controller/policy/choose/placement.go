@@ -24,7 +24,7 @@ func Moved(r *ledger.Records, n *ledger.Node) (now *record.Placement, warning *r
 	}
 	data := record.Document{"node": n.ID(), "shard": now.Shard, "source": sourceName(r, now.Source), "former_source": sourceName(r, was.Source)}
 	handedOver := func(m *ledger.Node) bool {
-		return m.Placement != nil && m.Placement.GaveUpRole && m.Placement.Shard == now.Shard
+		return m.Placement != nil && m.Placement.Shard == now.Shard && (m.Placement.GaveUpRole || handsOverBeside(r, m))
 	}
 	switch {
 	case !r.Begun() || was.Shard == "":

@@ -76,6 +76,9 @@ func notRestarted(r *ledger.Records, g *ledger.Group, n *ledger.Node, seen *Fact
 	if !sameStart(r, n, seen.Node(n.ID())) {
 		return nil
 	}
+	if a := n.LastActionOf(n.LastEntry()); !record.IsCommand(a.Kind) && upgradedBeside(r, n, a.Kind) { // the package has restarted it then
+		return nil
+	}
 	timeout := restartTimeout >> min(r.Stage().Unseen, 30)
 	if r.Now.Sub(r.GroupRecord(g).Waiting.Since) >= timeout {
 		return nil
