@@ -245,7 +245,7 @@ func TestAServerThatOnlyWakesUpHasNotRestarted(t *testing.T) {
 func TestAMistypedArgumentIsRefusedWithTheValidNames(t *testing.T) {
 	t.Parallel()
 	end, ran := newNode(t).run(record.ActionRestart, `{"ignore_work": true}`)
-	if !strings.Contains(string(end.Error), "even_unknown, from, ignore_other_work, in_place") || ran != "" {
+	if !strings.Contains(string(end.Error), "even_unknown, from, held, ignore_other_work, in_place") || ran != "" {
 		t.Errorf("want a refusal that names ignore_other_work; got %s after %q", end.Error, ran)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -106,17 +105,31 @@ func (d *Datastore) ofOtherSeries() (why *reason.Reason) {
 	if len(shared) == 0 {
 		return nil
 	}
-	return reason.New(record.ReasonSharedMachine, "its packages are also those of %s, which would get the other release series unchecked", machine.Some(pathsOf(shared))).On("series")
+	return reason.New(record.ReasonSharedMachine, "its packages are also those of %s, which would get the other release series unchecked", machine.Some(pathsOf(shared))).
+		On("series").Advise("check that step for each server of the machine, and install it inside repliagent hold --machine")
 }
 
 // stopContainers stops the neighbours' containers in order, because their engine would give them only seconds. See stopped.go.
 func (a *attempt) stopContainers(ctx context.Context, forReboot bool) error {
 	for _, e := range a.inContainers() {
-		if err := a.stopRecorded(ctx, a.host.Open(refOf(&e)), 0, forReboot); err != nil {
+		if err := a.stopRecorded(ctx, a.host.Open(refOf(&e)), a.processOf(ctx, e), forReboot); err != nil {
 			return reason.Errorf("stop the container of %s: %w", e.Key().Path(), err)
 		}
 	}
 	return nil
+}
+
+// processOf returns the PID of a neighbour's server, or 0. A stop needs it if the container's first process passes no signal on.
+func (d *Datastore) processOf(ctx context.Context, e entries.Entry) int {
+	if pid, err := d.host.Listener(e.Address); err == nil {
+		return pid
+	}
+	for _, o := range d.machineCheck.otherServers(ctx, d.lastStatus()) {
+		if o.node != nil && o.node.Key() == e.Key() {
+			return o.pid
+		}
+	}
+	return 0
 }
 
 // startContainers undoes stopContainers, because this node's server may need a neighbour for its start. The run waits for their health.
@@ -131,7 +144,7 @@ func (a *attempt) startContainers(ctx context.Context) {
 	}
 }
 
-// keptBeside returns the other servers whose packages a patch leaves out. A process counts only if a service of the system runs it, so
+// keptBeside returns the other servers whose packages a patch leaves out. A process counts only if it is the main one of a service, so
 // no other user of the machine can keep a package from its updates.
 func (d *Datastore) keptBeside(ctx context.Context) (kept []installer.Server) {
 	for _, e := range d.neighbours() {
@@ -140,14 +153,10 @@ func (d *Datastore) keptBeside(ctx context.Context) (kept []installer.Server) {
 		}
 	}
 	for _, o := range d.machineCheck.otherServers(ctx, d.lastStatus()) {
-		var by supervisor.Supervisor
-		if !machine.InContainer(o.pid) {
-			by, _ = d.host.Of(ctx, o.pid) // without systemd, no script of a package restarts the server
-		}
-		if by == nil {
+		server := installer.Server{Unit: d.machineCheck.unitOf(ctx, o.pid)}
+		if server.Unit == "" {
 			continue
 		}
-		server := installer.Server{Unit: by.Ref().Unit}
 		for _, pid := range append(o.managed, o.pid) {
 			if program, _ := machine.Program(pid); machine.Script(pid) == "" { // an interpreter is part of the system
 				server.Programs = append(server.Programs, program)

@@ -114,6 +114,18 @@ func (s *machineCheck) runs(ctx context.Context, e *entries.Entry, pid int) bool
 	})
 }
 
+// unitOf returns the service whose main process has this PID, or "". A process in a container has none.
+func (s *machineCheck) unitOf(ctx context.Context, pid int) string {
+	if machine.InContainer(pid) {
+		return ""
+	}
+	by, _ := s.host.Of(ctx, pid) // without systemd, there is no service
+	if by == nil {
+		return ""
+	}
+	return by.Ref().Unit
+}
+
 const joinAdvice = "to have runs hold it, run replictl node invite -c CLUSTER, and then on this machine the command that it prints"
 
 // ofUnjoined returns what a patch or a reboot does to the servers that have not joined. Its texts contain no PIDs, like those of risks.
@@ -136,6 +148,8 @@ func (s *machineCheck) ofUnjoined(ctx context.Context, status *serverStatus, ref
 			cause = fmt.Sprintf("the machine also runs a member of %s, which has not joined; if a reboot costs it its quorum, this cluster takes no writes", o.name)
 		case machine.InContainer(o.pid):
 			cause = fmt.Sprintf("the machine also runs %s in a container, which has not joined: a reboot or an update of the container runtime stops it unchecked", o.name)
+		case s.unitOf(ctx, o.pid) == "": // see keptBeside
+			cause = fmt.Sprintf("the machine also runs %s, which has not joined: a reboot stops it unchecked, and a patch may update its packages", o.name)
 		}
 		kind := o.name
 		if CheckDriver(kind) != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/agent/entries"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
@@ -68,6 +69,14 @@ func (d *Datastore) startRecorded(ctx context.Context, by supervisor.Supervisor)
 	return errors.Join(err, d.forgetStopped(by.Ref()))
 }
 
+// startedByHand reports whether a person starts a container after a boot. For a neighbour's container, that neighbour's file decides.
+func (d *Datastore) startedByHand(ref supervisor.Ref) bool {
+	if ref == d.supervisor.Ref() {
+		return d.file.Accepts(config.AcceptManualStart)
+	}
+	return slices.ContainsFunc(d.inContainers(), func(e entries.Entry) bool { return e.ManualStart && d.host.Open(refOf(&e)).Ref() == ref })
+}
+
 // startStopped starts the containers that an action has stopped, and has left down.
 func (d *Datastore) startStopped(ctx context.Context) {
 	if todo, _ := d.pending.read(); len(todo.Stopped) == 0 || !d.acting.TryLock() { // completePending() reports a read error
@@ -86,7 +95,7 @@ func (d *Datastore) startStopped(ctx context.Context) {
 		state, err := by.State(ctx)
 		switch {
 		case err != nil:
-		case rebooted && entry.Ref == d.supervisor.Ref() && d.file.Accepts(config.AcceptManualStart):
+		case rebooted && d.startedByHand(entry.Ref):
 			err = d.forgetStopped(entry.Ref)
 		case state.Stopped():
 			d.log.Info("starting a container that an action has stopped", "container", entry.Container)

@@ -39,6 +39,8 @@ type Entry struct {
 	Engine    string   `json:"engine,omitempty"`
 	Packages  []string `json:"packages,omitempty"`
 	Sentinel  string   `json:"sentinel,omitempty"` // its address
+	// ManualStart is true if a person starts the server after a boot.
+	ManualStart bool `json:"manual_start,omitempty"`
 }
 
 // Of returns the entry of the agent whose file has the given path and content.
@@ -48,6 +50,7 @@ func Of(file string, c *config.Agent) Entry {
 	e.Host, _ = os.Hostname()      // an empty name equals that of no other machine
 	if d := c.Datastore; d != nil {
 		e.Driver, e.Address, e.Unit, e.Packages = d.Driver, d.Address, d.Unit, d.Packages
+		e.ManualStart = d.Accepts(config.AcceptManualStart)
 		if d.Sentinel != nil {
 			e.Sentinel = d.Sentinel.Address
 		}
@@ -113,7 +116,7 @@ func (d Dir) Beside(node record.NodeKey) ([]Entry, error) {
 
 // Write adds or replaces an entry.
 func (d Dir) Write(e Entry) error {
-	text, _ := json.MarshalIndent(e, "", "  ") // an Entry has only strings
+	text, _ := json.MarshalIndent(e, "", "  ") // these field types always encode
 	if err := os.MkdirAll(string(d), 0o755); err != nil {
 		return err
 	}
