@@ -84,7 +84,7 @@ func TestRunsThatWaitForEachOtherNameTheMachineTheClusterAndTheRun(t *testing.T)
 		time.Sleep(time.Second)
 		held, behind := h.launch("reboot", "b"), h.launch("reboot", "c")
 		time.Sleep(2 * time.Second)
-		h.wantSaid(held, first, "in cluster a works on machine m2")
+		h.wantSaid(held, "held for work on machine m2", first+" of cluster a")
 		h.wantSaid(behind, "machine m5 has to wait for its turn in cluster b", first+" works on machine m2")
 		for _, id := range []string{first, held, behind} {
 			h.await(id, record.RunDone)

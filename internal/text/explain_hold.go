@@ -81,6 +81,10 @@ func explainHold(h values) draft {
 		return h.headline("node {node} is out of service because of a lost hold").
 			cause("The agent reports a hold, but the control plane has no record of it.").
 			advice(checkAndRelease).command(releaseCommand)
+	case h["for_run"] != nil && overdue == "" && state != record.HoldReleased:
+		return h.headline(when(state == record.HoldWaiting, "node {node} is about to be held for work on machine {machine}"), "node {node} is held for work on machine {machine}").
+			cause("The holder is run {for_run} of cluster {for_cluster}.", when(h["reboot"] == true, "The hold lasts until the machine has rebooted.")).
+			advice("Wait for that run, or pause it.").command("replictl run get {for_run}")
 	case state == record.HoldWaiting:
 		return h.headline("node {node} is about to be held by {holder}").cause(reason)
 	case state == record.HoldReleased && overdue == "":

@@ -108,7 +108,7 @@ func TestThePagePatchesAndRebootsPatroniWithEtcd(t *testing.T) {
 	run(t, dead, "systemctl stop etcd")
 	c.await(1, "replictl node list -c dcs | grep UNAVAILABLE")
 	first := strings.TrimSpace(c.run(1, "replictl run start builtin.reboot -c orders"+quickly))
-	c.await(1, "replictl run get "+first+" >run; cat run; grep 'which cannot stop now' run")
+	c.await(1, "replictl run get last >run; cat run; grep 'which cannot stop now' run")
 	t.Log(c.run(1, "cat run"))
 	run(t, dead, "systemctl start etcd")
 	c.same("reboots of opposing runs", "[2 2 2]", rebooting(nodes, nil, func() {

@@ -73,6 +73,9 @@ func (f *Finder) CampaignID(ctx context.Context, c *client.Client, name string) 
 // meaning when the campaign starts children. It returns the child if --cluster is given, or the caller may not read the campaign.
 func (f *Finder) lastRunID(ctx context.Context, c *client.Client) (string, error) {
 	runs, err := f.RunsInSettings(ctx, c, client.RunFilter{Cluster: f.Settings.Cluster, Limit: recentRuns})
+	if at := slices.IndexFunc(runs, func(r record.Run) bool { return !r.Hold.IsLinked() }); at > 0 { // nobody has started those
+		runs = runs[at:]
+	}
 	switch {
 	case err != nil:
 		return "", err
