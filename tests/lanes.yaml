@@ -137,6 +137,7 @@
     - {part: systemd, budget: 14m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
     - {part: survival, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
     - {part: containers, budget: 12m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/containers]}
+    - {part: neighbours, budget: 9m, cores: 0.8, needs: [programs, releases], tags: [outside], flags: [-parallel=3], tests: [tests/robustness/neighbours]}
     - {part: packages, budget: 8m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
       budget: 10m
@@ -148,7 +149,7 @@
     - {part: lab-quickstart, budget: 4m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
     - {part: lab-three, budget: 5m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/three_test.go]}
     - {part: lab-store, budget: 10m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/store_test.go]}
-    - {part: lab-patching, budget: 6m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
+    - {part: lab-patching, budget: 8m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
 
     # Whole installations.
     - {part: chaos, budget: 9m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness]}

@@ -67,9 +67,9 @@ func TestTheDropInInstallsAndRebootsOnlyInsideAHold(t *testing.T) {
 	})
 	part("the unit fails if it cannot tell, or is refused", func(t *testing.T) {
 		s.day(t, m, `#clear Unattended-Upgrade::Origins-Pattern; Unattended-Upgrade::Origins-Pattern { "colour=red"; };`, outcome{Failed: true}, "cannot tell")
-		s.allowHolds(t, false)
+		s.allowHolds(t, "orders", false)
 		s.day(t, m, "", outcome{Failed: true}, "nodes_may_hold")
-		s.allowHolds(t, true)
+		s.allowHolds(t, "orders", true)
 	})
 	part("it waits without a lock of apt's, and fails at its timeout", func(t *testing.T) {
 		run(t, other, "repliagent hold")

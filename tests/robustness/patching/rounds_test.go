@@ -6,6 +6,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
 	"os"
@@ -32,7 +33,7 @@ func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
 	}
 	s := theSite(t)
 	begun, earlierEvents, earlierHolds := time.Now(), len(s.events(t)), len(s.runs(t, record.HoldPlaybook))
-	var w writer
+	w := writer{set: rand.Text()}
 	var writing sync.WaitGroup
 	ctx, stop := context.WithCancel(t.Context())
 	writing.Go(func() { w.write(ctx, s.nodes) })
@@ -60,15 +61,7 @@ func TestMachinesThatAllPatchAndRebootAtOnceTakeTurns(t *testing.T) {
 	if len(granted) != 3*rounds || stops != 3*(rounds+len(restarts)) {
 		t.Errorf("want one hold of each node in each round, and one stop for each hold and restart; got %d holds, %d restarts, %d stops", len(granted), len(restarts), stops)
 	}
-	for _, m := range s.nodes {
-		stored := map[string]bool{}
-		for value := range strings.FieldsSeq(run(t, m, "redis-cli smembers writes")) {
-			stored[value] = true
-		}
-		if lost := slices.DeleteFunc(slices.Clone(w.acknowledged), func(value string) bool { return stored[value] }); len(lost) > 0 || len(stored) == 0 {
-			t.Errorf("want all %d acknowledged writes on %s; these are lost: %s", len(w.acknowledged), m.Name, lost)
-		}
-	}
+	w.wantStored(t, s.nodes)
 	t.Logf("%d rounds in %s: %d holds with a reboot, %d leaders killed, %d rolling restarts, %d acknowledged writes, at most %s between two",
 		rounds, time.Since(begun).Round(time.Second), len(granted), rounds, len(restarts), len(w.acknowledged), w.longestGap.Round(time.Millisecond))
 }
@@ -151,7 +144,7 @@ func judge(t *testing.T, events []string) (stops int) {
 			down = ""
 		case what == "patches":
 			down = node
-		case what == "stops slave":
+		case what == "stops slave", what == "stops follower":
 			down = node
 			stops++
 		default:
@@ -163,6 +156,7 @@ func judge(t *testing.T, events []string) (stops int) {
 
 // writer adds numbers to a set, on whichever server accepts them. It does not ask Sentinel, so it would also write to a deposed primary.
 type writer struct {
+	set          string // the key, which must be new
 	acknowledged []string
 	last         time.Time
 	longestGap   time.Duration
@@ -177,7 +171,7 @@ func (w *writer) write(ctx context.Context, nodes []*lab.Machine) {
 		for answers := bufio.NewReader(conn); retry.Sleep(ctx, 20*time.Millisecond); {
 			next++
 			_ = conn.SetDeadline(time.Now().Add(30 * time.Second)) // errors show as a missing answer
-			_, _ = fmt.Fprintf(conn, "SADD writes %d\r\n", next)
+			_, _ = fmt.Fprintf(conn, "SADD %s %d\r\n", w.set, next)
 			if answer, _ := answers.ReadString('\n'); answer != ":1\r\n" {
 				break
 			}
@@ -187,5 +181,19 @@ func (w *writer) write(ctx context.Context, nodes []*lab.Machine) {
 			w.acknowledged, w.last = append(w.acknowledged, strconv.Itoa(next)), time.Now()
 		}
 		_ = conn.Close()
+	}
+}
+
+// wantStored checks that each server has all acknowledged writes. The writer must have stopped.
+func (w *writer) wantStored(t *testing.T, nodes []*lab.Machine) {
+	t.Helper()
+	for _, m := range nodes {
+		stored := map[string]bool{}
+		for value := range strings.FieldsSeq(run(t, m, "redis-cli smembers "+w.set)) {
+			stored[value] = true
+		}
+		if lost := slices.DeleteFunc(slices.Clone(w.acknowledged), func(value string) bool { return stored[value] }); len(lost) > 0 || len(w.acknowledged) == 0 {
+			t.Errorf("want all %d acknowledged writes on %s; these are lost: %s", len(w.acknowledged), m.Name, lost)
+		}
 	}
 }

@@ -94,7 +94,7 @@ func install(t *testing.T, config lab.Config) *site {
 		}
 		run(t, m, documented(t, " enable"))
 	}
-	s.allowHolds(t, true)
+	s.allowHolds(t, "orders", true)
 	wait.Until(t, "three healthy nodes", func() bool { return strings.Count(s.admin(t, "replictl node list -c orders"), " HEALTHY") == 3 })
 	return s
 }
@@ -137,10 +137,10 @@ func (s *site) admin(t *testing.T, command string) string {
 	return printed
 }
 
-func (s *site) allowHolds(t *testing.T, allow bool) {
+func (s *site) allowHolds(t *testing.T, cluster string, allow bool) {
 	t.Helper()
-	document := fmt.Appendf(nil, "{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: orders}, spec: {nodes_may_hold: %t}}", allow)
-	_, err := s.api.Apply(t.Context(), []client.File{{Name: "orders.yaml", Data: document}})
+	document := fmt.Appendf(nil, "{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: %s}, spec: {nodes_may_hold: %t}}", cluster, allow)
+	_, err := s.api.Apply(t.Context(), []client.File{{Name: cluster + ".yaml", Data: document}})
 	must(t, err)
 }
 
@@ -186,9 +186,11 @@ func (s *site) awaitEnd(t *testing.T, playbook string) (runs []record.Run) {
 func isOpen(r record.Run) bool { return !r.State.Final() }
 
 // events returns the lines of the machines' shared event log: "NODE patches", "NODE stops ROLE" and "NODE serves".
-func (s *site) events(t *testing.T) []string {
+func (s *site) events(t *testing.T) []string { return s.lines(t, "events") }
+
+func (s *site) lines(t *testing.T, file string) []string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(s.Shared(), "events"))
+	text, err := os.ReadFile(filepath.Join(s.Shared(), file))
 	must(t, err)
 	return strings.Split(strings.TrimSpace(string(text)), "\n")
 }
