@@ -394,6 +394,8 @@ func (d *disturber) cleanUp() {
 		for _, run := range d.open() {
 			if run.State == record.RunPaused {
 				_, _ = d.current.Command(d.t.Context(), anybody, run.ID, record.Command{Verb: record.VerbResume})
+			} else if run.Hold == nil && run.HeldUpBy() == record.WaitHealth && d.restored.Load() { // its message says so
+				_, _ = d.current.Command(d.t.Context(), anybody, run.ID, record.Command{Verb: record.VerbCancel})
 			} else if h := run.Hold; h.Is(record.HoldGranted) && h.Overdue != "" {
 				d.change(func() { d.note("an operator releases the overdue hold of %s", h.Node) })
 				_, _ = d.current.Release(d.t.Context(), anybody, record.NodeKey{Cluster: h.Cluster, Node: h.Node}, record.ReleaseRequest{})

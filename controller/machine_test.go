@@ -61,6 +61,13 @@ func (h *machines) crash(id string) { h.change(func() { h.server(id).crashed = t
 
 func (h *machines) repair(id string) { h.change(func() { h.server(id).crashed = time.Time{} }) }
 
+func (h *machines) switchOn(name string) {
+	h.change(func() {
+		h.machine(name).staysDown = false
+		h.boot(h.machine(name))
+	})
+}
+
 func TestAPlanShowsWhatElseEachMachineStops(t *testing.T) {
 	withMachines(t, newWorld(1, pair), func(h *machines) {
 		plan, err := h.current.Plan(h.t.Context(), anybody, record.RunRequest{Playbook: "builtin.reboot", Cluster: "a"})
@@ -80,12 +87,14 @@ func TestAPlanShowsWhatElseEachMachineStops(t *testing.T) {
 
 func TestRunsThatWaitForEachOtherNameTheMachineTheClusterAndTheRun(t *testing.T) {
 	withMachines(t, newWorld(1, "a:1,2,3 b:1,2,3/4,5,6 c:4,5,6"), func(h *machines) {
+		h.change(func() { h.machine("m2").staysDown = true })
 		first := h.launch("reboot", "a")
 		time.Sleep(time.Second)
 		held, behind := h.launch("reboot", "b"), h.launch("reboot", "c")
-		time.Sleep(2 * time.Second)
+		time.Sleep(40 * time.Second)
 		h.wantSaid(held, "held for work on machine m2", first+" of cluster a")
 		h.wantSaid(behind, "machine m5 has to wait for its turn in cluster b", first+" works on machine m2")
+		h.switchOn("m2")
 		for _, id := range []string{first, held, behind} {
 			h.await(id, record.RunDone)
 		}
@@ -106,12 +115,43 @@ func TestTwoPrimariesWhoseVotesMoveWithTheirRolesMayShareAMachine(t *testing.T) 
 
 func TestAHoldOnAMachineIsRefusedIfItWouldMissANode(t *testing.T) {
 	w := newWorld(1, pair)
-	w.server("a.2").unpaired = true
+	w.server("a.2").unpaired, w.server("a.2").caveats = true, []record.Caveat{{Code: record.CodeRisk, Message: "another matter"}}
 	withMachines(t, w, func(h *machines) {
 		_, err := h.current.Hold(h.t.Context(), anybody, record.NodeKey{Cluster: "a", Node: "a.2"}, record.HoldRequest{Machine: true}, time.Hour)
 		h.wantRefused(err, "repliagent pair")
 		_, err = h.try(anybody, "reboot", "b")
 		h.wantRefused(err, "repliagent pair")
+	})
+}
+
+func TestAHoldNamesTheNeighboursThatItMissesAndEndsOnlyWhenThoseThatItHasAreBack(t *testing.T) {
+	withMachines(t, newWorld(1, pair), func(h *machines) {
+		s, d := h.server("a.2"), &disturber{machines: h}
+		hold := func(machine bool) record.Run {
+			run, err := h.current.Hold(h.t.Context(), requestBy(record.Caller{Name: "dba", Kind: record.CallerAnonymous}), s.key(), record.HoldRequest{Machine: machine}, time.Hour)
+			if err != nil {
+				t.Fatal(err)
+			}
+			d.people = []*person{{server: s, run: run.ID, name: run.Hold.Actor, reboots: machine}}
+			return text.ForRun(run)
+		}
+		pass := func(seconds int) {
+			for range seconds {
+				time.Sleep(time.Second)
+				d.tendHolds()
+			}
+		}
+		if run := hold(false); !strings.Contains(fmt.Sprint(run.Warnings), "node b.3 of cluster b, which this hold does not cover") {
+			t.Errorf("want a warning; got %v", run.Warnings)
+		}
+		pass(60)
+		id := hold(true).ID
+		pass(10)
+		h.crash("b.3")
+		pass(120)
+		h.wantSaid(id, "RUNNING", "b/b.3 on machine m2 is not back yet")
+		h.repair("b.3")
+		h.await(id, record.RunDone)
 	})
 }
 
@@ -173,10 +213,7 @@ func TestACancelKeepsTheNeighboursHeldUntilTheBoot(t *testing.T) {
 		if !slices.ContainsFunc(h.open(), func(run record.Run) bool { return run.Hold.Is(record.HoldGranted) && run.Hold.Node == "b.3" }) {
 			t.Fatal("want b.3 held")
 		}
-		h.change(func() {
-			w.machine("m2").staysDown = false
-			w.boot(w.machine("m2"))
-		})
+		h.switchOn("m2")
 		h.until("all runs end", func() bool { return len(h.open()) == 0 })
 	})
 }
@@ -371,10 +408,7 @@ func TestASingleControlMachineRebootsOnceNoOtherRunHasAServerStopped(t *testing.
 		}
 		time.Sleep(time.Minute)
 		h.wantSaid(id, "It has only this machine", other)
-		h.change(func() {
-			w.machine("m5").staysDown = false
-			w.boot(w.machine("m5"))
-		})
+		h.switchOn("m5")
 		h.until("the reboot is ordered", func() bool { return h.sent("a.2", "reboot") > 0 })
 		h.kill()
 		time.Sleep(time.Minute)

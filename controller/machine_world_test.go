@@ -300,7 +300,7 @@ func (w *world) Get(ctx context.Context, at wire.Agent, id string, wait time.Dur
 			w.mu.Unlock()
 			return wire.Action{}, cmp.Or(err, wire.ErrNotFound)
 		}
-		answer, changed := wire.Action{ID: id, Kind: s.actions[id].request.Kind, State: s.actions[id].state}, w.changed
+		answer, changed := wire.Action{ID: id, Kind: s.actions[id].request.Kind, State: s.actions[id].state, Metadata: s.actions[id].request.Metadata}, w.changed
 		w.mu.Unlock()
 		if answer.State.Phase.Ended() || wait == 0 {
 			return answer, nil

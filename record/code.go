@@ -119,7 +119,7 @@ const (
 	// Data: stage, timeout, on_timeout, why (`max_unavailable`, `copies`, `failover` or `unsafe_to_stop`).
 	CodeLimitTimeout = "limit_timeout"
 	// A step would affect a neighbour on the node's [machine](shared-machines.md), and the run could not hold that neighbour, or the neighbour has not come back.
-	// Data: machine, cluster, neighbour, run (of its hold), acted (true if the step has begun), and either error or wait and timeout.
+	// Data: machine, cluster, neighbour, run (of its hold), acted (true if the step has begun), released (true if the run is a hold), and either error or wait and timeout.
 	CodeNeighbourFailed = "neighbour_failed"
 	// A stage with `pick` cannot get enough nodes. Data: at_least, picked (the most nodes that the stage can get), nodes (the number of
 	// nodes in the stage), failed (the number of failed nodes).

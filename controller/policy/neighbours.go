@@ -268,7 +268,7 @@ func (e *stepper) failForNeighbour(n *ledger.Node, link *choose.Link) {
 		record.KeyTimeout.Set(data, choose.TurnTimeout(e.Records(), n.Machine))
 	}
 	if n.Machine.Is(record.TurnActing, record.TurnReturning) {
-		data["acted"] = true
+		data["acted"], data["released"] = true, e.externalWork()
 	}
 	e.failNode(n, &record.Error{Code: record.CodeNeighbourFailed, Data: data})
 }
@@ -280,6 +280,8 @@ func (e *stepper) followStep(n *ledger.Node) {
 	case e.externalWork():
 		e.followHolder(n)
 	case a.Step == t.Step && (n.Acts() || n.Unsettled()):
+	case a.Step == t.Step && a.Replayed: // it happened before the store was restored
+		e.setPhase(n, record.TurnReturning)
 	case a.Step == t.Step && a.Postponed() && n.BatchEntry() != nil:
 		e.takeGrantsBack(n)
 	case a.Step == t.Step && a.State == record.ActionFailed && !(t.Reboots && inDoubt(a)):
@@ -292,7 +294,7 @@ func (e *stepper) followStep(n *ledger.Node) {
 
 // awaitEnd closes a turn whose holds have ended. A node fails if a neighbour that was healthy has not come back.
 func (e *stepper) awaitEnd(n *ledger.Node) {
-	t, waits := n.Machine, n.Machine.Is(record.TurnReturning) && n.BatchEntry() != nil && !e.externalWork()
+	t, waits := n.Machine, n.Machine.Is(record.TurnReturning) && n.BatchEntry() != nil
 	if e.view.Lagging(t.Holds, choose.LinkReleased) != nil || waits && (e.view.Awaited(t) != nil || !choose.AwaitsTurnWork(n)) {
 		return
 	}
@@ -326,7 +328,8 @@ func (e *stepper) timeOutTurn(n *ledger.Node) bool {
 // returnTurn lets other runs have the turn once a node needs it no more, or the run does not go on. It reports whether it did.
 func (e *stepper) returnTurn(n *ledger.Node) bool {
 	t := n.Machine
-	goesOn := choose.MayWork(e.Records()) && e.view.Locked[n] && !n.OnlyUnsettled()
+	goesOn := choose.MayWork(e.Records()) && e.view.Locked[n] && !n.OnlyUnsettled() &&
+		!(e.externalWork() && t.Is(record.TurnReturning)) // the next holder may come to repair the machine
 	if !t.Owned() || n.Acts() || goesOn && (t.Open() || choose.NextMachineStep(e.view, n, nil) != nil) {
 		return false
 	}

@@ -71,7 +71,7 @@ func (e *stepper) runSteps(n *ledger.Node) {
 			return
 		}
 	}
-	if n.Machine.Open() && !e.externalWork() { // see awaitEnd
+	if n.Machine.Open() { // see awaitEnd
 		return
 	}
 	if e.ledger.StageSpec().Health == nil { // without a health check, the node need not wait for the rest of its batch

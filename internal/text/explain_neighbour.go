@@ -70,7 +70,8 @@ func explainNeighbourFailure(v values) draft {
 	default:
 		d = d.causedBy(v.inner("error"))
 	}
-	return d.cause("The run has waited {timeout}.", when(v["acted"] != true, "Nothing on the machine was stopped.")).advice("Repair that, then retry the run.")
+	return d.cause("The run has waited {timeout}.", when(v["acted"] != true, "Nothing on the machine was stopped.")).
+		advice(when(v["released"] == true, "Repair that node."), when(v["released"] != true, "Repair that, then retry the run."))
 }
 
 func explainControlPlane(v values) draft {

@@ -99,7 +99,7 @@ func (m *Manager) Acquire(ctx context.Context, request record.Request, node reco
 	if err == nil && ask.Reboot {
 		hold.BootID, err = m.bootBefore(ctx, node)
 	} else if err == nil && ask.Machine {
-		err = m.refuseUnpaired(node)
+		err = m.refuseUnpaired(ctx, node)
 	}
 	if err != nil {
 		return record.Run{}, err
@@ -155,14 +155,13 @@ func refusalBy(caveat *record.Caveat, node record.NodeKey) error {
 	return &record.RejectedError{Code: caveat.Code, Data: record.Document{"node": node.Node, "count": int64(1)}.WithNodeReason("why", caveat.AsReason())}
 }
 
-// refuseUnpaired fails if a hold on a node's machine would miss a node there.
-func (m *Manager) refuseUnpaired(node record.NodeKey) error {
-	n := m.Inventory.Lookup([]record.NodeKey{node})[node]
-	if n == nil { // the start refuses it
-		return nil
-	}
-	if all := m.Starter.WithNeighbours(reboots, []record.Node{*n})[0].Upkeep.AllCaveats(); len(all) > len(n.Upkeep.AllCaveats()) {
-		return refusalBy(&all[len(all)-1], node)
+// refuseUnpaired fails if a hold on a node's machine would miss a node there. It asks the agent, because the other node may just have joined.
+func (m *Manager) refuseUnpaired(ctx context.Context, node record.NodeKey) error {
+	known := slices.DeleteFunc(m.Inventory.EnabledNodes(node.Cluster), func(n record.Node) bool { return n.NodeID != node.Node })
+	for _, n := range m.Inventory.CheckOnce(ctx, node.Cluster, known) {
+		if all := m.Starter.WithNeighbours(reboots, []record.Node{n})[0].Upkeep.AllCaveats(); len(all) > len(n.Upkeep.AllCaveats()) {
+			return refusalBy(&all[0], node)
+		}
 	}
 	return nil
 }

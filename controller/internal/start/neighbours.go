@@ -49,6 +49,7 @@ func (s *Starter) checkNeighbours(ctx context.Context, d *Draft) (forbidding []r
 		run.Playbook.Spec[record.KeyOfNeighbours] = true
 	}
 	if len(work) == 0 {
+		run.Warnings = append(run.Warnings, notHeld(run.Hold, d.Nodes)...)
 		return nil, nil
 	}
 	var keys []record.NodeKey
@@ -89,6 +90,21 @@ func (s *Starter) checkNeighbours(ctx context.Context, d *Draft) (forbidding []r
 	skip(d.Commit, skipped)
 	run.Warnings = append(run.Warnings, s.machineWarnings(ctx, work, known)...)
 	return nil, nil
+}
+
+// notHeld warns the holder of one node that the rest of its machine stays in service. The hold may be nil.
+func notHeld(h *record.Hold, nodes []record.Node) []record.Error {
+	at := slices.IndexFunc(nodes, func(n record.Node) bool { return h != nil && n.NodeID == h.Node })
+	if at < 0 || h.IsLinked() {
+		return nil
+	}
+	others := choose.MayAffect(&playbook.Step{Action: record.ActionReboot}, &nodes[at], true)
+	if len(others) == 0 {
+		return nil
+	}
+	o := objection{record.CodeRisk, "its machine also has " + nameOf(others[0]) + ", which this hold does not cover",
+		"before you reboot or stop the machine, release the node, and ask again with --machine"}
+	return []record.Error{o.about(h.Node)}
 }
 
 // otherClusters returns the clusters, besides own, of the neighbours that name their nodes too.

@@ -205,7 +205,8 @@ func SharedCopy(a, b *record.Node) (id string, shared bool) {
 	theirs := copiesOf(b)
 	for _, own := range copiesOf(a) {
 		voting := own.ID != wholeCluster && (own.ID == a.VotingShard() || own.ID == b.VotingShard())
-		if !voting && a.ClusterID == b.ClusterID && slices.ContainsFunc(theirs, func(s record.Shard) bool { return s.ID == own.ID }) {
+		unknown := own.ID == wholeCluster && (a.Status != record.StatusHealthy || b.Status != record.StatusHealthy) // it may have shards when it is up
+		if !voting && !unknown && a.ClusterID == b.ClusterID && slices.ContainsFunc(theirs, func(s record.Shard) bool { return s.ID == own.ID }) {
 			return own.ID, true
 		}
 	}
@@ -313,7 +314,7 @@ func AwaitsTurnWork(n *ledger.Node) bool {
 // TurnDeadline returns when a node stops waiting for its neighbours, or nil. Before the step, a hold has no deadline, because its holder
 // decides how long to wait.
 func TurnDeadline(r *ledger.Records, n *ledger.Node) *time.Time {
-	if !AwaitsTurnWork(n) || !r.Progresses() || TraitsOf(r).ExternalWork {
+	if !AwaitsTurnWork(n) || !r.Progresses() || TraitsOf(r).ExternalWork && !n.Machine.Is(record.TurnReturning) {
 		return nil
 	}
 	since := n.Machine.Since
