@@ -144,7 +144,10 @@ func TestAHoldNamesTheNeighboursThatItMissesAndEndsOnlyWhenThoseThatItHasAreBack
 		if run := hold(false); !strings.Contains(fmt.Sprint(run.Warnings), "node b.3 of cluster b, which this hold does not cover") {
 			t.Errorf("want a warning; got %v", run.Warnings)
 		}
-		pass(60)
+		pass(5)
+		_, err := h.current.Hold(h.t.Context(), record.Request{Actor: d.people[0].name, Caller: anybody.Caller}, s.key(), record.HoldRequest{Machine: true}, time.Hour)
+		h.wantRefused(err, "ask again with --machine")
+		pass(55)
 		id := hold(true).ID
 		pass(10)
 		h.crash("b.3")

@@ -16,7 +16,7 @@ const (
 	// limit was exceeded).
 	CodeClustersFailed = "clusters_failed"
 	CodeClustersLeft   = "clusters_left" // The campaign reached its end with clusters that are not done. Data: clusters.
-	CodeNoRight        = "no_right"      // The caller who started the campaign lacks the permission to start this run. Data: caller, cluster, playbook.
+	CodeNoRight        = "no_right"      // The caller who started the campaign lacks the permission to start this run, or a caller lacks it in the clusters of a [shared machine](shared-machines.md#rights). Data: caller, cluster, playbook, and for the latter clusters, beside, permission and scheduled.
 	// An option does not fit the kind of run. Some options are only for campaigns, and others are only for playbooks. Data: what (the
 	// option), campaign (true for a campaign).
 	CodeNotForCampaign = "not_for_campaign"

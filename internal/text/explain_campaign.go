@@ -38,9 +38,9 @@ func campaignExplainers() map[string]explainer {
 				return v.headline("the campaign may not start {playbook} in cluster {cluster}").cause("It acts with the rights of {caller}, who started it.").
 					advice("Grant {caller} the role operator in that cluster, then retry.")
 			}
-			return v.headline("{caller} lacks the right to {permission} {playbook} in cluster {cluster}").
-				cause("That cluster shares machines with cluster {beside}, so the run stops its nodes too.").
-				advice("Grant that right, or ask somebody who has it. A schedule has the rights of whoever has applied it last.")
+			return v.with("Clusters", v.list("clusters", "and")).headline("{caller} lacks the right to {permission} {playbook} in cluster {Clusters}").
+				cause("The machines of cluster {beside} have nodes there, which the run may stop too.", when(v["scheduled"] == true, "A schedule has the rights of whoever has applied it last.")).
+				advice("Ask somebody who has that right, or have it granted with replictl auth bind.")
 		},
 		record.CodeNotForCampaign: explainNotForCampaign,
 		record.CodeOpenCampaign: func(v values) draft {

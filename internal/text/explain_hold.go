@@ -191,6 +191,8 @@ func explainHeld(v values) draft {
 		return h.with("Holds", Plural(v.number("count"), "hold")).headline("node {node} already has {Holds}").causedBy(explainHold(h))
 	case v.text("verb") == "forget" && h.text("state") == string(record.HoldReleased) && h.text("overdue") == "":
 		return v.headline("forget is not possible during a hold").causedBy(explainHold(h).advice(giveUpIfGone).command(giveUpCommand))
+	case v.text("verb") == "widen":
+		return h.headline("the hold of node {node} does not cover the rest of its machine").advice("Release it, and ask again with --machine.")
 	case v.text("verb") != "release":
 		return v.headline("{verb} is not possible during a hold").causedBy(explainHold(h))
 	case h.text("replaces") != "" || h.text("overdue") == string(record.OverdueUnsettled):

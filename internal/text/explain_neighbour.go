@@ -57,7 +57,8 @@ func explainNeighbourWait(v values) draft {
 	case v["wait"] == nil:
 		headline = "{Neighbour} on machine {machine} is being prepared for its stop"
 	}
-	return v.withNeighbour().headline(headline).causedBy(v.explainHoldWait()).cause("Its hold is run {run}.")
+	return v.withNeighbour().headline(headline).cause(when(v["wait"] != nil && v["neighbour"] != nil, "Cluster {cluster} reports the following.")).
+		causedBy(v.explainHoldWait()).cause("Its hold is run {run}.")
 }
 
 func explainNeighbourFailure(v values) draft {

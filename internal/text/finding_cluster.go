@@ -41,7 +41,7 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"To replace it, " + replaceCertificate + ". If the node is gone for good: replictl node forget NODE -c CLUSTER"},
 	record.FindingNodeUnreachable: {"unreachable", "{Nodes} {Is} unreachable", "{cause}",
 		"a node is unreachable", "%d nodes are unreachable",
-		"Run systemctl status repliagent on the node. If it is gone for good: replictl node forget NODE -c CLUSTER"},
+		"Run systemctl status 'repliagent*' on the node. If it is gone for good: replictl node forget NODE -c CLUSTER"},
 	record.FindingDatastoreCertEnded: {"certificate expired", "the datastore's certificate on {Nodes} has expired", "{Certificate} expired at {not_after}",
 		"the certificate of a datastore has expired", "%d certificates of datastores have expired", renewDatastore},
 	record.FindingBadStart: {"would not start well", "{Nodes} would not {Start}", "{cause}",

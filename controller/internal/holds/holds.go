@@ -119,8 +119,7 @@ func (m *Manager) refuseToWiden(h *record.Hold, ask record.HoldRequest) error {
 	if n := m.Inventory.Lookup([]record.NodeKey{key})[key]; n == nil || !n.SharesMachine() {
 		return nil
 	}
-	return &record.RejectedError{Code: record.CodeSharedMachine, Data: record.Document{"node": h.Node, "count": int64(1)}.WithNodeReason("why",
-		record.NodeReason{Key: record.ReasonSharedMachine, Cause: "the present hold covers only this node, and not the rest of its machine", Advice: "release it, and ask again with --machine"})}
+	return &record.RejectedError{Code: record.CodeHeld, Data: record.Document{"hold": h.Data(), "verb": "widen"}}
 }
 
 // encloses looks up a run, and reports whether that run's actions or holder may currently work on the node.

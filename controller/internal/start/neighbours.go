@@ -192,7 +192,7 @@ func objectToNeighbour(run *record.Run, w policy.MachineWork, other *record.Node
 		overrides = run
 	}
 	if word := record.AllowedBy[action]; word != "" && other.Kinds != nil && !slices.Contains(other.Kinds, action) {
-		return shared("add "+word+" to datastore.allow in its agent's file", "its neighbour, %s, does not allow the action %s", nameOf(other.Key()), word)
+		return shared("add "+word+" to datastore.allow in its agent's file, and restart that agent", "its neighbour, %s, does not allow the action %s", nameOf(other.Key()), word)
 	}
 	prefix := "for its neighbour, " + nameOf(other.Key()) + ": "
 	for _, c := range other.Upkeep.AllCaveats() {
@@ -273,13 +273,17 @@ func (s *Starter) MayIn(ctx context.Context, caller record.Caller, permission ac
 		return nil
 	}
 	bindings, err := s.AllBindings(ctx)
+	var lacking []any
 	for _, cluster := range run.AlsoIn {
-		if err == nil && !access.Can(caller, bindings, permission, access.Target{Cluster: cluster, Playbook: run.Playbook.Name}) {
-			return &record.RejectedError{Code: record.CodeNoRight, Data: record.Document{"caller": caller.Actor(), "cluster": cluster, "playbook": run.Playbook.Name,
-				"beside": run.Cluster, "permission": string(permission)}}
+		if !access.Can(caller, bindings, permission, access.Target{Cluster: cluster, Playbook: run.Playbook.Name}) {
+			lacking = append(lacking, cluster)
 		}
 	}
-	return err
+	if err != nil || lacking == nil {
+		return err
+	}
+	return &record.RejectedError{Code: record.CodeNoRight, Data: record.Document{"caller": caller.Actor(), "cluster": lacking[0], "clusters": lacking,
+		"playbook": run.Playbook.Name, "beside": run.Cluster, "permission": string(permission), "scheduled": caller.Kind == record.CallerSchedule}}
 }
 
 // AllBindings returns the stored bindings, and those from the config file.
