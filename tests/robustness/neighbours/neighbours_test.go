@@ -240,7 +240,8 @@ func TestAnOlderAgentOrLeaderRefusesTheRebootOfASharedMachine(t *testing.T) {
 		dirs := map[string]string{"first": "/etc/replicante", "second": "/etc/replicante/nodes/second-" + c.name}
 		for cluster := range dirs {
 			c.core.await(cluster, "healthy nodes", func(n record.Node) bool { return n.Status == "HEALTHY" })
-			c.core.do("echo '{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: " + cluster + "}, spec: {nodes_may_hold: true}}' | replictl apply -f -")
+			document := fmt.Sprintf("{apiVersion: replicante.io/v1, kind: Cluster, metadata: {name: %s}, spec: {nodes_may_hold: true}}", cluster)
+			c.core.do("echo '" + document + "' | replictl apply -f -")
 		}
 		for cluster, dir := range dirs {
 			c.core.says(start("builtin.reboot", cluster), refused, record.CodeSharedMachine)
