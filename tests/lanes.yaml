@@ -149,6 +149,7 @@
     - {part: lab-quickstart, budget: 4m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart]}
     - {part: lab-three, budget: 5m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/three_test.go]}
     - {part: lab-store, budget: 10m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/store_test.go]}
+    - {part: lab-shared, budget: 9m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/quickstart/shared_test.go]}
     - {part: lab-patching, budget: 8m, cores: 0.8, needs: [lab-files], tags: [lab], env: *lab, tests: [tests/robustness/patching]}
 
     # Whole installations.
