@@ -185,7 +185,7 @@ func TestWhatSystemdRefusesOrCannotStartFailsTheRun(t *testing.T) {
 	s.failsUntouched(t, "run start builtin.restart"+only, "restart unit redis-server.service", "refused")
 	run(t, m, "rm "+dropIn+" && systemctl daemon-reload && echo no-such-setting >>/etc/redis/redis.conf")
 	wantTexts(t, s.follow(t, record.RunFailed, retry), "bad_start")
-	wantTexts(t, s.follow(t, record.RunFailed, retry+" --override bad_start --reason test"), "the server in systemd unit redis-server.service has exited with status 1")
+	wantTexts(t, s.follow(t, record.RunFailed, retry+" --override bad_start --reason test"), "the server in unit redis-server.service has exited with status 1")
 	run(t, m, "sed -i /no-such-setting/d /etc/redis/redis.conf")
 	s.follow(t, record.RunDone, retry)
 }
