@@ -107,7 +107,7 @@ type NotStartedError struct {
 }
 
 func (e *NotStartedError) Error() string {
-	return fmt.Sprintf("the server in systemd unit %s has %s", e.Name, e.Unit.End())
+	return fmt.Sprintf("the server in unit %s has %s", e.Name, e.Unit.End())
 }
 
 // Exits returns how often the service has exited under Restart=, including an exit whose restart is still to come.
