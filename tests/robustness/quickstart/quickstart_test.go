@@ -22,7 +22,7 @@ func TestThePageRestartsAPatroniCluster(t *testing.T) {
 	t.Parallel()
 	restart(t, boot(t, "patroni.sh", "core-2", "pg-1", "pg-2", "pg-3"), "Password: secret",
 		"found Redis 7.0 Cluster on 127.0.0.1:6379, unit redis-server, packages redis-server redis-tools, log /var/log/redis/redis-server.log",
-		`this machine has 2 datastores, and a node is one of them:
+		`this machine has 2 datastores that have not joined, and a node is one of them:
   1  --driver etcd --address 127.0.0.1:2379
   2  --driver patroni --address 127.0.0.1:8008
 To add another server as a separate node, …
@@ -31,7 +31,8 @@ Which one is node db-1? [1-2] 2
 User in patroni (Enter for none): patroni
 Password:
 found Patroni 3.0 with PostgreSQL 15 on 127.0.0.1:8008, unit patroni, packages patroni postgresql-15 postgresql-client-15…`,
-		"repliagent.yaml", "repliagent.yaml, /etc/replicante/datastore.pw")
+		"repliagent.yaml", "repliagent.yaml, /etc/replicante/datastore.pw",
+		"and is HEALTHY", "and is HEALTHY\nThese servers of this machine have not joined. …\n  --driver etcd --address 127.0.0.1:2379")
 }
 
 // restart follows the install guide on a control machine and its nodes, while a client writes. The guide shows the output for Redis.
