@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/replicante-io/playbooks/agent/wire"
+	"github.com/replicante-io/playbooks/controller/internal/forwarder"
 	"github.com/replicante-io/playbooks/controller/internal/runners"
 	"github.com/replicante-io/playbooks/controller/notify"
 	"github.com/replicante-io/playbooks/membership"
@@ -42,6 +43,7 @@ const Concurrency = 256
 
 // agents is the client for requests to agents. Package agent/client implements it, and agent/wire defines its errors.
 type agents interface {
+	forwarder.Agents
 	Post(ctx context.Context, agent wire.Agent, action wire.ActionRequest, wait time.Duration) (wire.Action, error)
 	Get(ctx context.Context, agent wire.Agent, id string, wait time.Duration) (wire.Action, error)
 	Cancel(ctx context.Context, agent wire.Agent, id string, request wire.CancelRequest) (wire.CancelAnswer, error)

@@ -252,6 +252,14 @@ func (f *fleet) SeriesInfo(context.Context, wire.Agent, string, string) (record.
 
 func (f *fleet) AcceptMissedWrites(context.Context, wire.Agent) (bool, error) { return false, nil }
 
+func (f *fleet) PollMembers(context.Context, wire.Agent, wire.MemberPoll, time.Duration) ([]wire.MemberRequest, error) {
+	return nil, wire.ErrNotFound
+}
+
+func (f *fleet) AskMember(context.Context, wire.Agent, wire.MemberDelivery) (wire.MemberAnswer, error) {
+	return wire.MemberAnswer{}, wire.ErrNotFound
+}
+
 func (f *fleet) SettingsInfo(context.Context, wire.Agent) (record.Settings, error) {
 	return record.Settings{}, wire.ErrNotFound
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/controller/cluster"
 	"github.com/replicante-io/playbooks/controller/internal/children"
 	"github.com/replicante-io/playbooks/controller/internal/exec"
+	"github.com/replicante-io/playbooks/controller/internal/forwarder"
 	"github.com/replicante-io/playbooks/controller/internal/history"
 	"github.com/replicante-io/playbooks/controller/internal/holds"
 	"github.com/replicante-io/playbooks/controller/internal/keeper"
@@ -42,6 +43,7 @@ type term struct {
 	conditions *keeper.Keeper
 	executor   *exec.Executor
 	holds      *holds.Manager
+	forwarder  *forwarder.Forwarder
 	children   *children.Manager
 	scheduler  *scheduler.Scheduler
 	notifier   *notify.Notifier
@@ -129,6 +131,7 @@ func (t *term) addServices(config Config) {
 		Starter: t.starter, Runners: t.runners, Clock: s.Clock, Log: t.log, Redundancy: config.Redundancy, Spawn: t.spawn,
 	})
 	s.Linked = t.holds.Tend
+	t.forwarder = forwarder.New(forwarder.Config{Agents: config.Agents, Term: s.Term, Known: s.Inventory.Known, InBatch: s.Capacity.InBatch})
 	t.children = children.New(children.Config{
 		Fleet: fleet, Store: s.Store, Starter: t.starter, Runners: t.runners, Log: t.log,
 		Spawn: t.spawn, Once: t.once, Command: t.command,
@@ -139,9 +142,10 @@ func (t *term) addServices(config Config) {
 	})
 }
 
-// nodesChanged forwards an inventory change to the holds and the runs.
+// nodesChanged forwards an inventory change to the parts that follow the nodes.
 func (t *term) nodesChanged(cluster string, complete bool, present []record.Node, gone []string) {
 	t.holds.NodesChanged(present)
+	t.forwarder.NodesChanged(cluster, present, gone)
 	t.runners.Members(cluster, complete, present, gone)
 }
 
@@ -183,6 +187,7 @@ func (t *term) run(ctx context.Context, ready func(open int)) error {
 	group.Go(func() error { return t.notifier.Run(groupCtx) })
 	group.Go(func() error { t.shared.Pulse.Run(groupCtx); return nil })
 	group.Go(func() error { t.restores.Run(groupCtx); return nil })
+	group.Go(func() error { t.forwarder.Run(groupCtx); return nil })
 	group.Go(func() error {
 		if err := t.takeOver(groupCtx, ready); err != nil {
 			return err

@@ -22,7 +22,8 @@ const (
 	WorkLock       WorkKind = "lock"   // a lock that keeps the data files unchanged, such as MongoDB's fsyncLock
 	WorkResharding WorkKind = "resharding"
 	WorkRewind     WorkKind = "rewind"
-	WorkConsumer   WorkKind = "consumer" // a consumer of changes that has stopped confirming them
+	WorkLongWrite  WorkKind = "long_write" // a long write, or a change of the schema
+	WorkConsumer   WorkKind = "consumer"   // a consumer of changes that has stopped confirming them
 )
 
 // OtherWorkOverdueAfter is how long a run waits for other work before it notifies a person.

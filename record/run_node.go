@@ -366,6 +366,8 @@ type HandOver struct {
 	// PauseMS is how long the shard took no writes, or 0 if the leader has seen no pause. It is an estimate (see WritePause), and is nil
 	// if no node reports on writes.
 	PauseMS *int64 `json:"pause_ms,omitempty"`
+	// Followers are the nodes that the agents have made follow the new primary. Such agents also measure the pause themselves.
+	Followers []string `json:"followers,omitempty"`
 }
 
 // actionSpace is the namespace of action IDs.

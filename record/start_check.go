@@ -67,6 +67,7 @@ const (
 
 	HarmExpiredCertificate HarmKind = "expired_certificate" // The server starts with an expired certificate, which its peers verify.
 	HarmDropsDuty          HarmKind = "drops_duty"          // The next primary does not do what this one does by its own settings, such as archiving WAL.
+	HarmNoHandOver         HarmKind = "no_hand_over"        // The hand-over of plain replication would lose or break something. No override lifts this.
 	HarmUnmetNeed          HarmKind = "unmet_need"          // The server does not start, because the machine lacks something that it needs.
 	HarmOtherVersion       HarmKind = "other_version"       // The server does not start, because the installed version cannot take over its data or its plugins.
 	HarmOtherSeries        HarmKind = "other_series"        // The server starts in another release series, without the checks of an upgrade.
@@ -77,6 +78,9 @@ const (
 func (k HarmKind) PreventsStart() bool {
 	return k == HarmFileError || k == HarmUnmetNeed || k == HarmOtherVersion
 }
+
+// OfHandOver reports whether the harm comes from a hand-over, even if no restart follows.
+func (k HarmKind) OfHandOver() bool { return k == HarmDropsDuty || k == HarmNoHandOver }
 
 // Harm is a reason why a server does not come back well from a restart.
 type Harm struct {
@@ -138,7 +142,7 @@ func (c StartCheck) Lenient() StartCheck {
 
 // Refuses reports whether a harm blocks the run. A foreign source counts as data loss, because it can replace the server's data.
 func (c StartCheck) Refuses(h Harm) bool {
-	return c == RefuseAll || c == RefuseDataLoss && (h.Kind == HarmLosesData || h.Kind == HarmForeignSource)
+	return h.Kind == HarmNoHandOver || c == RefuseAll || c == RefuseDataLoss && (h.Kind == HarmLosesData || h.Kind == HarmForeignSource)
 }
 
 // MaxSettingChanges limits the changes that a StartReport or a Forecast lists.

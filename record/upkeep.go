@@ -115,6 +115,8 @@ type Upkeep struct {
 	Elects bool `json:"elects,omitempty" urgent:"no"`
 	// Switchover is nil unless the node is a primary whose agent supports switchovers.
 	Switchover *Switchover `json:"switchover,omitempty" urgent:"no"`
+	// Forwarding is true if the agent exchanges requests with the other agents of its shard, which the leader has to forward.
+	Forwarding bool `json:"forwarding,omitempty" urgent:"set"`
 	// Individual names the attributes that differ between the nodes of a sound cluster, such as addresses and counters.
 	Individual []string `json:"individual,omitempty" urgent:"no"`
 	// Updates is nil if the agent does not count the system's pending updates.

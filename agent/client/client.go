@@ -226,6 +226,20 @@ func (c *Client) AcceptMissedWrites(ctx context.Context, agent wire.Agent) (bool
 	return answer.Accepted, err
 }
 
+// PollMembers delivers answers to an agent, and returns its requests to other agents. It waits for a request up to the given time.
+func (c *Client) PollMembers(ctx context.Context, agent wire.Agent, poll wire.MemberPoll, wait time.Duration) ([]wire.MemberRequest, error) {
+	var answer wire.MemberRequests
+	err := c.do(ctx, agent, http.MethodPost, []string{"members", "poll"}, waitQuery(wait), poll, &answer)
+	return answer.Requests, err
+}
+
+// AskMember forwards a request of another agent.
+func (c *Client) AskMember(ctx context.Context, agent wire.Agent, delivery wire.MemberDelivery) (wire.MemberAnswer, error) {
+	var answer wire.MemberAnswer
+	err := c.do(ctx, agent, http.MethodPost, []string{"members", "request"}, "", delivery, &answer)
+	return answer, err
+}
+
 // StoreInfo reads the facts of the node's datastore.
 func (c *Client) StoreInfo(ctx context.Context, agent wire.Agent) (wire.StoreInfo, error) {
 	var info wire.StoreInfo

@@ -154,6 +154,7 @@ func run(ctx context.Context, file string, load func() (config.Agent, error), ha
 		defer func() { _ = nodeConfig.Etcd.Close() }()
 	}
 	n := node.New(nodeConfig)
+	store.Attach(n.Agent())
 	log.Info("agent starts", "node", c.Node.ID, "cluster", c.Node.Cluster, "listen", address, "version", version.Text())
 	work, ctx := errgroup.WithContext(ctx)
 	// The watchdog polls the queue endpoint, which is served from memory. A slow disk or command therefore does not trigger it.
@@ -167,6 +168,14 @@ func run(ctx context.Context, file string, load func() (config.Agent, error), ha
 	work.Go(func() error { return reaper.Run(ctx) })
 	work.Go(func() error { store.CountUpdates(ctx); return nil })
 	work.Go(func() error { store.KeepFresh(ctx); return nil })
+	work.Go(func() error {
+		select {
+		case <-n.Agent().Ready():
+			store.FinishHandOvers(ctx)
+		case <-ctx.Done():
+		}
+		return nil
+	})
 	r := &reloader{load: load, started: c, node: n, store: store, reaper: reaper, log: log}
 	// Nothing waits for this goroutine, so a hung disk cannot delay the shutdown.
 	go config.Reload(ctx, hangups, log, r.reload, func() { own.peers.Reload(); own.etcd.Reload() })
@@ -231,7 +240,7 @@ func agentConfig(c config.Agent, reaper *agent.Reaper, log hclog.Logger) (agent.
 			return a, nil, err
 		}
 		a.Builtins, a.Predict, a.PredictAfter, a.Settings = d.Builtins(), d.Predict, d.PredictAfter, d.Settings
-		a.AcceptMissedWrites = d.AcceptMissedWrites
+		a.AcceptMissedWrites, a.AnswerMember = d.AcceptMissedWrites, d.AnswerMember
 		a.CheckSeries, a.CheckStop = d.CheckSeries, d.CheckStop
 		maps.Copy(a.Passwords, secrets.all(c.Datastore.Passwords()))
 	}

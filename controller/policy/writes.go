@@ -80,6 +80,10 @@ func (e *stepper) noteHandOver(n *ledger.Node) {
 		return
 	}
 	a := &n.Actions[at]
+	if reported := a.ReportedHandOver(); reported != nil {
+		e.ledger.SetHandOver(n, a, *reported)
+		return
+	}
 	shard, successor := e.writes.shards[n.Fact.WriteShard()], choose.Successor(e.Records(), n)
 	if successor == nil || shard.State == record.WritesDown {
 		return

@@ -58,6 +58,8 @@ type Config struct {
 	CheckSeries func(ctx context.Context, from, to string) record.SeriesCheck
 	// AcceptMissedWrites ends record.ReasonMissedWrites, and reports whether the server had that reason. It may be nil.
 	AcceptMissedWrites func(context.Context) (bool, error)
+	// AnswerMember answers a request of another node's agent. It may be nil. See Agent.AskMembers.
+	AnswerMember func(ctx context.Context, from, kind string, body []byte) (any, error)
 	// Settings reads the datastore's settings. It may be nil. See record.FeatureSettings.
 	Settings func(context.Context) record.Settings
 	// Secrets maps the name in ${secret('name')} to a function that reads the secret. The functions are called concurrently whenever
@@ -154,10 +156,11 @@ const (
 
 // Agent is the agent of one node. Create it with New, then call either Run, or Open and Close.
 type Agent struct {
-	cfg   Config
-	setup atomic.Pointer[Setup]
-	log   hclog.Logger
-	facts *facts
+	cfg    Config
+	setup  atomic.Pointer[Setup]
+	log    hclog.Logger
+	facts  *facts
+	outbox outbox
 
 	outputs       *output.Store // nil if the agent keeps no output
 	outputReaders atomic.Int32

@@ -116,7 +116,7 @@ func alsoFailed(state wire.State, err error) json.RawMessage {
 	return failureOf(first.Code, reason.Join([]error{why, err}, "; "))
 }
 
-// startCommand starts the command in its own session and, if possible, its own cgroup. t is nil for a read-only command, which runs
+// startCommand starts the command in its own session and, if possible, its own cgroup. t is nil for a command that runs
 // outside the queue.
 func (a *Agent) startCommand(t *task, action wire.Action, f *output.Files, configured Command) (*runningCommand, error) {
 	environment, err := argEnvironment(action.Args)
@@ -141,7 +141,7 @@ func (a *Agent) startCommand(t *task, action wire.Action, f *output.Files, confi
 		e.command.Stdin, e.command.Stdout, e.command.Stderr = f.Stdin, f.Stdout.File, f.Stderr.File
 		e.command.Env = slices.Concat(inheritedEnvironment(), account, a.actionEnvironment(action), environment,
 			[]string{envPrefix + "OUTPUT=" + f.PayloadPath})
-		if t == nil {
+		if t == nil && !configured.Daemon {
 			e.command.Env = append(e.command.Env, process.EnvExec+"=1")
 		}
 		// Remove the action's ID from the environment. Otherwise the daemon would count as a process of the action.

@@ -37,7 +37,7 @@ func (a *Agent) postExec(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := a.beginExec(); err != nil {
+	if err := a.beginExec(maxExecs); err != nil {
 		return err
 	}
 	defer a.workers.Done()
@@ -67,14 +67,14 @@ func (a *Agent) checkExec(setup *Setup, request wire.ExecRequest) (Command, time
 	return command, limit, nil
 }
 
-// beginExec takes one of the maxExecs slots for read-only commands, and makes Close wait for the caller.
-func (a *Agent) beginExec() error {
+// beginExec takes a slot for a command outside the queue, and makes Close wait for the caller. A limit of 0 is none.
+func (a *Agent) beginExec(limit int32) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.state != stateOpen {
 		return errNotReady
 	}
-	if a.execs.Load() >= maxExecs {
+	if limit > 0 && a.execs.Load() >= limit {
 		return invalid("%d read-only actions are running already; try again in a moment", maxExecs)
 	}
 	a.execs.Add(1)
@@ -82,7 +82,7 @@ func (a *Agent) beginExec() error {
 	return nil
 }
 
-// exec runs a read-only command until it exits, and then kills any leftover processes. Call beginExec first.
+// exec runs a command until it exits, and then kills any leftover processes, unless it starts a daemon. Call beginExec first.
 func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Command) (result wire.ExecAnswer) {
 	action := wire.Action{ID: uuid.NewString(), Kind: kind, CreatedTime: time.Now().UTC()}
 	before := readSecrets(setup.Secrets)
@@ -97,13 +97,20 @@ func (a *Agent) exec(ctx context.Context, setup *Setup, kind string, command Com
 		return wire.ExecAnswer{Error: &wire.Error{Code: wire.CodeFailed, Message: newMask(before).Text(err.Error())}}
 	}
 	result.Error = a.awaitExec(ctx, e, f)
-	e.processes.Cgroup.Kill()
-	_ = process.KillSession(e.command.Process.Pid) // endExec stops any process that survives this call
+	staysUp := command.Daemon && result.Error == nil
+	if !staysUp {
+		e.processes.Cgroup.Kill()
+		_ = process.KillSession(e.command.Process.Pid) // endExec stops any process that survives this call
+	}
 	if result.Error == nil {
 		_ = process.Wait(a.cfg.Reaper, e.command) // the exit code below reports a failure
 		result.ExitCode = new(process.ExitCode(e.command.ProcessState))
 	}
-	a.endExec(action.ID, e)
+	if staysUp {
+		a.execs.Add(-1)
+	} else {
+		a.endExec(action.ID, e)
+	}
 	hide := newMask(before, readSecrets(a.Setup().Secrets), readSecrets(a.cfg.Passwords))
 	stdout, moreOut := f.Stdout.Head(hide)
 	stderr, moreErr := f.Stderr.Head(hide)

@@ -60,6 +60,8 @@ func Mount(mux *http.ServeMux, prefix string, find func(*http.Request) *Agent) {
 	handle("POST", "/action/{id}/cancel", (*Agent).postCancel)
 	handle("POST", "/accept", (*Agent).postAccept)
 	handle("POST", "/exec", (*Agent).postExec)
+	handle("POST", "/members/poll", (*Agent).postMemberPoll)
+	handle("POST", "/members/request", (*Agent).postMemberRequest)
 	handle("GET", "/actions/queue", (*Agent).getQueue)
 	handle("GET", "/actions/finished", (*Agent).getFinished)
 	handle("GET", "/info/actions", (*Agent).getKinds)

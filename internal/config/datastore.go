@@ -36,16 +36,13 @@ type Datastore struct {
 	WatchFiles []string   `key:"watch_files" empty:"unset" usage:"files that the server reads at its start, as absolute paths. The file name may be a pattern, such as *.conf. If a file's content has changed since the server started, the node needs a restart"`
 	LogFile    string     `key:"log_file" usage:"the absolute path of the server's log. If the server does not start or is not healthy, the agent searches this file as the server's user, and reports only a known cause and the place of the error"`
 	ShowLog    bool       `key:"show_log" usage:"if the server does not start, adds the log entry that ended it to the error and to the action's output. Logs can contain passwords and data (default: false)"`
-	Primary    string     `key:"primary" choices:"in_place elected" usage:"allows runs to stop a primary that cannot hand its role over. Write in_place only if there is no automatic failover, as with plain PostgreSQL streaming replication. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
+	Primary    Choices    `key:"primary" choices:"hand_over in_place elected" empty:"unset" usage:"what runs do with a primary whose datastore has no hand-over of its own. With hand_over, the agents move the role to a replica. With in_place, the primary stops in its role. With both, it stops in place only if its hand-over is refused. Write these only if there is no automatic failover. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
+	HandOver   *HandOver  `key:"hand_over" usage:"how the agents move the primary's role, with primary: hand_over"`
 	Accept     []string   `key:"accept" choices:"manual_start volatile_data second_primary" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no run. Write manual_start if the server is started by hand after a boot, volatile_data if its data may lie in memory or under /tmp, and second_primary if a Redis under Sentinel may start as a primary for a moment (default: none)"`
 	Replace    Replace    `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string     `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
 	AfterStart string     `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
 }
-
-// PrimaryElected is a value of datastore.primary. It declares that the other members elect a new primary without losing
-// acknowledged writes.
-const PrimaryElected = "elected"
 
 // The values of datastore.accept.
 const (
@@ -183,13 +180,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 	if d.ShowLog && d.LogFile == "" && !d.Supervised() {
 		s.invalid("datastore.show_log", "the agent does not know where the log is; set datastore.log_file or datastore.unit")
 	}
-	if s.given("datastore.primary") && d.Primary != "in_place" && d.Primary != PrimaryElected {
-		s.invalid("datastore.primary", "must be in_place or elected, not %q", d.Primary)
-	} else if d.Primary == PrimaryElected && d.Driver != "service" {
-		s.invalid("datastore.primary", "the driver %s detects which member takes over; the value \"elected\" is allowed only with driver: service", d.Driver)
-	} else if d.Primary != "" && d.Replace.HandOver != "" {
-		s.invalid("datastore.primary", "contradicts replace.hand_over; remove one of them")
-	}
+	d.checkPrimary(s)
 	for key, name := range d.actions() {
 		if _, known := a.Actions[name]; name != "" && !known {
 			s.invalid("datastore."+key, "there is no action %q; add it to actions, or to actions.d", name)
@@ -201,13 +192,17 @@ func (d *Datastore) check(s *source, a *Agent) {
 
 // actions maps each datastore key that can name an action to its value. Unset keys map to "".
 func (d *Datastore) actions() map[string]string {
-	return map[string]string{"before_stop": d.BeforeStop, "after_start": d.AfterStart, "replace.hand_over": d.Replace.HandOver,
+	named := map[string]string{"before_stop": d.BeforeStop, "after_start": d.AfterStart, "replace.hand_over": d.Replace.HandOver,
 		"replace.restart": d.Replace.Restart, "replace.upgrade": d.Replace.Upgrade, "replace.patch": d.Replace.Patch, "replace.reboot": d.Replace.Reboot}
+	if h := d.HandOver; h != nil {
+		named["hand_over.leave"], named["hand_over.arrive"] = h.Leave, h.Arrive
+	}
+	return named
 }
 
 // Passwords returns the sources of the driver's passwords, by config key.
 func (d *Datastore) Passwords() map[string]Secret {
-	passwords := map[string]Secret{}
+	passwords := d.HandOver.passwords()
 	if d.Password != nil {
 		passwords["password"] = *d.Password
 	}

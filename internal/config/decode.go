@@ -203,6 +203,10 @@ func (d *decoder) scalar(v yamltree.Value, target reflect.Value) bool {
 		value, ok := d.Bool(v)
 		target.SetBool(value)
 		return ok
+	case target.Type() == reflect.TypeFor[Choices]() && !v.IsList():
+		word, ok := d.String(v, math.MaxInt)
+		target.Set(reflect.ValueOf(Choices{word}))
+		return ok
 	case target.Kind() == reflect.Slice:
 		list := []string{}
 		d.List(v, maxList, "strings", func(_ int, v yamltree.Value) {
@@ -210,7 +214,7 @@ func (d *decoder) scalar(v yamltree.Value, target reflect.Value) bool {
 				list = append(list, item)
 			}
 		})
-		target.Set(reflect.ValueOf(list))
+		target.Set(reflect.ValueOf(list).Convert(target.Type()))
 		return true
 	}
 	value, ok := d.String(v, math.MaxInt)

@@ -101,6 +101,9 @@ func typeOf(field reflect.StructField, value reflect.Value) keys.Type {
 			pattern = notEmpty
 		}
 		return keys.Text{Pattern: pattern}
+	case Choices:
+		choice := keys.Choice(choicesOf(field))
+		return keys.OneOf{choice, keys.List{Of: choice, Items: "strings", Most: maxList, Empty: emptyIsUnset(field)}}
 	case Count:
 		return keys.OneOf{keys.Int{Least: math.MinInt, Most: math.MaxInt}, keys.Text{}}
 	case map[string]any:

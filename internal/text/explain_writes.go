@@ -51,7 +51,7 @@ func explainNewPrimary(v values) draft {
 // workNouns must fit every datastore. WorkResharding covers slots, chunks and the reassignment of partitions.
 var workNouns = map[record.WorkKind]string{
 	record.WorkBackup: "a backup", record.WorkLock: "a lock on the data files", record.WorkResharding: "a data migration", record.WorkRewind: "a rewind",
-	record.WorkConsumer: "a consumer of changes",
+	record.WorkConsumer: "a consumer of changes", record.WorkLongWrite: "a long write",
 }
 
 func explainOtherWork(v values) draft {

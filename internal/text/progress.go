@@ -3,6 +3,7 @@ package text
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
@@ -37,9 +38,19 @@ func HandedOver(a *record.Action) string {
 		return ""
 	case h.PauseMS == nil:
 		return "handed over" + optional(" to ", h.To)
+	case len(h.Followers) > 0: // its agent has measured the pause
+		return fmt.Sprintf("handed over to %s in %.1fs; writes paused for %.1fs", h.To, a.FinishTS.Sub(a.StartTS).Seconds(), max(float64(*h.PauseMS)/1000, 0.1))
 	case *h.PauseMS > 0:
 		return "handed over to " + h.To + "; writes paused for " + pauseText(*h.PauseMS)
 	default: // a pause can fall between two status checks
 		return fmt.Sprintf("handed over to %s in %.1fs; no pause of writes was seen", h.To, max(a.FinishTS.Sub(a.StartTS), 100*time.Millisecond).Seconds())
 	}
+}
+
+// Following returns the nodes that the agents have made follow the new primary in a hand-over, and what they do. Both are "" if there are none.
+func Following(a *record.Action) (nodes, do string) {
+	if a.HandOver == nil || len(a.HandOver.Followers) == 0 {
+		return "", ""
+	}
+	return strings.Join(a.HandOver.Followers, ", "), "follow" + when(len(a.HandOver.Followers) == 1, "s") + " " + a.HandOver.To
 }

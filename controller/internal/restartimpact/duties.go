@@ -16,11 +16,12 @@ func mayTakeUp(harm record.Harm, primary *record.Node, restarted []record.Node, 
 	})
 }
 
-// ForSwitchover asks a primary's agent which duties its successor would drop. The argument to is a member's ID, or "" for any member.
+// ForSwitchover asks a primary's agent what its hand-over would lose. The argument to is a member's ID, or "" for any member.
 func ForSwitchover(ctx context.Context, a agents, run *record.Run, primary record.Node, to string) (result Result) {
 	var found []finding
+	restarts := primary.Upkeep != nil && primary.Upkeep.Switchover != nil && primary.Upkeep.Switchover.Restarts
 	for _, harm := range Ask(ctx, a, []record.Node{primary})[primary.NodeID].HandingOverTo(to).Harms {
-		if harm.Kind == record.HarmDropsDuty {
+		if harm.Kind.OfHandOver() || restarts {
 			found = append(found, finding{primary.NodeID, harm})
 		}
 	}

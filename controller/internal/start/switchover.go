@@ -66,8 +66,8 @@ func whyPrimaryStays(primary, target *record.Node) string {
 		return "the agent of " + primary.NodeID + " has no driver that can make a switchover"
 	case target == nil:
 		return primary.Upkeep.Switchover.Refusal("")
-	case target.Upkeep != nil && target.Upkeep.MemberID != "":
-		return primary.Upkeep.Switchover.Refusal(target.Upkeep.MemberID)
+	case target.SuccessorID() != "":
+		return primary.Upkeep.Switchover.Refusal(target.SuccessorID())
 	}
 	return "the agent of " + target.NodeID + " does not report which member of the datastore it is"
 }
@@ -83,8 +83,8 @@ func (f *Fleet) forecastSwitchover(ctx context.Context, run *record.Commit, know
 		return restartimpact.Result{}
 	}
 	member := ""
-	if to >= 0 && known[to].Upkeep != nil {
-		member = known[to].Upkeep.MemberID
+	if to >= 0 {
+		member = known[to].SuccessorID()
 	}
 	return restartimpact.ForSwitchover(ctx, f.Inventory, &run.Run, primaries[0], member)
 }

@@ -32,8 +32,8 @@ func addUpkeep(node map[string]any, fact *record.Node) {
 	if u == nil {
 		return
 	}
-	if u.MemberID != "" {
-		node["member_id"] = u.MemberID
+	if id := fact.SuccessorID(); id != "" {
+		node["member_id"] = id
 	}
 	if current && u.StoreStartTS != nil && u.RestartUnknown == "" || u.NeedsRestart != "" {
 		node["needs_restart"] = u.NeedsRestart != ""

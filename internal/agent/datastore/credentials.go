@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -28,7 +29,7 @@ type credentialsState struct {
 func newCredentials(c Config) *credentials {
 	r := &credentials{passwords: map[string]func() (string, error){}, tls: c.File.TLS}
 	for key, secret := range c.File.Passwords() {
-		if read := c.Secret(&secret); read != nil {
+		if read := c.Secret(&secret); read != nil && !strings.HasPrefix(key, config.HandOverPasswords) {
 			r.passwords[key] = read
 		}
 	}

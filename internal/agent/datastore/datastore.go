@@ -21,6 +21,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/entries"
+	"github.com/replicante-io/playbooks/internal/agent/handover"
 	"github.com/replicante-io/playbooks/internal/agent/installer"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
@@ -67,6 +68,11 @@ type Datastore struct {
 	pending      *pendingFile
 	probe        atomic.Pointer[func(context.Context) (agent.Info, error)] // see Config.Probe
 
+	agent  runningAgent     // nil outside a running agent
+	member *handover.Member // nil unless the file has primary: hand_over
+	// refusedMove is set while the primary stops in place, because its hand-over is refused.
+	refusedMove atomic.Pointer[handover.Problem]
+
 	// acting is the lock for pending work. A built-in action holds it while it may add work, and a status check holds it while it
 	// completes work. Take it before all other locks.
 	acting      sync.Mutex
@@ -109,8 +115,11 @@ func New(c Config) (*Datastore, error) {
 		d.ReplaceProbe(c.Probe)
 		c.Probe = func(ctx context.Context) (agent.Info, error) { return (*d.probe.Load())(ctx) }
 	}
-	if d.server, err = newServer(c, kind, d.host, d.pending); err != nil {
+	if d.server, err = newServer(c, kind, d.host, d.pending, driver.Config{HandOver: d.handOverConfig(c), Fenced: d.fenced, Post: d.post}); err != nil {
 		return nil, fmt.Errorf("datastore: driver %s: %w", kind.Name, err)
+	}
+	if c.File.Primary.Has(config.PrimaryHandOver) {
+		d.member = d.newMember(c)
 	}
 	d.predictions.edits.keep(d.pending.peek().History.Edits.restored())
 	return d, nil
@@ -135,6 +144,9 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	}
 	if len(file.RenamedCommands) > 0 && kind.Name != "redis" {
 		problems = append(problems, errors.New("datastore.renamed_commands: is only for the driver redis"))
+	}
+	if file.Primary.Has(config.PrimaryHandOver) && !kind.Moves {
+		problems = append(problems, fmt.Errorf("datastore.primary: hand_over is only for the drivers postgresql and mysql, and not for %s", kind.Name))
 	}
 	for _, name := range slices.Sorted(maps.Keys(file.Options)) {
 		if !slices.Contains(kind.Options, name) {

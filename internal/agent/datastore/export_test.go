@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/config"
 )
 
 // The fake servers in these tests never change by themselves, so short timeouts are enough.
@@ -21,7 +22,7 @@ func (d *Datastore) LagGrace() *driver.LagGrace { return d.server.config.LagGrac
 
 // RestartInPlace replaces the hand-over command with "primary: in_place".
 func (d *Datastore) RestartInPlace() {
-	d.file.Replace.HandOver, d.file.Primary = "", "in_place"
+	d.file.Replace.HandOver, d.file.Primary = "", config.Choices{config.PrimaryInPlace}
 }
 
 // ShowLog sets datastore.show_log.

@@ -62,6 +62,9 @@ func (a *attempt) moveRole(ctx context.Context, status *serverStatus) error {
 	if err != nil {
 		return err
 	}
+	if a.member != nil && status.HandOverMode == driver.CannotHandOver {
+		return a.movePlainRole(ctx, earlier)
+	}
 	this, began := earlier, time.Now()
 	this.Begun++
 	if err := a.pending.change(func(p *pendingWork) { p.Finish, p.FinishFor, p.HandOver = true, a.call.RunID(), new(this) }); err != nil {

@@ -30,8 +30,15 @@ func (d *Datastore) obstacles(ctx context.Context, status *serverStatus) []recor
 	return slices.Concat(unsafe, status.OtherWork(), d.caveats(ctx, status))
 }
 
-var errNoHandOver = reason.New(record.ReasonNoHandOver, "it is a primary with replicas, and cannot hand its role over").
-	Advise("if the cluster has no automatic failover, set primary: in_place in the agent's configuration, or else name an action in replace.hand_over")
+// noHandOver returns why a primary may not stop, with the ways to allow that.
+func (d *Datastore) noHandOver() *reason.Reason {
+	why := reason.New(record.ReasonNoHandOver, "it is a primary with replicas, and cannot hand its role over")
+	if d.kind.Moves {
+		return why.Advise("if the cluster has no automatic failover, run repliagent hand-over set-up on each member, or set primary: in_place in the agent's configuration; " +
+			"otherwise name an action in replace.hand_over")
+	}
+	return why.Advise("if the cluster has no automatic failover, set primary: in_place in the agent's configuration, or else name an action in replace.hand_over")
+}
 
 // caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.
 func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.NodeReason {
@@ -50,18 +57,20 @@ func (d *Datastore) caveats(ctx context.Context, status *serverStatus) []record.
 		f.Mark(record.ObstacleRisk, notAllowed("a hold runs neither before_stop nor after_start"), record.ActionLeave)
 	}
 	downtime, offline := status.Why(driver.Downtime), status.Why(driver.Offline)
-	switch {
+	switch refused := d.refusedMove.Load(); {
 	case d.handsOver(status) && !d.allows(record.ActionHandOver):
 		f.Mark(record.ObstacleKeepsRole, notAllowed("it is the primary, and its agent is not allowed to hand the role over"), record.ActionLeave)
 	case d.handsOver(status):
 	case !d.stopsInPlace(status):
-		f.Mark(record.ObstacleNoHandOver, reason.Join([]error{status.Why(driver.NoSuccessor), errNoHandOver}, "; "), record.StopActions...)
+		f.Mark(record.ObstacleNoHandOver, reason.Join([]error{status.Why(driver.NoSuccessor), d.noHandOver()}, "; "), record.StopActions...)
 		return f.Obstacles
 	case status.HandOverMode == driver.Alone:
 		downtime, offline = nil, reason.Join([]error{offline, downtime}, "; ")
 		if offline.Empty() {
 			offline = reason.New(record.ReasonNoSpare, "no other member can become the primary")
 		}
+	case status.HandOverMode == driver.CannotHandOver && refused != nil:
+		downtime = reason.New(record.ReasonNoHandOver, "this primary stops in place, so writes fail until it is back; its hand-over is refused: %w", refused)
 	case status.HandOverMode == driver.CannotHandOver && downtime.Empty():
 		downtime = reason.New(record.ReasonNoHandOver, "this primary stops without a hand-over, so writes fail until it is back")
 	}

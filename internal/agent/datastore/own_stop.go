@@ -24,6 +24,9 @@ func (d *Datastore) CheckStop(ctx context.Context, call *agent.Call, check recor
 
 func (a *attempt) checkOwnStop(ctx context.Context) error {
 	a.inPlace = true
+	if err := a.awaitOpenMove(ctx, true); err != nil {
+		return err
+	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	if err := a.refuseBadStart(ctx, &status); err != nil {
 		return err

@@ -54,7 +54,7 @@ func (a *attempt) postponeIfDeclined(ctx context.Context, before *serverStatus, 
 // refuseWithoutHandOver returns the error for a primary that may neither hand its role over nor stop in place.
 func (a *attempt) refuseWithoutHandOver(status *serverStatus) error {
 	if !status.Has(driver.NoSuccessor) {
-		return errNoHandOver
+		return a.noHandOver()
 	}
 	a.blockage.set(status.Why(driver.NoSuccessor), time.Now())
 	return a.postpone(status.Why(driver.NoSuccessor))
@@ -119,6 +119,9 @@ func (d *Datastore) handOverBlocked(ctx context.Context, status *serverStatus) *
 func (d *Datastore) checkHandOver(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
 	defer cancel()
+	if d.member != nil {
+		return d.checkMove(ctx)
+	}
 	return d.server.with(func(dr driver.Driver) error {
 		if checker, checks := dr.(driver.Switcher); checks {
 			if err := checker.CheckHandOver(ctx); !driver.IsStranding(err) { // no waiting ends that, so let the next attempt fail

@@ -51,12 +51,13 @@ func (d *Datastore) lossWithoutHandOver(status *serverStatus) []record.Harm {
 // prediction is a driver's prediction, together with what the agent adds.
 type prediction struct {
 	driver.Prediction
-	byDriver bool  // false if the driver does not read its server's files
-	timedOut bool  // true if the driver has run out of time
-	err      error // why the driver has not predicted; NotChecked or a harm says the same
-	machine  machineAnswer
-	process  *needs.Process // of the server; nil if it is unknown
-	programs []string       // the files of the server's program; unlike Files, they hold no settings
+	byDriver  bool  // false if the driver does not read its server's files
+	timedOut  bool  // true if the driver has run out of time
+	ofMembers bool  // true if it depends on the other members, whose changes the agent does not notice
+	err       error // why the driver has not predicted; NotChecked or a harm says the same
+	machine   machineAnswer
+	process   *needs.Process // of the server; nil if it is unknown
+	programs  []string       // the files of the server's program; unlike Files, they hold no settings
 }
 
 // noteUnread reports each certificate that could not be read as not checked.
@@ -89,6 +90,9 @@ func (d *Datastore) predictAll(ctx context.Context, status *serverStatus, handsO
 	if status.answers() {
 		d.checkNeeds(ctx, status, predicted)
 		d.noteWorkingChecks(predicted)
+	}
+	if d.member != nil && status.HandOverMode == driver.CannotHandOver && (handsOver || d.refusedMove.Load() != nil) {
+		d.predictMove(ctx, predicted)
 	}
 	return predicted
 }
@@ -171,9 +175,10 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 		predicted.Harms = append(slices.Clip(predicted.Harms), predicted.machine.atCreation...)
 	}
 	a.covered = predicted.Covered
-	keepsRunning := (a.args.Switchover || a.kind == record.ActionHandOver && a.call.KeepsRunning()) && !a.Datastore.kind.Manager // a manager restarts the primary to demote it
+	demotesByRestart := a.Datastore.kind.Manager || a.Datastore.kind.FenceRestarts && a.movesItself(status)
+	keepsRunning := (a.args.Switchover || a.kind == record.ActionHandOver && a.call.KeepsRunning()) && !demotesByRestart
 	harms := slices.DeleteFunc(predicted.HandingOverTo(a.args.To).HarmsOf(a.kind), func(h record.Harm) bool {
-		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow && h.Kind != record.HarmDropsDuty
+		return slices.Contains(ignored, h.Kind) || keepsRunning && h.Kind != record.HarmCannotFollow && !h.Kind.OfHandOver()
 	})
 	a.foreseen = foresight{Harms: harms, MayStartEmpty: predicted.machine.MayStartEmpty || a.image != nil && predicted.machine.EmptyAtCreation}
 	return cmp.Or(ctx.Err(), a.failFor(record.CodeBadStart, &record.StartReport{Harms: harms}))

@@ -17,6 +17,7 @@ const (
 	usualInterval    = time.Hour
 	expiringInterval = 5 * time.Minute  // while a certificate expires soon
 	harmInterval     = 30 * time.Second // while there is a harm, an unmet need, an expired certificate or a pending edit, which may end without a change of any file
+	membersInterval  = time.Minute      // for a primary whose hand-over depends on the logins and settings of the other members
 	firstRetry       = 5 * time.Second  // doubles with each failure
 	lastRetry        = 10 * time.Minute
 )
@@ -92,10 +93,14 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 		o.files = files
 	}
 	interval := usualInterval
+	if p.ofMembers {
+		interval = membersInterval
+	}
 	if len(o.next.Harms)+len(o.machine.harms)+len(o.machine.caveats) > 0 || waits {
 		interval = harmInterval
 	}
-	o.predicting.advance(began, interval, failed || len(p.Undecided) > 0 || p.machine.Unfinished)
+	refused := slices.ContainsFunc(p.Harms, func(h record.Harm) bool { return h.Kind == record.HarmNoHandOver }) // the members may just be joining
+	o.predicting.advance(began, interval, failed || refused || len(p.Undecided) > 0 || p.machine.Unfinished)
 }
 
 // failed reports whether the driver has not predicted, although it may be able to.

@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -29,6 +30,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		status = d.completePending(ctx, status, began)
 	}
 	d.mend(ctx, &status)
+	d.addOpenMove(&status)
 	if status.RestartCures {
 		status.NeedsRestart = agent.JoinReasons(status.NeedsRestart, "the server stays unhealthy until it restarts")
 	}
@@ -72,7 +74,8 @@ func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Up
 	u.Switchover, u.StopsInPlace = d.switchoverLimits(status), status.Role == record.RolePrimary && d.stopsInPlace(status)
 	// A server that only rejects the driver still serves its clients, so its restart makes no second primary. A failed probe does not show that.
 	serves := status.answers() || status.rejectsDriver() && d.server.probe == nil
-	u.ReturnsAsPrimary = !serves && status.primaryMode == driver.CannotHandOver
+	u.ReturnsAsPrimary = !serves && status.primaryMode == driver.CannotHandOver && !d.fenced()
+	u.Forwarding = u.Forwarding || d.member != nil
 	u.Individual = slices.DeleteFunc(slices.Clone(d.kind.Individual), func(name string) bool { return status.Attributes[name] == nil })
 	u.NextStart, u.Certificates = d.predictions.report(status)
 	return &u
@@ -210,11 +213,16 @@ func (p *pendingWork) clearNotes() {
 
 // handsOver reports whether the server is a primary whose role is handed over before a stop.
 func (d *Datastore) handsOver(status *serverStatus) bool {
-	return status.HandOverMode == driver.CanHandOver || status.HandOverMode == driver.CannotHandOver && d.file.Replace.HandOver != ""
+	return status.HandOverMode == driver.CanHandOver || status.HandOverMode == driver.CannotHandOver && d.file.Replace.HandOver != "" || d.movesItself(status)
 }
 
 // stopsInPlace reports whether the server may be stopped in its current role. A primary that cannot hand over still counts as a
 // primary while it is down or does not answer. A failover manager may have replaced it, and starting it would create a second primary.
 func (d *Datastore) stopsInPlace(status *serverStatus) bool {
-	return !d.handsOver(status) && (status.primaryMode != driver.CannotHandOver || d.file.Primary != "" || d.file.Replace.HandOver != "")
+	return !d.handsOver(status) && (status.primaryMode != driver.CannotHandOver || len(d.file.Primary) > 0 || d.file.Replace.HandOver != "")
+}
+
+// mayStopInPlace reports whether the agent's file lets a primary that serves clients stop in its role.
+func (d *Datastore) mayStopInPlace() bool {
+	return d.file.Primary.Has(config.PrimaryInPlace) || d.file.Primary.Has(config.PrimaryElected)
 }

@@ -130,5 +130,5 @@ func (d *Datastore) idleSince(actions uint64) bool {
 // inTransition reports whether a hand-over, a stop or a hold has left the server in a temporary state.
 func (d *Datastore) inTransition(status *serverStatus) bool {
 	todo, _ := d.pending.read() // status checks report a damaged file
-	return todo.Finish || todo.Stop.pending(status.StartID)
+	return todo.Finish || todo.Stop.pending(status.StartID) || d.handOverState().Why != nil
 }

@@ -118,12 +118,14 @@ func (s *serverStatus) answers() bool {
 // rejoined reports whether the server is healthy, apart from a fault of its whole cluster.
 func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy || s.ClusterFault }
 
-func newServer(c Config, kind driver.Kind, on *host.Host, notes *pendingFile) (*server, error) {
-	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary == config.PrimaryElected,
+// newServer takes from the argument members what a driver needs to work with the other nodes.
+func newServer(c Config, kind driver.Kind, on *host.Host, notes *pendingFile, members driver.Config) (*server, error) {
+	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary.Has(config.PrimaryElected),
 		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, Accept: c.File.Accept,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Supervisor: on.Named, Host: on,
-		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir}
+		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir,
+		HandOver: members.HandOver, Fenced: members.Fenced, Post: members.Post}
 	s.openLogs(c)
 	s.credentials.borrow = func(config *driver.Config) { c.Borrowed.fill(config, kind) }
 	s.restoreHistory(notes.peek().History)

@@ -31,6 +31,9 @@ const pollInterval = 200 * time.Millisecond
 // statusAfterPending completes the work that an earlier attempt left pending, such as an interrupted hand-over. It returns the resulting
 // status once the agent can judge a stop. Work that the driver marks as harmless stays pending, together with its notes.
 func (a *attempt) statusAfterPending(ctx context.Context) (serverStatus, error) {
+	if err := a.awaitOpenMove(ctx, a.kind != record.ActionHandOver); err != nil {
+		return serverStatus{}, err
+	}
 	status, err := a.finishEarlier(ctx)
 	if err != nil || !status.Has(warmingUp) {
 		return status, err
@@ -66,7 +69,7 @@ func (a *attempt) refusal(ctx context.Context, status *serverStatus) error {
 		return status.Why(driver.Unsupported)
 	case !a.handsOver(status) && !a.stopsInPlace(status):
 		return a.refuseWithoutHandOver(status)
-	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryMode != driver.NoHandOverNeeded && a.file.Primary == "":
+	case status.Status == wire.StatusUnknown && !status.hangs && status.primaryMode != driver.NoHandOverNeeded && !a.mayStopInPlace():
 		return fmt.Errorf("it was the primary when it last answered, and may still be serving clients: %w", status.WhyStatus())
 	case status.Status == wire.StatusUnknown && !a.args.EvenUnknown: // comes last, because even_unknown lifts none of the refusals above
 		return reason.Errorf("the agent cannot tell whether the node is safe to stop: %s", status.WhyStatus()).

@@ -13,7 +13,7 @@ import (
 
 // switchoverLimits returns nil unless the server is a primary.
 func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
-	switch {
+	switch refused := d.refusedMove.Load(); {
 	case status.Role != record.RolePrimary && status.HandOverMode == driver.NoHandOverNeeded:
 		return nil
 	case status.HandOverMode == driver.Alone:
@@ -22,6 +22,12 @@ func (d *Datastore) switchoverLimits(status *serverStatus) *record.Switchover {
 		return &record.Switchover{Impossible: "this datastore elects a new primary only when the old one stops"}
 	case !d.handsOver(status) && status.Has(driver.NoSuccessor):
 		return &record.Switchover{Impossible: "the primary has no successor: " + status.Cause(driver.NoSuccessor)}
+	case d.movesItself(status):
+		return &record.Switchover{Restarts: d.kind.FenceRestarts}
+	case refused != nil:
+		return &record.Switchover{Impossible: refused.Error()}
+	case !d.handsOver(status) && d.kind.Moves:
+		return &record.Switchover{Impossible: "the agents do not move this primary's role; run repliagent hand-over set-up on each member, or name an action in datastore.replace.hand_over"}
 	case !d.handsOver(status):
 		return &record.Switchover{Impossible: "the driver cannot promote a replica; name an action in datastore.replace.hand_over"}
 	case d.file.Replace.HandOver != "":

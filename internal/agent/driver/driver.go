@@ -17,6 +17,7 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent"
+	"github.com/replicante-io/playbooks/internal/agent/handover"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
@@ -282,6 +283,8 @@ type Kind struct {
 	Individual []string
 	// Restarts is true if the driver implements Restarter. The agent validates its file with this before it opens the driver.
 	Restarts bool
+	// Moves is true if the driver implements Mover. FenceRestarts is true if its hand-over restarts the old primary.
+	Moves, FenceRestarts bool
 	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is
 	// down, so Status itself has to find out whether the server is down.
 	Manager bool
@@ -331,6 +334,12 @@ type Config struct {
 	Memory func() string
 	// CustomHandOver is true if a command from the agent's file replaces the driver's HandOver.
 	CustomHandOver bool
+	// HandOver is nil unless the agent's file has primary: hand_over. See Mover.
+	HandOver *HandOverConfig
+	// Fenced reports whether only an open hand-over may make the server writable. It may be nil in tests.
+	Fenced func() bool
+	// Post reaches the Consulter of other nodes. It may be nil in tests.
+	Post handover.Post
 	// Accept has the values of datastore.accept.
 	Accept []string
 	// LagGrace must be passed to each Measurement. It may be nil in tests.

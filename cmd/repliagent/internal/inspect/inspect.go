@@ -100,7 +100,7 @@ func connect(ctx context.Context, dialog *login.Dialog, server *datastore.Found)
 			return nil, err
 		}
 	}
-	block.Primary = "in_place"
+	block.Primary = config.Choices{config.PrimaryInPlace}
 	block.Unit = cmp.Or(block.Unit, trial.Unit)
 	if block.Supervised() {
 		block.Allow = []string{"restart"}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/config"
 )
 
 // askWhatIsAllowed determines the allowed built-in actions, the restart command, and whether a primary may stop in place.
@@ -45,7 +46,7 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 			"Give the same answer on all nodes.")
 		inPlace, err := i.Confirm(ctx, "Allow stopping the primary in place?")
 		if inPlace {
-			store.Primary = "in_place"
+			store.Primary = config.Choices{config.PrimaryInPlace}
 		}
 		return err
 	}

@@ -112,7 +112,7 @@ func (d *draft) text() string {
 	if store.Packages != nil {
 		fmt.Fprintf(&b, "  packages: [%s]\n", cmp.Or(quote(store.Packages...), none))
 	}
-	line("  primary", store.Primary)
+	line("  primary", strings.Join(store.Primary, ""))
 	if len(store.Allow) == 0 {
 		b.WriteString("  # allow: [restart, upgrade, patch, reboot]\n")
 	} else {

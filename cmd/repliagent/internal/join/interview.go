@@ -12,6 +12,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/config"
 )
 
 // The values of --driver that name no datastore.
@@ -93,7 +94,7 @@ func (i *interview) takeActionFlags() error {
 	store.Unit, store.Packages = i.Unit, withoutNone(i.Packages)
 	switch i.Primary {
 	case "in_place":
-		store.Primary = i.Primary
+		store.Primary = config.Choices{i.Primary}
 	case "", "skip":
 	default:
 		return fmt.Errorf("--primary must be in_place or skip, not %q", i.Primary)

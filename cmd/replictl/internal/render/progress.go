@@ -205,6 +205,9 @@ func (n *followedNode) take(name string, before *record.Event) (due []happening)
 		if line := text.HandedOver(a); line != "" && (a.HandOver.To != "" || ends || i < len(n.actions)-1) {
 			add(a.ID+" result", *a.FinishTS, line)
 		}
+		if nodes, line := text.Following(a); line != "" && !n.printed[a.ID+" followers"] {
+			n.printed[a.ID+" followers"], due = true, append(due, happening{*a.FinishTS, nodes, line})
+		}
 	}
 	return due
 }

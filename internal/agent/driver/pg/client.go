@@ -98,6 +98,19 @@ func (c *Client) Checkpoint(ctx context.Context) error {
 	return err
 }
 
+// TryReplication logs in as a standby would.
+func (c *Client) TryReplication(ctx context.Context) error {
+	return driver.Bounded(ctx, c.Address, "IDENTIFY_SYSTEM", func() error {
+		conn, err := c.connect(ctx, map[string]string{"replication": "true"})
+		if err != nil {
+			return err
+		}
+		defer conn.Close(ctx)
+		_, err = firstValue(ctx, conn, "IDENTIFY_SYSTEM")
+		return err
+	})
+}
+
 func (c *Client) runOn(ctx context.Context, conn *pgconn.PgConn, statement string) (value []byte, err error) {
 	value, err = firstValue(ctx, conn, statement)
 	if !conn.IsClosed() {

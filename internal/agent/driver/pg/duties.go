@@ -46,6 +46,17 @@ func (s PrimarySettings) After(next *Prediction) PrimarySettings {
 // noCommand matches the usual ways to keep archive_mode on without archiving.
 var noCommand = regexp.MustCompile(`^\s*(|:|(/usr)?(/bin/)?true|exit( 0)?|cd \.)\s*$`)
 
+// PublicValue returns a value of PrimarySettings that may leave the node, and from which DroppedBy concludes the same.
+func PublicValue(name, value string) string {
+	switch {
+	case name != "archive_command" && name != "archive_library":
+		return value
+	case noCommand.MatchString(value):
+		return ""
+	}
+	return "set"
+}
+
 // HasDuties reports whether a primary with these settings does anything that a successor with PostgreSQL's defaults would not.
 func (s PrimarySettings) HasDuties(managesStandbys bool) bool {
 	return len(s.DroppedBy(PrimarySettings{Values: values{"archive_mode": "off"}}, managesStandbys)) > 0

@@ -1,5 +1,5 @@
-// Package postgresql is the driver for PostgreSQL with streaming replication and no failover manager. It never hands over the
-// primary role, because clients would not find the new primary.
+// Package postgresql is the driver for PostgreSQL with streaming replication and no failover manager. It moves the primary's
+// role only as a part of package handover (hand_over.go), for which the user says how clients find the new primary.
 //
 // A status check first collects the servers' answers (ask.go), and then turns them into facts without further requests (judge.go).
 package postgresql
@@ -24,7 +24,7 @@ import (
 var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: pg.SocketName, AdmitsSystemUsers: true,
 	Logins: []driver.LoginVariables{{User: "POSTGRES_USER", Password: "POSTGRES_PASSWORD", DefaultUser: "postgres"}}, ReleaseIn: pg.ReleaseIn,
 	Programs: []string{"postgres", "postmaster"},
-	Options:  []string{"database", "peers", "shard"}, Rights: rights, IsFull: pg.IsFull, Open: open,
+	Options:  []string{"database", "peers", "shard"}, Rights: rights, IsFull: pg.IsFull, Open: open, Moves: true, FenceRestarts: true,
 	Rewrites:   []string{"postgresql.auto.conf"},
 	Individual: []string{"replicas", "wal_bytes", "primary", "upstream", "port", "listen_addresses"}}
 
@@ -34,7 +34,18 @@ func rights(c driver.Config) string {
 		"CREATE ROLE " + name + " LOGIN PASSWORD 'PASSWORD' IN ROLE pg_read_all_stats, pg_read_all_settings;\n" +
 		"-- optional, in the database that the driver logs in to: plans then show what a restart changes\n" + pg.FileGrants(c) + "\n" +
 		"-- optional, from version 15: a checkpoint before a stop makes that shorter\n" +
-		"GRANT pg_checkpoint TO " + name + ";"
+		"GRANT pg_checkpoint TO " + name + ";" + handOverRights(c.HandOver)
+}
+
+func handOverRights(c *driver.HandOverConfig) string {
+	if c == nil {
+		return ""
+	}
+	return "\n-- for the hand-over, unless the standbys use this role already\n" +
+		"CREATE ROLE " + pg.QuotedUser(driver.Config{Login: driver.Login{User: c.Replication.User}}) + " LOGIN REPLICATION PASSWORD 'PASSWORD';\n" +
+		"-- pg_hba.conf of each server needs these lines, the second for each other member's address\n" +
+		"--   local all postgres peer\n" +
+		"--   host replication " + ruleName(c.Replication.User) + " ADDRESS/32 scram-sha-256"
 }
 
 type postgresql struct {
@@ -43,6 +54,7 @@ type postgresql struct {
 	peers   []string // the addresses in datastore.options.peers
 	servers driver.Pool[*pg.Client]
 	lines   pg.FirstLines
+	mover   *mover // nil unless the agent's file has primary: hand_over
 
 	// Only Status uses the fields below.
 	lag        driver.LagTracker[int64]
@@ -69,6 +81,12 @@ type memory struct {
 
 func open(c driver.Config) (driver.Driver, error) {
 	p := &postgresql{config: c, peers: strings.Fields(strings.ReplaceAll(c.Options["peers"], ",", " "))}
+	if c.HandOver != nil {
+		p.mover = &mover{postgresql: p, file: c.HandOver}
+		if len(p.peers) == 0 {
+			p.peers = c.HandOver.Members
+		}
+	}
 	for _, address := range append([]string{c.Address}, p.peers...) {
 		if _, _, err := pg.SplitAddress(address); err != nil {
 			return nil, err
@@ -87,7 +105,12 @@ func (p *postgresql) Certificates(ctx context.Context) []driver.Presented {
 	return p.config.Presented(ctx, driver.ClientPort, pg.StartTLS)
 }
 
-func (p *postgresql) Close() { p.servers.CloseAll() }
+func (p *postgresql) Close() {
+	p.servers.CloseAll()
+	if p.mover != nil {
+		p.mover.close()
+	}
+}
 
 func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
 	now := time.Now()
@@ -98,6 +121,11 @@ func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
 	f := judge(p.config, a, now.Sub(p.hadStandby))
 	if f.Role == record.RolePrimary && len(a.Own.standbys()) > 0 {
 		p.hadStandby = now
+	}
+	if p.mover != nil && f.HandOverMode == driver.CannotHandOver {
+		if err := p.mover.addLongWrite(ctx, &f); err != nil {
+			return f, err
+		}
 	}
 	if a.Own != nil {
 		f.Revision = a.Own.Reloaded

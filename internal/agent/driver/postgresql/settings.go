@@ -23,30 +23,39 @@ var (
 	uriParts     = regexp.MustCompile(`^postgres(?:ql)?://(?:[^@/]*@)?([^/?]*)[^?]*\??(.*)`)
 )
 
-// parseConninfo parses a connection string in keyword or URI form. The result has no addresses if the string names no host.
-func parseConninfo(text string) conninfo {
-	values := url.Values{}
-	if parts := uriParts.FindStringSubmatch(text); parts != nil {
-		var hosts, ports []string
-		for address := range strings.SplitSeq(parts[1], ",") {
-			host, port, err := net.SplitHostPort(address)
-			if err != nil {
-				host = strings.Trim(address, "[]")
-			}
-			host, _ = url.PathUnescape(host)
-			hosts, ports = append(hosts, host), append(ports, port)
-		}
-		values, _ = url.ParseQuery(parts[2]) // after an error, values still has the valid parameters
-		values.Add("host", strings.Join(hosts, ","))
-		values.Add("port", strings.Join(ports, ","))
-	} else {
+// conninfoValues parses a connection string in keyword or URI form. The result may have a password.
+func conninfoValues(text string) map[string]string {
+	values := map[string]string{}
+	parts := uriParts.FindStringSubmatch(text)
+	if parts == nil {
 		for _, pair := range keywordValue.FindAllStringSubmatch(text, -1) {
-			values.Set(pair[1], escaped.ReplaceAllString(pair[2]+pair[3], "$1"))
+			values[pair[1]] = escaped.ReplaceAllString(pair[2]+pair[3], "$1")
 		}
+		return values
 	}
-	c := conninfo{application: values.Get("application_name")}
-	ports := strings.Split(values.Get("port"), ",")
-	for i, host := range strings.Split(cmp.Or(values.Get("host"), values.Get("hostaddr")), ",") {
+	var hosts, ports []string
+	for address := range strings.SplitSeq(parts[1], ",") {
+		host, port, err := net.SplitHostPort(address)
+		if err != nil {
+			host = strings.Trim(address, "[]")
+		}
+		host, _ = url.PathUnescape(host)
+		hosts, ports = append(hosts, host), append(ports, port)
+	}
+	values["host"], values["port"] = strings.Join(hosts, ","), strings.Join(ports, ",")
+	query, _ := url.ParseQuery(parts[2]) // after an error, query still has the valid parameters
+	for key := range query {
+		values[key] = query.Get(key)
+	}
+	return values
+}
+
+// parseConninfo parses a connection string. The result has no addresses if the string names no host.
+func parseConninfo(text string) conninfo {
+	values := conninfoValues(text)
+	c := conninfo{application: values["application_name"]}
+	ports := strings.Split(values["port"], ",")
+	for i, host := range strings.Split(cmp.Or(values["host"], values["hostaddr"]), ",") {
 		if host != "" {
 			c.addresses = append(c.addresses, pg.JoinAddress(host, cmp.Or(ports[min(i, len(ports)-1)], "5432")))
 		}
