@@ -33,7 +33,11 @@ const (
 
 // read reads a server's settings, counters and replication status.
 func (m *mysql) read(ctx context.Context, address string) (*server, error) {
-	s := &server{Variables: fields{}, client: m.clients.Get(address), address: address}
+	return readServer(ctx, m.clients.Get(address), address)
+}
+
+func readServer(ctx context.Context, client querier, address string) (*server, error) {
+	s := &server{Variables: fields{}, client: client, address: address}
 	settings, err := s.query(ctx, "SHOW GLOBAL VARIABLES WHERE variable_name IN ("+settingNames+")")
 	if err != nil {
 		return nil, err
@@ -59,9 +63,9 @@ func (m *mysql) read(ctx context.Context, address string) (*server, error) {
 // privileges of its login, and would never see a later GRANT.
 func (s *server) reconnectIfDenied(err error) error {
 	const defaultIdle = 2 // of database/sql
-	if isMissingRight(err) {
-		s.client.SetMaxIdleConns(0)
-		s.client.SetMaxIdleConns(defaultIdle)
+	if pool, pooled := s.client.(*sql.DB); pooled && isMissingRight(err) {
+		pool.SetMaxIdleConns(0)
+		pool.SetMaxIdleConns(defaultIdle)
 	}
 	return err
 }
@@ -195,12 +199,18 @@ func (s *server) replicas(ctx context.Context) (members []member, err error) {
 	return members, nil
 }
 
+// showLogStatus returns the statement that shows the end and the filters of the server's binary log.
+func (s *server) showLogStatus() string {
+	if !s.isMaria() && s.atLeast(8, 2) {
+		return "SHOW BINARY LOG STATUS"
+	}
+	return "SHOW MASTER STATUS"
+}
+
 // logEnd returns the end of the server's binary log.
 func (s *server) logEnd(ctx context.Context) (position, error) {
-	statement := "SHOW MASTER STATUS"
-	if !s.isMaria() && s.atLeast(8, 2) {
-		statement = "SHOW BINARY LOG STATUS"
-	} else if s.Variables["binlog_storage_engine"] != "" {
+	statement := s.showLogStatus()
+	if s.Variables["binlog_storage_engine"] != "" {
 		statement = "SELECT @@global.gtid_binlog_pos AS gtids"
 	}
 	rows, err := s.query(ctx, statement)
@@ -216,5 +226,8 @@ func (s *server) controlThreads(ctx context.Context, verb string, threads []stri
 		return nil
 	}
 	which := strings.Join(threads, ", ")
-	return s.exec(ctx, verb+s.choose(" SLAVE ? "+which, " REPLICA "+which+" FOR CHANNEL ?"), s.link()[s.choose("connection_name", "channel_name")])
+	return s.exec(ctx, verb+s.choose(" SLAVE ? "+which, " REPLICA "+which+" FOR CHANNEL ?"), s.channel())
 }
+
+// channel returns the name of the replication connection. The default connection has the empty name.
+func (s *server) channel() string { return s.link()[s.choose("connection_name", "channel_name")] }

@@ -85,8 +85,10 @@ func (l *lab) connect(user, password, address string) *sql.DB {
 	return client
 }
 
+const roleFileMark, roleFileName = "# role file\n", "conf.d/primary.cnf"
+
 // add starts a server with these settings in its config file. ADDRESS in the settings stands for the server's own address.
-// If wrap is not nil, it rewrites the server's command line.
+// Settings after roleFileMark go into a second file, which the server reads last. If wrap is not nil, it rewrites the server's command line.
 func (l *lab) add(settings string, wrap func(command []string) []string) *node {
 	n := &node{lab: l, port: l.Port()}
 	name := "db-" + strconv.Itoa(len(l.nodes)+1)
@@ -96,6 +98,13 @@ func (l *lab) add(settings string, wrap func(command []string) []string) *node {
 		l.choose("innodb_log_file_size=8M", "innodb_redo_log_capacity=8M\nmysqlx=OFF\ninnodb_doublewrite=OFF"))
 	home := filepath.Dir(filepath.Dir(l.program))
 	base += l.choose("basedir="+home+"\n", "")
+	if first, last, found := strings.Cut(settings, roleFileMark); found {
+		settings = first + "!includedir " + dir + "/conf.d"
+		l.WriteFile(name+"/conf.d/README", "")
+		if last != "" {
+			l.WriteFile(name+"/"+roleFileName, "[mysqld]\n"+last)
+		}
+	}
 	file := "--defaults-file=" + l.WriteFile(name+"/my.cnf", base)
 	l.Own(dir)
 	l.Seed(l.program, dir+"/data", func() {

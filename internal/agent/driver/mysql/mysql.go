@@ -27,7 +27,7 @@ var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketN
 	Logins:          []driver.LoginVariables{{Password: "MARIADB_ROOT_PASSWORD", DefaultUser: "root"}, {Password: "MYSQL_ROOT_PASSWORD", DefaultUser: "root"}},
 	Programs:        []string{"mysqld", "mariadbd"},
 	OtherPortsFirst: true,
-	Options:         []string{"shard", "size"}, Rights: rights, IsFull: isFull, Open: open, ReleaseIn: releaseIn,
+	Options:         []string{"shard", "size"}, Moves: true, Rights: rights, IsFull: isFull, Open: open, ReleaseIn: releaseIn,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
 		"admin_port", "extra_port", "mysqlx_port", "report_port"}}
@@ -60,7 +60,7 @@ func rights(c driver.Config) string {
 		"\n-- MariaDB with Galera\n"+galeraRights+"\n-- MySQL; the last two lines find replicas that have no report_host\n"+mysqlRights+
 		"\n-- optional, to see backups, dumps and locks; PROCESS also shows the statements of other users\n"+optionalRights+"\n-- optional, only on MySQL\n"+mysqlLockRights+
 		"\n"+mysqlFilterRights,
-		"ACCOUNT", "'"+cmp.Or(c.User, defaultUser)+"'@'%'")
+		"ACCOUNT", "'"+cmp.Or(c.User, defaultUser)+"'@'%'") + handOverRights(c.HandOver)
 }
 
 type mysql struct {
@@ -68,6 +68,7 @@ type mysql struct {
 	config  driver.Config
 	size    int // the configured size of a Galera cluster; 0 if the option is not set
 	clients driver.Pool[*sql.DB]
+	mover   mover
 
 	relatives      atomic.Pointer[relatives] // only Status replaces the value
 	listener       atomic.Pointer[listener]
@@ -84,9 +85,11 @@ type mysql struct {
 }
 
 var (
-	_ driver.Predictor   = (*mysql)(nil)
-	_ driver.GapKeeper   = (*mysql)(nil)
-	_ driver.Snapshotter = (*mysql)(nil)
+	_ driver.Predictor    = (*mysql)(nil)
+	_ driver.Mover        = (*mysql)(nil)
+	_ driver.MemberFinder = (*mysql)(nil)
+	_ driver.GapKeeper    = (*mysql)(nil)
+	_ driver.Snapshotter  = (*mysql)(nil)
 )
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -98,6 +101,7 @@ func open(c driver.Config) (driver.Driver, error) {
 		}
 		m.size = size
 	}
+	m.mover.mysql = m
 	m.recall(driver.Recall[memory](c))
 	m.clients.Open = func(address string) *sql.DB {
 		connector, _ := gomysql.NewConnector(m.settingsFor(address)) // cannot fail with these settings

@@ -134,7 +134,7 @@ func (n *nextStart) addTLS(l *needs.List, path func(string) string) {
 func (n *nextStart) addLogs(l *needs.List, dir string) {
 	inData := needs.Launch{Dir: dir}.Path
 	for _, name := range []string{"log_bin", "relay_log"} {
-		if o := n.options.values[name]; strings.Contains(o.value, "/") && n.text(name) != "" && (name == "log_bin" || n.own.link() != nil) {
+		if o := n.options.values[name]; strings.Contains(o.value, "/") && n.text(name) != "" && (name == "log_bin" || n.own.link() != nil || n.handsOver) {
 			l.Paths = append(l.Paths, needs.Path{Place: n.at(name), Path: inData(o.value), Access: needs.Create, Fatal: name == "log_bin"})
 		}
 	}

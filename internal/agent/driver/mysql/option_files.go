@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -34,6 +35,21 @@ type process struct {
 
 	// visit is called for each file that the server would read, and skipped for each that it may not read. Both may be nil.
 	visit, skipped func(pattern string)
+	// assumed is read instead of the file with its path, which need not exist. It may be nil.
+	assumed *assumedFile
+}
+
+// assumedFile is an option file as it would be after an edit.
+type assumedFile struct{ path, content string }
+
+// isAssumed reports whether a path is that of the assumed file. Its folder may be reached through a symbolic link.
+func (p process) isAssumed(path string) bool {
+	if p.assumed == nil || filepath.Base(path) != filepath.Base(p.assumed.path) {
+		return false
+	}
+	found, _ := p.view.Stat(filepath.Dir(path))
+	assumed, _ := p.view.Stat(filepath.Dir(p.assumed.path))
+	return os.SameFile(found, assumed)
 }
 
 func (p process) note(pattern string) {
@@ -182,6 +198,9 @@ func (r *optionReader) readFile(path string, from option, depth int) error {
 		return errors.New(from.place() + " has a relative path")
 	}
 	r.process.note(path)
+	if r.process.isAssumed(path) {
+		return r.parse(path, r.process.assumed.content, depth)
+	}
 	content, info, err := r.process.view.ReadFile(path)
 	switch {
 	case machine.IsAbsent(err), errors.Is(err, fs.ErrPermission) && filepath.Base(path) == ".my.cnf": // root's own file is for its clients
@@ -257,6 +276,9 @@ func (r *optionReader) include(line string, at option, depth int) error {
 		return &rejectedLine{at, "includes a folder that does not exist"}
 	} else if err != nil || r.files > maxOptionFiles || len(names) == maxFolderNames {
 		return errors.New("the agent cannot read the folder that " + at.place() + " includes")
+	}
+	if assumed := r.process.assumed; assumed != nil && r.process.isAssumed(filepath.Join(path, filepath.Base(assumed.path))) {
+		names = slices.Compact(slices.Sorted(slices.Values(append(names, filepath.Base(assumed.path)))))
 	}
 	for _, name := range names {
 		if filepath.Ext(name) != ".cnf" {

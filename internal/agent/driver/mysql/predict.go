@@ -28,7 +28,9 @@ type nextStart struct {
 	readOnly  readOnlyOptions
 	options   *startOptions
 	handsOver bool
-	respells  bool // set by judge() if an edited option may or may not change its variable
+	// fencesItself is true if a hand-over is the driver's own, which makes the server start read-only.
+	fencesItself bool
+	respells     bool // set by judge() if an edited option may or may not change its variable
 }
 
 // Predict implements driver.Predictor.
@@ -47,7 +49,7 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 			return none, err
 		}
 	}
-	next.handsOver = restart.HandsOver
+	next.handsOver, next.fencesItself = restart.HandsOver, m.config.HandOver != nil
 	var files []string
 	if dir := next.variables["datadir"].value; dir != "" && !next.own.isMaria() {
 		files = append(files, filepath.Join(dir, "mysqld-auto.cnf"))

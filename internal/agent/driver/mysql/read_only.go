@@ -87,7 +87,7 @@ func (n *nextStart) judgeReadOnly(report *record.StartReport) {
 			Advice: n.adviseReadOnly()})
 	case own.isReadOnly():
 		warn("no option file sets " + readOnly + ", so clients can write just after the start")
-	case n.handsOver:
+	case n.handsOver && !n.fencesItself:
 		warn("no option file sets " + readOnly + ", so its stop is refused if the hand-over sets that only at run time")
 	}
 }

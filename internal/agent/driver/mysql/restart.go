@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
@@ -87,10 +86,14 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	return notes.Set(noteBefore, string(text))
 }
 
-// Finish restores the state that Prepare saved, once the server has restarted.
+// fenced reports whether only an open hand-over may make the server writable.
+func (m *mysql) fenced() bool { return m.config.Fenced != nil && m.config.Fenced() }
+
+// Finish restores the state that Prepare saved, once the server has restarted. It leaves a fenced server to the hand-over, which gives
+// that server all settings of its next role.
 func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 	was, err := notedState(notes)
-	if err != nil || was == nil {
+	if err != nil || was == nil || m.fenced() {
 		return err
 	}
 	own, err := m.readOwn(ctx)
@@ -120,6 +123,7 @@ func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
 	defer cancel()
 	replicas := m.askReplicas(asking, was.Replicas)
 	if plan == restoreWrites {
+		was.fenced = was.fenced || m.fenced() // the queries above may have taken seconds
 		err = was.makeWritable(ctx, own, connected, replicas)
 	} else { // the fix may be an edit of an option file and another restart
 		err = driver.Harmless(was.startReplication(ctx, own, notes))
@@ -158,16 +162,16 @@ func (was savedState) startReplication(ctx context.Context, own *server, notes d
 // turnOn re-enables a protective setting, such as read_only. If the setting's plugin is missing, turnOn only warns, because an
 // operator may have removed the plugin on purpose. An empty value leaves the setting as it is.
 func (s *server) turnOn(ctx context.Context, guard, value string, notes driver.Notes) error {
-	at := slices.IndexFunc(s.names, func(name string) bool { return newWords.Replace(name) == guard })
+	name := s.spelled(guard)
 	switch {
-	case at < 0:
+	case name == "":
 		return driver.Warn(notes, reason.Errorf("%s was on before the restart, and the server no longer knows it", guard).
 			Advise("load its plugin, and turn it on"))
 	case value == "":
 		return nil
 	}
-	if err := s.exec(ctx, "SET GLOBAL "+s.names[at]+" = "+value); err != nil {
-		return fmt.Errorf("turn %s on again: %w", s.names[at], err)
+	if err := s.exec(ctx, "SET GLOBAL "+name+" = "+value); err != nil {
+		return fmt.Errorf("turn %s on again: %w", name, err)
 	}
 	return nil
 }

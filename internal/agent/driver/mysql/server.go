@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"cmp"
+	"context"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -31,6 +32,11 @@ func (f fields) number(name string) int64 {
 	return n
 }
 
+// querier is a pool of connections, or a single session.
+type querier interface {
+	QueryContext(ctx context.Context, statement string, args ...any) (*sql.Rows, error)
+}
+
 // server holds a server's responses about itself. If its settings make the server unsupported, only the settings are read.
 type server struct {
 	Variables fields   // system variables (settings) and status variables (counters)
@@ -38,7 +44,7 @@ type server struct {
 	// EmptyAddressAt is the line of an option file that sets an empty gcomm://, if the agent has found that line. See adoptNextAddress.
 	EmptyAddressAt string   `json:",omitempty"`
 	names          []string // the names of the settings, as this server spells them
-	client         *sql.DB
+	client         querier
 	address        string // of client
 }
 
@@ -50,6 +56,14 @@ func (s *server) isReadOnly() bool { return s.Variables["read_only"] != "OFF" }
 // isProtectionOn reports whether the named protective setting is on.
 func (s *server) isProtectionOn(guard string) bool {
 	return s.is(guard) || guard == "read_only" && s.isReadOnly()
+}
+
+// spelled returns the name of a setting as this server spells it, or "" if the server does not know the setting.
+func (s *server) spelled(setting string) string {
+	if at := slices.IndexFunc(s.names, func(name string) bool { return newWords.Replace(name) == setting }); at >= 0 {
+		return s.names[at]
+	}
+	return ""
 }
 
 func (s *server) number(name string) int64 { return s.Variables.number(name) }
