@@ -73,7 +73,7 @@ Exit: 0 stopped by a signal, 1 error.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return run(cmd.Context(), *file, func() (config.Agent, error) { return config.LoadAgent(*file, cmd.Flags()) }, hangups)
 	}
-	cmd.AddCommand(inspectCommand(), joinCommand(), pairCommand(), checkCommand(), holdCommand(), releaseCommand(), enrollCommand())
+	cmd.AddCommand(inspectCommand(), joinCommand(), pairCommand(), checkCommand(), handOverCommand(), holdCommand(), releaseCommand(), enrollCommand())
 	flags.AcceptSpaces(cmd)
 	flags.ShortHelp(cmd)
 	return cmd

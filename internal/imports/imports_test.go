@@ -228,7 +228,7 @@ var only = map[string][]string{
 	"github.com/jackc/pgx":                  {drivers + "pg"},
 	"github.com/go-sql-driver/mysql":        {drivers + "mysql"},
 	"github.com/twmb/franz-go":              {drivers + "kafka"},
-	"gopkg.in/yaml.v3":                      {drivers + "flatyaml", supervisor + "/container", "cmd/internal/contexts", "cmd/internal/provision", "internal/yamltree", "tests/drivertest", "tests/lanes", ctl + "layout"},
+	"gopkg.in/yaml.v3":                      {drivers + "flatyaml", supervisor + "/container", "cmd/repliagent/internal/join", "cmd/internal/contexts", "cmd/internal/provision", "internal/yamltree", "tests/drivertest", "tests/lanes", ctl + "layout"},
 	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"golang.org/x/text/":                    {"internal/charset"},
 	"github.com/yuin/goldmark":              {"internal/manual"},

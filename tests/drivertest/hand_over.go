@@ -244,7 +244,7 @@ func (h *HandOverFleet) FreezeAt(s *Server, when string, to *Server) (runID stri
 // EndRun cancels a run unless it has ended, and waits for its end.
 func (h *HandOverFleet) EndRun(id string) record.Run {
 	h.T.Helper()
-	h.Try("", nil, "run", "cancel", id, "--yes")
+	h.Try("", nil, "run", "cancel", id)
 	return h.AwaitRun(id, "has ended", func(run record.Run) bool { return run.FinishTS != nil && run.Unsettled == 0 })
 }
 
@@ -277,7 +277,7 @@ func (h *HandOverFleet) sweep() {
 		{"the primary's agent and server are killed", func(s stage) func() { return machine(s.parts[oldPrimary]) }},
 		{"the successor's agent and server are killed", func(s stage) func() { return machine(s.parts[successor]) }},
 		{"the control plane is killed", func(stage) func() { return agent(h.Installation.Replicas[0]) }},
-		{"the run is cancelled", func(s stage) func() { h.Do("run", "cancel", s.runID, "--yes", "--kill"); return func() {} }},
+		{"the run is cancelled", func(s stage) func() { h.Do("run", "cancel", s.runID, "--kill"); return func() {} }},
 	}
 	for i, point := range handOverPoints {
 		for j, fault := range faults {

@@ -94,11 +94,13 @@ func (d *Datastore) handOverConfig(c Config) *driver.HandOverConfig {
 	if t := h.Replication.TLS; t != nil {
 		given.ReplicationTLS = &driver.ReplicationTLS{CAFile: t.CAFile, CertFile: t.CertFile, KeyFile: t.KeyFile, OnlyCA: t.Verify == "ca", Load: t.Load}
 	}
-	if d.file.Restarts() && d.supervisor.Traits().Restarts {
+	if d.restartsAside() {
 		given.Restart = func(ctx context.Context) error { return d.supervisor.Restart(ctx, supervisor.Order{Action: aside{d}}) }
 	}
 	return given
 }
+
+func (d *Datastore) restartsAside() bool { return d.file.Restarts() && d.supervisor.Traits().Restarts }
 
 // aside lets a supervisor work outside an action.
 type aside struct{ *Datastore }
@@ -138,7 +140,7 @@ func (d *Datastore) completeProfile(ctx context.Context, p *handover.Profile, as
 			Advise("write primary: in_place in the agent's file")}
 	case !d.allows(record.ActionHandOver):
 		add(handover.Refusal("its agent may not take part in a hand-over").Advise("add hand_over to datastore.allow"))
-	case d.kind.FenceRestarts && d.server.config.HandOver.Restart == nil && !asked:
+	case d.kind.FenceRestarts && !d.restartsAside() && !asked:
 		add(handover.Refusal("a hand-over restarts this primary, and its agent may not do that").Advise("add restart to datastore.allow, and set datastore.unit"))
 	case status.Status != wire.StatusHealthy:
 		add(handover.Delay("it is %s: %s", status.Status, status.WhyStatus().Value().Cause))
@@ -164,7 +166,7 @@ func (d *Datastore) busy() error {
 		return err
 	case todo.Stop.pending(d.server.latest.Load().StartID):
 		return errors.New("it is held, or about to stop")
-	case d.agent.Busy() || todo.Finish:
+	case d.agent != nil && d.agent.Busy() || todo.Finish:
 		return errors.New("an action is working on it")
 	}
 	return nil

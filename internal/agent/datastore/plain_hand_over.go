@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -195,4 +196,47 @@ func (a *attempt) notBegun(problem *handover.Problem) error {
 		return agent.Coded(record.CodeHandOverFailed, reason.Errorf("the hand-over is refused: %w", problem))
 	}
 	return a.postpone(problem)
+}
+
+// CanMove reports whether a driver supports primary: hand_over.
+func CanMove(driverName string) bool {
+	kind, _ := kindNamed(driverName) // an unknown driver supports nothing
+	return kind.Moves
+}
+
+// FindMembers proposes datastore.hand_over.members. It returns errors.ErrUnsupported if the agents would never move this server's role.
+func (d *Datastore) FindMembers(ctx context.Context) (addresses []string, err error) {
+	status, err := d.server.check(ctx)
+	if err == nil && !status.answers() {
+		err = status.WhyStatus()
+	}
+	if !d.kind.Moves || d.file.Container != nil || err == nil && !status.PlainReplication {
+		return nil, errors.ErrUnsupported
+	} else if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.file.Timeout)
+	defer cancel()
+	err = d.server.with(func(dr driver.Driver) (err error) {
+		if finder, finds := dr.(driver.MemberFinder); finds {
+			addresses, err = finder.FindMembers(ctx)
+		}
+		return err
+	})
+	return addresses, err
+}
+
+// HandOverProblems returns what keeps this node from taking part in a hand-over, as far as it can tell without the other agents.
+func (d *Datastore) HandOverProblems(ctx context.Context) (problems []error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*d.file.Timeout)
+	defer cancel()
+	status, _ := d.server.check(ctx) // the profile has the error
+	own := d.member.Describe(ctx, status.Role != record.RolePrimary)
+	for _, p := range own.Problems {
+		problems = append(problems, &p)
+	}
+	for _, id := range slices.Sorted(maps.Keys(own.Unreachable)) {
+		problems = append(problems, reason.Errorf("it could not replicate from another member: %w", new(own.Unreachable[id])))
+	}
+	return slices.CompactFunc(problems, func(a, b error) bool { return a.Error() == b.Error() })
 }

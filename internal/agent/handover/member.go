@@ -168,8 +168,8 @@ func (m *Member) noteTrouble(r Record, err error) {
 
 // advance tries once to end a phase, and returns why it has not ended.
 func (m *Member) advance(ctx context.Context, r Record, changed <-chan struct{}) error {
-	if order := takeOrder(m.Dir, r.Move.ID); order != nil {
-		return m.obey(ctx, r, order)
+	if ordered, err := withOrder(m.Dir, r.Move.ID, func(o Order) error { return m.obey(ctx, r, o) }); ordered && err == nil {
+		return nil
 	}
 	switch {
 	case r.Phase == Prepared && r.isPrimary():
@@ -217,17 +217,22 @@ func (r Record) isPrimary() bool   { return r.Move.Self == r.Move.Primary.Node }
 func (r Record) isSuccessor() bool { return r.Move.Self == r.Move.Successor.Node }
 
 // obey carries out a person's order, if it fits the record.
-func (m *Member) obey(ctx context.Context, r Record, o *Order) error {
+func (m *Member) obey(ctx context.Context, r Record, o Order) error {
 	r.Forced = o.OthersAreOff
-	switch {
-	case r.isSuccessor() && r.Phase == Prepared && o.Position != "":
+	switch takesOver := o.Position != ""; {
+	case takesOver && r.isSuccessor() && r.Phase == Prepared:
 		return m.decide(ctx, r, o.Position)
-	case r.isSuccessor() && r.Phase == Taking && o.Position != "":
+	case takesOver && r.isSuccessor() && r.Phase == Taking:
 		return m.enter(r, Taking)
-	case r.isPrimary() && r.Forced && o.Position == "" && (r.Phase == Released || r.Phase == Undoing):
-		return m.giveUp(r, Undoing, "a person has ordered the primary to take its role back")
+	case takesOver:
+		return fmt.Errorf("this node is not about to take over; the successor is %s", r.Move.Successor.Node)
+	case !r.isPrimary() || !r.Forced || r.Phase != Released && r.Phase != Undoing:
+		return errors.New("this node is no primary that waits to take its role back")
 	}
-	return nil
+	if _, err := m.ask(ctx, r.SuccessorAt); err == nil && r.Phase == Released {
+		return fmt.Errorf("the server of %s is not off, and may be taking over; start its agent, or stop that server for good", r.Move.Successor.Node)
+	}
+	return m.giveUp(r, Undoing, "a person has ordered the primary to take its role back")
 }
 
 // arrive moves the clients to this server, which is the primary now.

@@ -1,16 +1,20 @@
 package handover
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/atomicfile"
+	"github.com/replicante-io/playbooks/internal/retry"
 )
 
 // Phase is how far a hand-over has come on one node.
@@ -95,7 +99,7 @@ func readFile(dir, name string, into any) error {
 
 func writeFile(dir, name string, value any) error {
 	text, _ := json.Marshal(value) // these field types always encode
-	if err := atomicfile.Write(filepath.Join(dir, name), text, 0o600); err != nil {
+	if err := atomicfile.WritePrepared(filepath.Join(dir, name), text, 0o600, func(draft string) error { return ownLike(draft, dir) }); err != nil {
 		return fmt.Errorf("save the state of the hand-over: %w", err)
 	}
 	return nil
@@ -108,16 +112,60 @@ type Order struct {
 	Position string `json:"position,omitempty"`
 	// OthersAreOff states that the members which do not answer are off, and will be rebuilt.
 	OthersAreOff bool `json:"others_are_off,omitempty"`
+	// Refused is set by the agent.
+	Refused string `json:"refused,omitempty"`
 }
 
-// Give leaves an order for the agent that runs in a data directory. The agent finds it within a second, or at its next start.
-func (o Order) Give(dir string) error { return writeFile(dir, orderFile, o) }
-
-// takeOrder removes and returns the order for a hand-over, or nil.
-func takeOrder(dir, id string) *Order {
-	var o Order
-	if readFile(dir, orderFile, &o) == nil && o.ID == "" || os.Remove(filepath.Join(dir, orderFile)) != nil || o.ID != id {
-		return nil
+// Give leaves an order for the agent that runs in a data directory, and returns the record once the hand-over has ended or ctx has. An order
+// that the agent has not taken by then is withdrawn.
+func (o Order) Give(ctx context.Context, dir string) (Record, error) {
+	switch r, err := Read(dir); {
+	case err != nil:
+		return r, err
+	case r.Move.ID != o.ID || !r.Phase.Open():
+		return r, errors.New("that hand-over is not open on this node; see repliagent hand-over status")
 	}
-	return &o
+	if err := writeFile(dir, orderFile, o); err != nil {
+		return Record{}, err
+	}
+	defer os.Remove(filepath.Join(dir, orderFile))
+	for {
+		var left Order
+		err := readFile(dir, orderFile, &left)
+		r, unread := Read(dir)
+		switch {
+		case err != nil || unread != nil || !r.Phase.Open():
+			return r, cmp.Or(err, unread)
+		case left.Refused != "":
+			return r, errors.New(left.Refused)
+		case retry.Sleep(ctx, 100*time.Millisecond):
+		case left.ID != "":
+			return r, errors.New("the agent has not taken the order; start it, and repeat this command")
+		default:
+			return r, nil
+		}
+	}
+}
+
+// withOrder calls obey() if there is a new order for a hand-over, and leaves its refusal for the person. It reports whether there was one.
+func withOrder(dir, id string, obey func(Order) error) (bool, error) {
+	var o Order
+	if readFile(dir, orderFile, &o) != nil || o.ID != id || o.Refused != "" {
+		return false, nil
+	}
+	if err := obey(o); err != nil {
+		o.Refused = err.Error()
+		return true, writeFile(dir, orderFile, o)
+	}
+	return true, os.Remove(filepath.Join(dir, orderFile))
+}
+
+// ownLike gives a file the owner of a directory, because root may write an order for an agent that has another user.
+func ownLike(path, dir string) error {
+	info, err := os.Stat(dir)
+	if err != nil || os.Geteuid() != 0 {
+		return err
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	return os.Lchown(path, int(owner.Uid), int(owner.Gid))
 }

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent"
@@ -41,16 +42,45 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 		return fmt.Errorf("--restart-command: %w", err)
 	}
 	if trial.InPlace && i.Primary == "" && i.Interactive && store.Stops() {
-		i.Say("Whenever this server is the primary, it cannot hand its role over. If it stops in place, nothing can be written until it is back.\n" +
-			"Answer yes only if the cluster has no automatic failover. If you answer no, runs skip this server while it is the primary.\n" +
-			"Give the same answer on all nodes.")
-		inPlace, err := i.Confirm(ctx, "Allow stopping the primary in place?")
-		if inPlace {
-			store.Primary = config.Choices{config.PrimaryInPlace}
-		}
-		return err
+		return i.askAboutPrimary(ctx)
 	}
 	return nil
+}
+
+// askAboutPrimary asks what runs may do with a primary that has no hand-over of its own.
+func (i *interview) askAboutPrimary(ctx context.Context) error {
+	store := &i.file.datastore
+	choices := []string{config.PrimaryInPlace, "skip"}
+	i.Say("This cluster does not move the primary's role by itself. Give the same answer on all nodes, and choose skip if it has an automatic failover.")
+	if datastore.CanMove(store.Driver) && store.Container == nil {
+		choices = slices.Insert(choices, 0, config.PrimaryHandOver)
+		i.Say("  hand_over  a replica becomes the primary first, and writes pause for about a second")
+	}
+	i.Say("  in_place   the primary stops in its role, and nothing can be written until it is back\n  skip       runs leave this server out while it is the primary")
+	for !slices.Contains(choices, i.Primary) {
+		answer, err := i.Ask(ctx, "What may runs do with the primary? [skip]")
+		if err != nil {
+			return err
+		}
+		answer = strings.ToLower(answer)
+		i.Primary = cmp.Or(map[string]string{"": "skip", "n": "skip", "no": "skip", "y": config.PrimaryInPlace, "yes": config.PrimaryInPlace}[answer], answer)
+	}
+	if i.Primary == config.PrimaryInPlace {
+		store.Primary = config.Choices{config.PrimaryInPlace}
+	}
+	return nil
+}
+
+// setUpHandOver adds the section hand_over to the draft, if the user has chosen that.
+func (i *interview) setUpHandOver(ctx context.Context) error {
+	if i.Primary != config.PrimaryHandOver {
+		return nil
+	}
+	block, err := i.file.load()
+	if err == nil {
+		i.file.handOver, err = askForHandOver(ctx, i.Terminal, i.HandOver, block, &i.file.passwords, i.file.passwords.Secret)
+	}
+	return err
 }
 
 // askForActions asks about each built-in action that can work on this machine.

@@ -29,6 +29,7 @@ type draft struct {
 	replicas  []string
 	datastore config.Datastore // omitted from the file if Driver is empty
 	restart   string           // a shell command, or ""
+	handOver  *handOverDraft   // nil unless the file gets primary: hand_over
 	passwords login.Passwords  // their files are written next to the config file
 }
 
@@ -39,6 +40,14 @@ func (d *draft) tls() config.TLS {
 
 // text renders the config file as YAML.
 func (d *draft) text() string {
+	if d.handOver == nil {
+		return d.plainText()
+	}
+	text, _ := d.handOver.into(d.plainText(), nil) // that text has only plain mappings, and load() validates the result
+	return text
+}
+
+func (d *draft) plainText() string {
 	var b strings.Builder
 	quote := setup.YAML
 	line := func(key, value string) {

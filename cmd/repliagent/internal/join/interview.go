@@ -76,6 +76,9 @@ func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) 
 	if err := i.askWhatIsAllowed(ctx, &trial); err != nil {
 		return trial, err
 	}
+	if err := i.setUpHandOver(ctx); err != nil {
+		return trial, err
+	}
 	if err := i.askToShowLog(ctx); err != nil {
 		return trial, err
 	}
@@ -85,19 +88,29 @@ func (i *interview) run(ctx context.Context) (trial datastore.Trial, err error) 
 	for _, warning := range trial.Warnings {
 		i.Say("warning: %s", warning)
 	}
-	return trial, nil
+	if i.file.handOver == nil {
+		return trial, nil
+	}
+	block, err := i.file.load()
+	if err == nil {
+		err = reportHandOver(ctx, i.Terminal, block, i.file.passwords.Secret)
+	}
+	return trial, err
 }
 
 // takeActionFlags copies the flags that configure the built-in actions to the draft.
 func (i *interview) takeActionFlags() error {
 	store := &i.file.datastore
 	store.Unit, store.Packages = i.Unit, withoutNone(i.Packages)
+	if i.HandOver.given() && i.Primary != config.PrimaryHandOver {
+		return errors.New("the flags for clients, members and logins of a hand-over need --primary hand_over")
+	}
 	switch i.Primary {
-	case "in_place":
+	case config.PrimaryInPlace:
 		store.Primary = config.Choices{i.Primary}
-	case "", "skip":
+	case "", "skip", config.PrimaryHandOver:
 	default:
-		return fmt.Errorf("--primary must be in_place or skip, not %q", i.Primary)
+		return fmt.Errorf("--primary must be hand_over, in_place or skip, not %q", i.Primary)
 	}
 	i.file.restart = i.RestartCommand
 	return nil

@@ -40,6 +40,7 @@ type Options struct {
 	Unit, RestartCommand string
 	Packages, Allow      []string
 	Primary              string
+	HandOver             HandOverFlags
 	ShowLog              *bool // nil if the flag is not given
 
 	// Secret returns a function that reads a secret named in an existing config file. It returns nil if its argument is nil.

@@ -60,7 +60,7 @@ func (d *Dialog) copyPassword(name, from string) (*config.Secret, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the password: %w", err)
 	}
-	return d.Passwords.keep(name, password), nil
+	return d.Passwords.Keep(name, password), nil
 }
 
 // absolute makes a path absolute. An empty path stays empty.

@@ -183,7 +183,7 @@ func (d *Dialog) askForLogin(ctx context.Context, ofSentinel bool) (err error) {
 		return err
 	}
 	password, err := d.AskSecret(ctx, "Password:")
-	*secret = d.Passwords.keep(file, password)
+	*secret = d.Passwords.Keep(file, password)
 	return err
 }
 

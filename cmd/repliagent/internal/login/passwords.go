@@ -19,8 +19,8 @@ type Passwords struct {
 	ByPath map[string]string
 }
 
-// keep saves a password, and returns the reference to it. It returns nil for an empty password.
-func (p *Passwords) keep(name, password string) *config.Secret {
+// Keep saves a password, and returns the reference to it. It returns nil for an empty password.
+func (p *Passwords) Keep(name, password string) *config.Secret {
 	path := filepath.Join(cmp.Or(p.Dir, "/"), name)
 	if password == "" {
 		delete(p.ByPath, path)
