@@ -20,7 +20,7 @@ const (
 	quickPoll, slowPoll = 20 * time.Millisecond, time.Second
 	// oldAfter is the time in which a person may have promoted a member. After it, a server becomes writable only if all others answer.
 	oldAfter = time.Minute
-	// abandonAfter is when a replica gives up a hand-over whose primary still leads.
+	// abandonAfter is when a replica gives up a hand-over whose primary still leads, and whose agent cannot be asked.
 	abandonAfter = 10 * time.Minute
 )
 
@@ -52,6 +52,8 @@ type Member struct {
 	wake chan struct{} // buffers one signal
 	// preparing keeps Server.CleanUp from overtaking Server.Prepare. Take it before mu.
 	preparing sync.Mutex
+	// askedPrimary belongs to Run.
+	askedPrimary time.Time
 
 	mu      sync.Mutex
 	loaded  bool

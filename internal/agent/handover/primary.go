@@ -208,7 +208,7 @@ func (m *Member) undo(ctx context.Context, r Record) error {
 	return m.enter(r, Arriving)
 }
 
-// callOff tells the replicas that the role stays. A replica that misses this gives up after abandonAfter.
+// callOff tells the replicas that the role stays. A replica that misses this asks later.
 func (m *Member) callOff(ctx context.Context, r Record) {
 	each(r.Move.Replicas(), func(member Profile) error {
 		_, err := m.send(ctx, askTimeout, member.Node, kindCallOff, request{ID: r.Move.ID})

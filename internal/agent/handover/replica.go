@@ -28,6 +28,7 @@ func (m *Member) Answer(ctx context.Context, from, kind string, body []byte) (an
 		}
 		r, _, err = m.read()
 		return progress{Phase: r.Phase}, err
+	case kind == kindProgress:
 	case !known:
 		return progress{}, nil
 	case r.Phase != Prepared:
@@ -155,7 +156,7 @@ func (m *Member) watch(ctx context.Context, r Record) error {
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case primary.Leads && time.Since(r.Since).Abs() > abandonAfter:
+	case primary.Leads && (time.Since(r.Since).Abs() > abandonAfter || m.isCalledOff(ctx, r)):
 		return m.giveUp(r, Cleaning, "the primary has kept its role")
 	case primary.Leads:
 		return nil
@@ -170,6 +171,16 @@ func (m *Member) watch(ctx context.Context, r Record) error {
 		return nil
 	}
 	return reason.Errorf("%w", errNoWriter).Advise("start the agents of %s and %s, and the hand-over goes on", r.Move.Primary.Node, r.Move.Successor.Node)
+}
+
+// isCalledOff asks the primary's agent, at most once a second, because this agent may have been away when the primary told it.
+func (m *Member) isCalledOff(ctx context.Context, r Record) bool {
+	if time.Since(m.askedPrimary) < slowPoll {
+		return false
+	}
+	m.askedPrimary = time.Now()
+	p, err := m.send(ctx, askTimeout, r.Move.Primary.Node, kindProgress, request{ID: r.Move.ID})
+	return err == nil && (p.Phase == Undone || p.Phase == "")
 }
 
 func (m *Member) cleanUp(ctx context.Context, r Record) error {

@@ -110,7 +110,7 @@ func (w *world) settles() {
 	w.repair()
 	w.pass(time.Second, nil)
 	checked := time.Time{}
-	w.pass(abandonAfter+time.Minute, func() bool {
+	w.pass(time.Minute, func() bool {
 		due := time.Since(checked) > time.Second
 		if due {
 			checked = time.Now()
