@@ -9,7 +9,7 @@ var needPerson = map[ReasonKey]bool{
 	ReasonNotMember: true, ReasonReplayPaused: true, ReasonReplicationStopped: true, ReasonReplicationError: true,
 	ReasonReplicationLogin: true, ReasonLogGone: true, ReasonErrantWrites: true, ReasonNoSource: true, ReasonNotRelayed: true,
 	ReasonSecondPrimary: true, ReasonDiskOffline: true, ReasonAfterStartFailed: true, ReasonSentinelDown: true, ReasonTooOld: true,
-	ReasonMissedWrites: true,
+	ReasonMissedWrites: true, ReasonNoSlot: true,
 }
 
 // NeedsPerson reports whether only a person can end the reason's cause. It depends on the key alone, and is false for an unknown key.
@@ -44,6 +44,8 @@ const (
 	ReasonReplicationLogin   ReasonKey = "replication_login"   // The source refuses the replica's login.
 	ReasonLogGone            ReasonKey = "log_gone"            // The source no longer has the log that the replica needs.
 	ReasonNoSource           ReasonKey = "no_source"           // The replica has lost the setting that names its source, or that source has another database.
+	ReasonNoSlot             ReasonKey = "no_slot"             // The source lacks the replication slot that the replica names, or has invalidated it.
+	ReasonInactiveSlot       ReasonKey = "inactive_slot"       // A replication slot without a consumer holds much of the server's log.
 	ReasonNotRelayed         ReasonKey = "not_relayed"         // A replica in a chain does not pass the primary's writes on.
 	ReasonMissedWrites       ReasonKey = "missed_writes"       // The replica is known to lack writes that replication will never bring.
 	ReasonPrimaryLost        ReasonKey = "primary_lost"        // The primary or the source is down, unhealthy, or cannot be queried.

@@ -24,6 +24,8 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 	record.ReasonReplicationError:   {"replication has failed", "replication has failed on {Nodes}", ""},
 	record.ReasonMissedWrites:       {"replica lacks writes", "writes are missing on {Nodes}", ""},
 	record.ReasonNoSource:           {"replica has no source", "the source of replication is missing on {Nodes}", ""},
+	record.ReasonNoSlot:             {"replica has no usable slot", "the replication slot of {Nodes} is missing or invalid", ""},
+	record.ReasonInactiveSlot:       {"inactive slot holds WAL", "an inactive replication slot holds much WAL on {Nodes}", ""},
 	record.ReasonSentinelDown:       {"Sentinel does not answer", "the {Sentinel} of {Nodes} {Does} not answer", "Read {Its} {Logs}, and start or restart {Them}."},
 	record.ReasonSentinelQuorum:     {"", "", "Start the Sentinels that are down, or repair their network."},
 	record.ReasonNoCandidate:        {"", "", "Repair a replica, or allow one to become the primary."},
@@ -38,7 +40,7 @@ var reasonTexts = map[record.ReasonKey]reasonText{
 
 // textOfKey returns the texts of a finding's key, if they are more precise than those of its code.
 func textOfKey(f *record.ClusterFinding) reasonText {
-	if key := record.ReasonKey(values(f.Data).text("key")); f.Code == record.FindingNodeUnhealthy || key.OfNextStart() {
+	if key := record.ReasonKey(values(f.Data).text("key")); f.Code == record.FindingNodeUnhealthy || key.OfNextStart() || key == record.ReasonInactiveSlot {
 		return reasonTexts[key]
 	}
 	return reasonText{}

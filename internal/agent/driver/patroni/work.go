@@ -135,12 +135,15 @@ func (w *workWatch) close() {
 	}
 }
 
-// report adds the work that a stop or a hand-over of this member would break. A promotion breaks a base backup of the successor.
+// report adds the work that a stop or a hand-over of this member would break, and the leader's inactive slots. A promotion breaks a
+// base backup of the successor.
 func (w work) report(c *cluster, f *driver.Facts) {
 	w.Report(f)
 	if c.leader != c.self {
 		return
 	}
+	// Patroni keeps inactive copies of the leader's slots on the replicas, so only the leader can tell that a consumer is missing.
+	w.ReportInactiveSlots(f, "If patronictl edit-config lists it under slots, remove it there instead.")
 	for _, m := range c.successors(c.replicas()) {
 		if m.status != nil {
 			m.status.reportBackups(f, m.Name)

@@ -3,8 +3,10 @@ package pg
 import (
 	"encoding/binary"
 	"fmt"
+	"math/bits"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -41,6 +43,58 @@ func AddLostSlots(f *driver.Facts, names []string, remedy string) {
 			"consumers would miss changes, because the next primary lacks these logical slots: %s", machine.Some(names)).
 			Advise("%s", remedy))
 	}
+}
+
+// retentionQuery is the part of activityQuery that reads a Retention. An invalidated slot holds no WAL. A slot that a standby
+// synchronizes from its primary is never active and cannot be dropped, so only the primary reports it.
+const retentionQuery = `(SELECT json_build_object(
+   'Usual', greatest(pg_size_bytes(current_setting('max_wal_size')), pg_size_bytes(current_setting('wal_keep_size', true)),
+    current_setting('wal_keep_segments', true)::int * pg_size_bytes(current_setting('wal_segment_size'))),
+   'Inactive', json_agg(json_build_object('Name', slot_name, 'Logical', slot_type = 'logical', 'Oldest', restart_lsn - '0/0') ORDER BY slot_name))
+   FROM pg_replication_slots s CROSS JOIN to_jsonb(s) j WHERE NOT active AND NOT temporary AND restart_lsn IS NOT NULL
+    AND j->>'wal_status' IS DISTINCT FROM 'lost' AND NOT (pg_is_in_recovery() AND j->>'synced' IS NOT DISTINCT FROM 'true'))`
+
+// Retention says which WAL a server keeps for slots without a consumer.
+type Retention struct {
+	Usual    int64 // the bytes of WAL that the server may keep without any slot: max_wal_size, or wal_keep_size if that is larger
+	Inactive []InactiveSlot
+}
+
+// InactiveSlot is a physical or logical slot that holds WAL, and has no consumer connected.
+type InactiveSlot struct {
+	Name    string
+	Logical bool
+	Oldest  int64 // the first position that the slot holds
+}
+
+// ReportInactiveSlots reports each inactive slot that holds more WAL than the server's settings provide for. A restart of its consumer
+// rarely takes that long. The report is no obstacle, because a stop makes nothing worse. The sentence "more" ends the advice, and may
+// be empty.
+func (a Activity) ReportInactiveSlots(f *driver.Facts, more string) {
+	for _, s := range a.Retention.Inactive {
+		held := a.Position - s.Oldest
+		if held <= a.Retention.Usual {
+			continue
+		}
+		kind, loss := "physical", "A standby that still uses the slot then needs a WAL archive or a new base backup."
+		if s.Logical {
+			kind, loss = "logical", "Its consumer then loses the changes that it has not read, and has to copy all data again."
+		}
+		f.NeedsOperator(record.ObstacleRisk, reason.New(record.ReasonInactiveSlot,
+			"the %s slot %s has no consumer connected, and holds more than %s of WAL, which can fill the disk", kind, s.Name, powerOfTwoBelow(held)).
+			On(s.Name).Advise("Start the slot's consumer. If it is gone for good, run SELECT pg_drop_replication_slot('%s') on this server. %s",
+			s.Name, strings.TrimSpace(loss+" "+more)))
+	}
+}
+
+// powerOfTwoBelow rounds an amount of at least 2 MB down, so that its text changes only when the amount has doubled.
+func powerOfTwoBelow(bytes int64) string {
+	const mb, gb = 1 << 20, 1 << 30
+	rounded := int64(1) << (bits.Len64(uint64(bytes-1)) - 1)
+	if rounded < gb {
+		return fmt.Sprintf("%d MB", rounded/mb)
+	}
+	return fmt.Sprintf("%d GB", rounded/gb)
 }
 
 // SlotsOnDisk lists the logical slots of a running server without a login. It finds none unless the agent may read the data

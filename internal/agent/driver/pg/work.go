@@ -10,14 +10,15 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// activityQuery lists other work, such as backups, and the logical slots. The server matches the statements of other sessions, so their
-// text never reaches the agent. Without pg_read_all_stats, the query still sees application names and slots.
+// activityQuery lists other work, such as backups, and the logical and the inactive slots. The server matches the statements of other
+// sessions, so their text never reaches the agent. Without pg_read_all_stats, the query still sees application names and slots.
 //
 // No view shows which session has called pg_backup_start(). The query knows pgBackRest by its name, and other tools by their last
 // statement. pg_rewind sets no name. A consumer's position is the position that a shutdown compares: flushed, or else written.
 const activityQuery = `SELECT json_build_object(
  'Position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END - '0/0',
  'Delay', nullif(current_setting('recovery_min_apply_delay', true), '0'),
+ 'Retention', ` + retentionQuery + `,
  'Sessions', (SELECT json_agg(s) FROM (SELECT tool, host, min(backend_start) AS since FROM (SELECT host(client_addr), backend_start, CASE
    WHEN application_name IN ('pg_dump', 'pg_dumpall', 'pg_rewind') THEN application_name
    WHEN application_name = 'pgBackRest [backup]' THEN 'pgBackRest'
@@ -33,10 +34,11 @@ const activityQuery = `SELECT json_build_object(
 
 // Activity is what other programs do on a server.
 type Activity struct {
-	Position int64 // the end of the WAL that a consumer can read
-	Sessions []Session
-	Slots    []Slot
-	Delay    string `json:",omitempty"` // recovery_min_apply_delay with its unit; empty if it is 0
+	Position  int64 // the end of the WAL that a consumer can read
+	Sessions  []Session
+	Slots     []Slot
+	Retention Retention `json:",omitzero"`
+	Delay     string    `json:",omitempty"` // recovery_min_apply_delay with its unit; empty if it is 0
 }
 
 // Session stands for all connections of one tool from one host.

@@ -86,6 +86,7 @@ func judge(c driver.Config, a *answers, sinceStandby time.Duration) (f driver.Fa
 		}
 	}
 	a.Activity.Report(&f)
+	a.Activity.ReportInactiveSlots(&f, "")
 	judgeWrites(a, &f)
 	if own.Standby {
 		judgeStandby(c, a, &f)
@@ -195,20 +196,24 @@ func judgeStandby(c driver.Config, a *answers, f *driver.Facts) {
 			"it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop", reason.Named(upstream.Address)).
 			Advise("set wal_keep_size on that server, or create a slot there and name it in primary_slot_name"))
 	}
+	named := slotOf(own, upstream)
+	f.Mark(record.ObstacleRisk, named.risk())
 	switch {
-	case own.Receiver == nil && own.Waits == waitsForDelay:
+	case own.Receiver == nil && own.Waits == waitsForDelay && !named.preventsStreaming():
 		// A restarted standby connects only after it has replayed the WAL on its disk. For a delayed standby, that takes the whole delay.
 		f.Shards[0].Lag = driver.Seconds(own.delay())
 		return
 	case own.Receiver == nil && own.Flushed < a.OldestWAL:
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLogGone,
-			"it cannot stream, because %s no longer has the WAL that it needs", reason.Named(upstream.Address)).
-			Advise("give it a restore_command if you have an archive, or else a new base backup"))
+		f.Degrade(wire.StatusUnhealthy, named.walGone())
 		f.Explained = true
 		return
 	case own.Receiver == nil && own.Replayed > primary.Flushed: // the primary was asked later
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonErrantWrites, "it cannot stream, because it has WAL that its primary %s lacks", reason.Named(primary.Address)).
 			Advise("save the writes that only it has, and then run pg_rewind or take a new base backup"))
+		return
+	case own.Receiver == nil && named.preventsStreaming():
+		f.Degrade(wire.StatusUnhealthy, named.fault())
+		f.Explained = true
 		return
 	case own.Receiver == nil:
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from %s", reason.Named(upstream.Address)))

@@ -35,11 +35,13 @@ var statusQuery = `SELECT json_build_object(
    FROM pg_stat_replication r JOIN pg_stat_activity USING (pid)),
  'Slots', (SELECT json_agg(json_build_object('Name', slot_name, 'PID', active_pid) ORDER BY slot_name)
    FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT temporary AND restart_lsn IS NOT NULL),
+ 'SlotIsLost', (SELECT json_object_agg(slot_name, ` + slotIsLost + `)
+   FROM pg_replication_slots p WHERE slot_type = 'physical'),
  'Patroni', EXISTS (SELECT FROM pg_stat_activity WHERE application_name IN ('Patroni', 'Patroni heartbeat')) OR given = 4,
  'AutoFailover', EXISTS (SELECT FROM pg_roles WHERE rolname = 'pgautofailover_replicator'),
  'Settings', settings, 'Pending', pending)
 FROM pg_is_in_recovery() standby, (SELECT
- json_object_agg(name, setting) FILTER (WHERE name IN ('port', 'cluster_name', 'primary_conninfo', 'recovery_min_apply_delay',
+ json_object_agg(name, setting) FILTER (WHERE name IN ('port', 'cluster_name', 'primary_conninfo', 'primary_slot_name', 'recovery_min_apply_delay',
    'fsync', 'shared_preload_libraries', 'synchronous_commit', 'synchronous_standby_names')) settings,
  json_object_agg(name, setting::int) FILTER (WHERE name = ANY ('{` + strings.Join(pg.LimitNames, ",") + `}')) limits,
  bool_or(name IN ('wal_keep_size', 'wal_keep_segments') AND setting = '0') keeps_no_wal, bool_or(name = 'restore_command' AND setting <> '') restores,
@@ -51,7 +53,7 @@ FROM pg_is_in_recovery() standby, (SELECT
 // oldestWALQuery returns the start of the oldest WAL segment that the last checkpoint has kept. Listing the files would need the role
 // pg_monitor. The result is NULL while the archiver fails, because a checkpoint removes no segment that has yet to be archived.
 const oldestWALQuery = `SELECT (div(least(redo_lsn - '0/0', checkpoint_lsn - '0/0' - extra,
-  (SELECT min(restart_lsn - '0/0') FROM pg_replication_slots)), segment) * segment)::bigint
+  (SELECT min(restart_lsn - '0/0') FROM pg_replication_slots p WHERE NOT ` + slotIsLost + `)), segment) * segment)::bigint
 FROM pg_control_checkpoint(), pg_size_bytes(current_setting('wal_segment_size')) segment, coalesce(
   pg_size_bytes(current_setting('wal_keep_size', true)), current_setting('wal_keep_segments', true)::int * segment) extra
 WHERE NOT EXISTS (SELECT FROM pg_stat_archiver WHERE last_failed_time > coalesce(last_archived_time, '-infinity'))`
@@ -85,6 +87,8 @@ type server struct {
 
 	Senders []sender
 	Slots   []slot
+	// SlotIsLost has the names of all physical slots, also of those that retain no WAL. The value is true if the slot is invalidated.
+	SlotIsLost map[string]bool `json:",omitempty"`
 	// Patroni and AutoFailover are true if that tool manages the server. The query detects Patroni by its connection or, if Patroni
 	// is down, by the settings that it put on the server's command line.
 	Patroni, AutoFailover bool
