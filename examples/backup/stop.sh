@@ -1,2 +1,7 @@
 #!/bin/sh
-exec "$(dirname "$0")/../postgresql/stop.sh"
+# Stops the agents and the servers in the directory $DIR.
+set -eu
+. "$(dirname "$0")/../local/lib.sh"
+each stop agent
+each stop postgresql
+"$service" stop "$DIR/manager"
