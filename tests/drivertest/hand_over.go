@@ -30,7 +30,7 @@ type PlainCluster interface {
 type HandOvers struct {
 	// Start starts at least two servers whose Datastore has that setting.
 	Start func(*Lab) PlainCluster
-	// Faults adds a fault of each kind in each phase. Outside the full matrix, it takes every third combination.
+	// Faults adds the cases of hand_over_cases.go, and a fault of each kind in each phase. Outside the full matrix, it takes every third combination.
 	Faults bool
 }
 
@@ -61,6 +61,7 @@ func RunHandOvers(t *testing.T, topology HandOvers) {
 		h.JudgeCauses()
 	})
 	if topology.Faults {
+		runHandOverCases(t, topology)
 		t.Run("faults", func(t *testing.T) {
 			t.Parallel()
 			h := StartHandOvers(t, topology)

@@ -57,9 +57,15 @@ func (i *Invitation) run(terminal *os.File, args ...string) (printed string, ok 
 
 // Join runs repliagent join on a terminal, with the lab's login and TLS files. It allows restarts, and answers one question with yes.
 func (i *Invitation) Join(s *Server, driver, address string, flags ...string) (printed string, ok bool) {
+	i.lab.Helper()
+	return i.JoinAnswering("yes\n", s, driver, address, flags...)
+}
+
+// JoinAnswering is like Join, with other answers.
+func (i *Invitation) JoinAnswering(answers string, s *Server, driver, address string, flags ...string) (printed string, ok bool) {
 	l := i.lab
 	l.Helper()
-	printed, ok = i.run(l.terminal("yes\n"), slices.Concat(i.join, []string{"--node", s.Name, "--dir", filepath.Dir(i.file(s)),
+	printed, ok = i.run(l.terminal(answers), slices.Concat(i.join, []string{"--node", s.Name, "--dir", filepath.Dir(i.file(s)),
 		"--driver", driver, "--address", address, "--user", "replicante", "--password-file", l.PasswordFile,
 		"--tls-ca-file", l.TLS.CAFile, "--tls-cert-file", l.TLS.CertFile, "--tls-key-file", l.TLS.KeyFile,
 		"--allow", "restart", "--restart-command", "true"}, flags)...)
