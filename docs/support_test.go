@@ -41,6 +41,7 @@ var topologies = []topology{
 	{name: "Valkey, replication", page: "redis", driver: "redis", product: release.Valkey, plain: true},
 	{name: "Valkey, Sentinel or Cluster", page: "redis", driver: "redis", product: release.Valkey},
 	{name: "PostgreSQL, replication", page: "postgresql", driver: "postgresql", product: release.PostgreSQL, plain: true, container: restarted},
+	{name: "PostgreSQL, repmgr", page: "postgresql", driver: "postgresql", product: release.PostgreSQL, primary: "by your action†"},
 	{name: "Patroni", page: "patroni", driver: "patroni", product: "patroni", container: restarted},
 	{name: "MySQL, replication", page: "mysql", driver: "mysql", product: "mysql", plain: true},
 	{name: "MariaDB, replication", page: "mysql", driver: "mysql", product: release.MariaDB, plain: true, container: inspected},
@@ -125,6 +126,8 @@ func (s driverSource) prediction() string {
 
 func (row topology) handOver(source driverSource) string {
 	switch {
+	case row.plain && source.asserts("Mover"):
+		return "[once set up](../tasks/hand-over.md)†"
 	case row.plain:
 		return "no†"
 	case source.asserts("Switcher"):
