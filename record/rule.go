@@ -54,6 +54,11 @@ func (r *Run) Overrides(rule Rule) bool {
 	return r.OverrideLimit && rule.LiftedWithLimit() || slices.Contains(r.Override, rule)
 }
 
+// LiftedByBadStart reports whether an override of RuleBadStart lifts a refusal. The receiver may be nil.
+func (e *Error) LiftedByBadStart() bool {
+	return e != nil && e.Code == CodeBadStart && e.Data["harm"] != string(HarmNoHandOver)
+}
+
 // HeldBy returns the rule that blocks the run or has ended it, together with the cause. For a WaitNode wait, the cause has the code
 // from the wait's data. For other waits, the code is the WaitReason. After a guard has timed out, it is CodeGuardTimeout.
 //
@@ -72,7 +77,7 @@ func (r *Run) HeldBy() (rule Rule, why *Error) {
 		cause, _ := r.Error.Data["why"].(map[string]any)
 		why.Code, _ = cause["code"].(string)
 		why.Data, _ = cause["data"].(map[string]any)
-	} else if refusal := r.Error.ofNamedNode(CodeBadStart); refusal != nil && r.State == RunFailed {
+	} else if refusal := r.Error.ofNamedNode(CodeBadStart); refusal.LiftedByBadStart() && r.State == RunFailed {
 		return RuleBadStart, refusal
 	}
 	switch ofCluster := KeyClusterRule.Get(why.Data); {

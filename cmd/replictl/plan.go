@@ -100,10 +100,10 @@ func (t *tool) showPlan(ctx context.Context, name string, flags startFlags) erro
 	switch err := t.printPlan(plan); {
 	case err != nil:
 		return err
-	case plan.Refused():
+	case plan.Error.LiftedByBadStart():
 		t.Note("")
 		return &exit.Status{Code: exit.Error, Next: []render.Suggestion{render.OverrideAtStart(start, record.RuleBadStart)}}
-	case slices.Contains([]record.Verdict{record.VerdictRefused, record.VerdictWouldFail, record.VerdictIncomplete}, plan.Verdict):
+	case plan.Refused() || slices.Contains([]record.Verdict{record.VerdictRefused, record.VerdictWouldFail, record.VerdictIncomplete}, plan.Verdict):
 		return &exit.Status{Code: exit.Error}
 	}
 	return nil

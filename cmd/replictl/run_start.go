@@ -196,8 +196,10 @@ func refusalOf(plan *record.Plan, start record.RunRequest) error {
 	const message = "nothing was started"
 	switch {
 	case plan == nil:
-	case plan.Refused():
+	case plan.Error.LiftedByBadStart():
 		return exit.Failure(message, render.OverrideAtStart(start, record.RuleBadStart))
+	case plan.Refused():
+		return exit.Failure(message)
 	case plan.Freeze != nil && !start.OverrideFreeze:
 		return exit.Failure(message, render.OverrideFreezeAtStart(start)...)
 	case plan.Campaign != nil && plan.Error != nil:

@@ -114,7 +114,7 @@ func ForPlan(plan record.Plan) record.Plan {
 	if plan.Refused() {
 		rule = record.RuleBadStart
 	}
-	if rule != "" {
+	if rule != "" && plan.Refused() == plan.Error.LiftedByBadStart() {
 		plan.Override = &record.PlanOverride{Rule: rule, Label: Override(rule), Consequence: pastRule(waiting, rule)}
 	}
 	if plan.Rules != nil && plan.Rules.Guard != nil {

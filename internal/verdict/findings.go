@@ -192,6 +192,9 @@ func supersedes(plan *record.Plan, f *record.ClusterFinding) bool {
 	if f.Code == record.FindingNodeDisabled {
 		return len(plan.Disabled) > 0
 	}
+	if word(f.Data, "harm") == string(record.HarmNoHandOver) {
+		return plan.RunID == ""
+	}
 	if key := record.ReasonKey(word(f.Data, "key")); f.Code == record.FindingBadBoot || key.OfNextStart() && plan.RunID == "" {
 		return true // the plan has a warning for each such cause that concerns its steps
 	}

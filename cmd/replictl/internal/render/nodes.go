@@ -69,7 +69,7 @@ func nodeState(n *record.Node, wide bool) []string {
 	// A prediction is fresh, whereas a finding follows an edit only after some seconds.
 	for _, harm := range cmp.Or(n.Restart, &record.StartReport{}).Harms {
 		if !slices.ContainsFunc(shown, func(f record.ClusterFinding) bool {
-			return f.Code == record.FindingBadStart && f.CauseID() == harm.CauseID()
+			return f.Data["harm"] != nil && f.CauseID() == harm.CauseID()
 		}) {
 			details = append(details, Message("warning: ", text.Harm(harm))...)
 		}

@@ -18,7 +18,7 @@ func awaitPlan(h *drivertest.HandOverFleet, to *member, texts ...string) {
 	h.T.Helper()
 	h.Timeout.For(h.T, fmt.Sprintf("the plan says %q", texts), func() error {
 		printed := h.Try("", nil, "plan", record.SwitchoverPlaybook, "-p", "to="+to.Name)
-		all, fits := strings.Join(strings.Fields(printed.Stdout+printed.Stderr), " "), (printed.Exit == 0) == (len(texts) == 0)
+		all, fits := strings.Join(strings.Fields(printed.Stdout+printed.Stderr), " "), (printed.Exit == 0) == (len(texts) == 0) && !strings.Contains(printed.Stderr, "--override")
 		for _, text := range texts {
 			fits = fits && strings.Contains(all, text)
 		}
@@ -94,7 +94,7 @@ func TestAHandOverThatWouldLoseSomethingIsRefusedUntilItIsCured(t *testing.T) {
 	}
 	t.Log("doctor finds a decayed set-up without a plan")
 	cure := statements("ALTER ROLE replicator PASSWORD 'rotated'", "ALTER ROLE replicator PASSWORD '"+drivertest.Password+"'")()
-	h.JudgeCauses(drivertest.Cause{Code: record.FindingBadStart, Names: []string{"hand-over", "replicator"}})
+	h.JudgeCauses(drivertest.Cause{Code: record.FindingRestartRefused, Names: []string{"hand-over", "replicator"}})
 	h.Refuses("could not replicate")
 	cure()
 	awaitPlan(h, successor)
