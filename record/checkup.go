@@ -228,6 +228,7 @@ const (
 	FindingWritesDown         FindingCode = "writes_down"
 	FindingServerDown         FindingCode = "server_down"
 	FindingNoFailover         FindingCode = "no_failover"
+	FindingLeftPaused         FindingCode = "failover_left_paused"
 	FindingBadStart           FindingCode = "bad_start"
 	FindingBadBoot            FindingCode = "bad_boot"
 	FindingDatastoreCertEnds  FindingCode = "datastore_certificate_expires"

@@ -67,6 +67,7 @@ const (
 	ReasonManagerLost    ReasonKey = "manager_lost"     // The DCS, the controller or the Sentinel cannot tell the state of the cluster.
 	ReasonSentinelQuorum ReasonKey = "sentinel_quorum"  // Too few Sentinels answer to fail over.
 	ReasonFailoverPaused ReasonKey = "failover_paused"  // Somebody has switched the automatic failover off.
+	ReasonLeftPaused     ReasonKey = "left_paused"      // An agent has paused the automatic failover for a stop of the primary, and has not resumed it yet.
 	ReasonNoCandidate    ReasonKey = "no_candidate"     // No other member can become the primary.
 	ReasonStaleMember    ReasonKey = "stale_member"     // The datastore still lists a member that has long been down.
 )

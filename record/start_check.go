@@ -68,6 +68,7 @@ const (
 	HarmExpiredCertificate HarmKind = "expired_certificate" // The server starts with an expired certificate, which its peers verify.
 	HarmDropsDuty          HarmKind = "drops_duty"          // The next primary does not do what this one does by its own settings, such as archiving WAL.
 	HarmNoHandOver         HarmKind = "no_hand_over"        // The hand-over of plain replication would lose or break something. No override lifts this.
+	HarmFailover           HarmKind = "failover"            // A failover manager could promote a replica while the primary is down, so that it returns as a second primary.
 	HarmUnmetNeed          HarmKind = "unmet_need"          // The server does not start, because the machine lacks something that it needs.
 	HarmOtherVersion       HarmKind = "other_version"       // The server does not start, because the installed version cannot take over its data or its plugins.
 	HarmOtherSeries        HarmKind = "other_series"        // The server starts in another release series, without the checks of an upgrade.
@@ -140,9 +141,10 @@ func (c StartCheck) Lenient() StartCheck {
 	return c
 }
 
-// Refuses reports whether a harm blocks the run. A foreign source counts as data loss, because it can replace the server's data.
+// Refuses reports whether a harm blocks the run. A foreign source counts as data loss, because it can replace the server's data. So does
+// a second primary.
 func (c StartCheck) Refuses(h Harm) bool {
-	return h.Kind == HarmNoHandOver || c == RefuseAll || c == RefuseDataLoss && (h.Kind == HarmLosesData || h.Kind == HarmForeignSource)
+	return h.Kind == HarmNoHandOver || c == RefuseAll || c == RefuseDataLoss && (h.Kind == HarmLosesData || h.Kind == HarmForeignSource || h.Kind == HarmFailover)
 }
 
 // MaxSettingChanges limits the changes that a StartReport or a Forecast lists.

@@ -52,6 +52,9 @@ func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
 	status := func(node int, s record.Status) func(*Facts) {
 		return func(f *Facts) { f.Nodes[node].Status, f.Nodes[node].StatusReason = s, "why" }
 	}
+	leftPaused := func(f *Facts) {
+		f.Nodes[1].Reasons = []record.NodeReason{{Kind: record.ReasonMustNotStop, Key: record.ReasonLeftPaused, Obstacle: record.ObstacleRisk, Lasting: true, Cause: "why"}}
+	}
 	out := func(node string) func(*Facts) { return func(f *Facts) { f.Out = map[string]bool{node: true} } }
 	objects := func(node int) func(*Facts) { return func(f *Facts) { f.Nodes[node].UnsafeToStop = "why" } }
 	caveat := func(code string, actions ...string) changes {
@@ -94,6 +97,9 @@ func TestOnlyWhatLastsAndIsNotExpectedIsAFinding(t *testing.T) {
 		"a hand-over":                      {changes{down}, 14 * time.Second, ""},
 		"an outage":                        {changes{down, out("n0")}, 15 * time.Second, "error writes_down [n0 n1 n2]"},
 		"announced downtime":               {changes{down, run(record.Run{Writes: &record.RunWrites{Shards: []record.ShardWrites{{Announced: true}}}})}, day, ""},
+		"a failover that is left paused":   {changes{leftPaused}, time.Minute, "error failover_left_paused [n1]"},
+		"a pause for the primary's stop":   {changes{leftPaused, out("n0")}, day, ""},
+		"a pause beside other work":        {changes{leftPaused, out("n2")}, time.Minute, "error failover_left_paused [n1]"},
 		"a moment of lag":                  {changes{lags}, 20 * time.Second, ""},
 		"lasting lag beside a run":         {changes{lags, out("n2")}, time.Minute, "warning node_unhealthy [n1]"},
 		"a dead server":                    {changes{dead}, 0, "error server_down [n0]; warning node_unhealthy [n0]"},

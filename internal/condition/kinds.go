@@ -48,6 +48,7 @@ var kinds = []kind{
 	{record.FindingServerDown, anError, redundancy, explains{
 		record.FindingWritesDown: accompanies | byMember, record.FindingNodeUnhealthy: accompanies | byMember, record.FindingNoFailover: byMember,
 		record.FindingRestartWaits: byMember, record.FindingRestartRisky: byMember, record.FindingNodeUnreachable: accompanies}},
+	{record.FindingLeftPaused, anError, redundancy, nil},
 	{record.FindingNoFailover, aWarning, redundancy, explains{record.FindingRestartWaits: sameCause}},
 	{record.FindingReplicaTooOld, anError, redundancy, explains{
 		record.FindingNodeUnhealthy: sameCause, record.FindingMixedSeries: accompanies}},

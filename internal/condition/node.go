@@ -49,6 +49,7 @@ func (j *judge) judgeNode(n *record.Node) {
 	}
 	j.judgeRestart(n)
 	j.judgeFailover(n)
+	j.judgeLeftPaused(n)
 	j.addCertificate(n, n.Certificate, record.FindingNodeCertEnds, record.FindingNodeCertEnded)
 	if n.AgentSilent() {
 		j.keep(n, record.FindingNodeWarns, record.FindingNodeForeign)

@@ -151,6 +151,21 @@ func (j *judge) judgeFailover(n *record.Node) {
 	}
 }
 
+// judgeLeftPaused adds a finding if an agent has paused a failover manager, and no run or hold is working on the primary any more. The agent
+// knows that even while its server is down.
+func (j *judge) judgeLeftPaused(n *record.Node) {
+	paused := slices.DeleteFunc(n.LastingReasons(), func(r record.NodeReason) bool { return r.Key != record.ReasonLeftPaused })
+	if len(paused) == 0 && n.AgentSilent() {
+		j.keep(n, record.FindingLeftPaused)
+	}
+	for _, r := range paused {
+		expected := slices.ContainsFunc(j.Nodes, func(other *record.Node) bool {
+			return j.inWork(other) && cmp.Or(other.Role, other.LastRole) == record.RolePrimary
+		})
+		j.addIfLasting(because(record.FindingLeftPaused, n, r), lastingAfter, expected)
+	}
+}
+
 // onlyCutOff reports whether enough of the members that a reason calls down are healthy by their own word. The node that gives the
 // reason is then cut off from them, and they can fail over without it.
 func (j *judge) onlyCutOff(r record.NodeReason) bool {

@@ -69,7 +69,11 @@ func (j *judge) keepNeeds(n *record.Node) {
 
 func (j *judge) judgeNextStart(n *record.Node, next *record.NextStart) {
 	for _, h := range next.Harms {
-		j.add(with(record.FindingBadStart, n, record.Document{"harm": string(h.Kind), "setting": h.Setting, "cause_id": h.CauseID()}).saying(h.Cause, h.Advice))
+		code := record.FindingBadStart
+		if h.Kind == record.HarmNoHandOver || h.Kind == record.HarmFailover { // the server would survive a crash
+			code = record.FindingRestartRefused
+		}
+		j.add(with(code, n, record.Document{"harm": string(h.Kind), "setting": h.Setting, "cause_id": h.CauseID()}).saying(h.Cause, h.Advice))
 	}
 	if next.Changes > 0 && len(next.Harms) == 0 {
 		j.add(with(record.FindingRestartChanges, n, record.Document{"changes": int64(next.Changes)}))
@@ -79,6 +83,9 @@ func (j *judge) judgeNextStart(n *record.Node, next *record.NextStart) {
 func (j *judge) judgeObstacles(n *record.Node) {
 	lasting := n.LastingReasons()
 	for _, r := range lasting {
+		if r.Key == record.ReasonLeftPaused { // see judgeLeftPaused
+			continue
+		}
 		code, expected := record.FindingRestartRisky, j.disturbed
 		if makesWait(r) {
 			code = record.FindingRestartWaits

@@ -23,6 +23,7 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmOtherVersion:       {"would not start again", "does not run the requested version"},
 	record.HarmDropsDuty:          {"would hand over to a member that does not keep its duties", "has handed over to a member that does not keep its duties"},
 	record.HarmNoHandOver:         {"cannot hand its role over", "cannot hand its role over"},
+	record.HarmFailover:           {"could be replaced while it is down", "has been replaced while it was down"},
 	record.HarmUnmetNeed:          {"would not start again", "lacks something that it needs"},
 	record.HarmOtherSeries:        {"would change its release series in a restart", "has come back in another release series"},
 	record.HarmUnchecked:          {"cannot be checked before its stop", "could not be checked"},

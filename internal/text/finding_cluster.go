@@ -26,6 +26,8 @@ var clusterFindings = map[record.FindingCode]clusterFinding{
 		"a server is down", "%d servers are down", seeDoctor},
 	record.FindingNoFailover: {"no failover", "{Shard} could not fail over", "{cause}",
 		"a shard could not fail over", "%d shards could not fail over", seeDoctor},
+	record.FindingLeftPaused: {"failover left paused", "the automatic failover is still paused on {Nodes}", "{cause}",
+		"the automatic failover is still paused on a node", "the automatic failover is still paused on %d nodes", seeDoctor},
 	record.FindingReplicaTooOld: {"replica is too old", "{Nodes} {Is} of an earlier release series than {Its} primary", "{cause}",
 		"a replica is too old for its primary", "%d replicas are too old for their primaries", "Upgrade the replica, because a full sync may leave it empty."},
 	record.FindingMixedSeries: {"mixed release series", "an upgrade is unfinished on {Nodes}", "{runs} runs there, and {newest} on {other}",

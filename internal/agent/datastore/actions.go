@@ -104,15 +104,16 @@ type attempt struct {
 		Unpredicted []record.UnpredictedChange `json:"unpredicted"` // the unpredicted changes that other nodes had after their restarts
 		Announced   []record.SettingChange     `json:"announced"`   // what the run has announced for this node
 	}
-	inPlace  bool // true if a primary skips its hand-over; see decideInPlace
-	underWay bool // true once the action has gone too far to be postponed
-	progress progress
-	target   release.Release     // the zero value unless the action changes the release series
-	image    *imageUpgrade       // nil unless the action moves the server to another image
-	covered  driver.Settings     // what the last start check has predicted; see driver.Prediction
-	foreseen foresight           // likewise
-	compared *record.StartReport // nil until checkStart has passed
-	watch    *startWatch         // nil until the action restarts the server or waits for its start
+	inPlace    bool // true if a primary skips its hand-over; see decideInPlace
+	unprepared bool // true if the stop is not built in, and so gets no Prepare
+	underWay   bool // true once the action has gone too far to be postponed
+	progress   progress
+	target     release.Release     // the zero value unless the action changes the release series
+	image      *imageUpgrade       // nil unless the action moves the server to another image
+	covered    driver.Settings     // what the last start check has predicted; see driver.Prediction
+	foreseen   foresight           // likewise
+	compared   *record.StartReport // nil until checkStart has passed
+	watch      *startWatch         // nil until the action restarts the server or waits for its start
 }
 
 func (a *attempt) argumentNames() (names []string) {

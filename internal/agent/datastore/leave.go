@@ -58,6 +58,7 @@ func (d *stopPreparation) runPhases(ctx context.Context) error {
 		d.checkNotCrashed,
 		d.checkNotPromoted,
 		d.yieldToOtherWork,
+		d.refuseDuringFailover,
 		d.prepareDriver,
 	} {
 		if err := phase(ctx); err != nil {

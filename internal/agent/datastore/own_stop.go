@@ -23,7 +23,7 @@ func (d *Datastore) CheckStop(ctx context.Context, call *agent.Call, check recor
 }
 
 func (a *attempt) checkOwnStop(ctx context.Context) error {
-	a.inPlace = true
+	a.inPlace, a.unprepared = true, true
 	if err := a.awaitOpenMove(ctx, true); err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ func (d *Datastore) Predict(ctx context.Context) *record.StartReport {
 func (d *Datastore) PredictAfter(ctx context.Context, shown []record.UnpredictedChange, inPlace bool) *record.StartReport {
 	actions := d.actions.Load()
 	status, _ := d.server.check(ctx) // if the check fails, the status is UNKNOWN
+	unprepared := inPlace
 	inPlace = inPlace && d.handsOver(&status)
 	began, ordinary := time.Now(), len(shown) == 0 && !inPlace && status.answers() && !d.inTransition(&status)
 	predicted := d.predictWithCertificates(ctx, &status, d.handsOver(&status) && !inPlace, shown)
@@ -35,6 +36,9 @@ func (d *Datastore) PredictAfter(ctx context.Context, shown []record.Unpredicted
 	}
 	if inPlace {
 		predicted.Harms = append(predicted.Harms, d.lossWithoutHandOver(&status)...)
+	}
+	if unprepared {
+		predicted.Harms = d.withUnpreparedStop(ctx, &status, predicted.Harms)
 	}
 	return &predicted.StartReport
 }
@@ -93,6 +97,9 @@ func (d *Datastore) predictAll(ctx context.Context, status *serverStatus, handsO
 	}
 	if d.member != nil && status.HandOverMode == driver.CannotHandOver && (handsOver || d.refusedMove.Load() != nil) {
 		d.predictMove(ctx, predicted)
+	}
+	if status.answers() && !handsOver && d.stopsInPlace(status) {
+		d.predictPause(ctx, predicted)
 	}
 	return predicted
 }
@@ -170,6 +177,9 @@ func (a *attempt) refuseBadStart(ctx context.Context, status *serverStatus, igno
 	}
 	if a.inPlace {
 		predicted.Harms = append(predicted.Harms, a.lossWithoutHandOver(status)...)
+	}
+	if a.unprepared && !a.holdsDownServer(status) {
+		predicted.Harms = a.withUnpreparedStop(ctx, status, predicted.Harms)
 	}
 	if a.image != nil {
 		predicted.Harms = append(slices.Clip(predicted.Harms), predicted.machine.atCreation...)

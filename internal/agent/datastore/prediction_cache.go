@@ -99,7 +99,9 @@ func (o *predictionCache) keepPrediction(began time.Time, status *serverStatus, 
 	if len(o.next.Harms)+len(o.machine.harms)+len(o.machine.caveats) > 0 || waits {
 		interval = harmInterval
 	}
-	refused := slices.ContainsFunc(p.Harms, func(h record.Harm) bool { return h.Kind == record.HarmNoHandOver }) // the members may just be joining
+	refused := slices.ContainsFunc(p.Harms, func(h record.Harm) bool { // the members may just be joining
+		return h.Kind == record.HarmNoHandOver || h.Kind == record.HarmFailover
+	})
 	o.predicting.advance(began, interval, failed || refused || len(p.Undecided) > 0 || p.machine.Unfinished)
 }
 

@@ -31,6 +31,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 	}
 	d.mend(ctx, &status)
 	d.addOpenMove(&status)
+	d.reportPause(&status)
 	if status.RestartCures {
 		status.NeedsRestart = agent.JoinReasons(status.NeedsRestart, "the server stays unhealthy until it restarts")
 	}

@@ -125,7 +125,7 @@ func newServer(c Config, kind driver.Kind, on *host.Host, notes *pendingFile, me
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, Accept: c.File.Accept,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Supervisor: on.Named, Host: on,
 		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir,
-		HandOver: members.HandOver, Fenced: members.Fenced, Post: members.Post}
+		HandOver: members.HandOver, Fenced: members.Fenced, Post: members.Post, TakesPart: c.File.Allows(record.AllowedBy[record.ActionHandOver]) || c.File.Stops()}
 	s.openLogs(c)
 	s.credentials.borrow = func(config *driver.Config) { c.Borrowed.fill(config, kind) }
 	s.restoreHistory(notes.peek().History)

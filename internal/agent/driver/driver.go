@@ -340,6 +340,8 @@ type Config struct {
 	Fenced func() bool
 	// Post reaches the Consulter of other nodes. It may be nil in tests.
 	Post handover.Post
+	// TakesPart is true if the agent's file allows a hand-over or a stop. Otherwise the driver must change nothing for another node.
+	TakesPart bool
 	// Accept has the values of datastore.accept.
 	Accept []string
 	// LagGrace must be passed to each Measurement. It may be nil in tests.

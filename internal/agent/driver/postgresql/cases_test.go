@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -319,12 +318,6 @@ func TestWhatTheDriverDoesNotKnowIsRefused(t *testing.T) {
 	t.Run("version 10", func(t *testing.T) {
 		t.Parallel()
 		refused(newLab(drivertest.NewLab(t), conda(t, "10"), "").members[0], "needs 12")
-	})
-	t.Run("repmgr", func(t *testing.T) {
-		t.Parallel()
-		programs := debian(t)
-		testenv.Program(t, "repmgr", filepath.Join(programs, "repmgrd"))
-		refused(newLab(drivertest.NewLab(t), programs, "shared_preload_libraries = 'repmgr'").members[0], "repmgr")
 	})
 	t.Run("no streaming", func(t *testing.T) {
 		t.Parallel()

@@ -22,6 +22,7 @@ type admin struct {
 	pid     int
 	view    machine.View
 	dataDir string
+	config  driver.Config // that of the client
 }
 
 const placesQuery = `SELECT json_build_object('Sockets', current_setting('unix_socket_directories'), 'Port', current_setting('port'),
@@ -56,7 +57,7 @@ func (p *postgresql) openAdmin(ctx context.Context, login driver.LazyLogin) (*ad
 	if login.Password != nil {
 		c.Password, err = login.Password()
 	}
-	a.Client = pg.NewClient(c, login.Address)
+	a.Client, a.config = pg.NewClient(c, login.Address), c
 	return a, err
 }
 

@@ -72,7 +72,7 @@ func TestVariationsOfRecordedStatesAreJudged(t *testing.T) {
 			want{Status: wire.StatusUnhealthy, Reason: "WAL that its primary…pg_rewind"}},
 		{"Patroni", "alone", func(a *answers) { a.Own.Patroni = true }, want{Unsupported: "use the driver patroni"}},
 		{"pg_auto_failover", "alone", func(a *answers) { a.Own.AutoFailover = true }, want{Unsupported: "pg_auto_failover"}},
-		{"repmgr", "alone", setting("shared_preload_libraries", `auto_explain, "$libdir/repmgr.so"`), want{Unsupported: "repmgr"}},
+		{"citus among others", "alone", setting("shared_preload_libraries", `auto_explain, "$libdir/citus.so"`), want{Unsupported: "citus"}},
 		{"Citus", "alone", setting("shared_preload_libraries", "citus"), want{Unsupported: "loaded citus"}},
 		{"version 11", "alone", func(a *answers) { a.Own.Major = 11 }, want{Unsupported: "needs 12"}},
 		{"log shipping", "standby", setting("primary_conninfo", ""), want{Unsupported: "only streaming"}},

@@ -1,5 +1,5 @@
-// Package postgresql is the driver for PostgreSQL with streaming replication and no failover manager. It moves the primary's
-// role only as a part of package handover (hand_over.go), for which the user says how clients find the new primary.
+// Package postgresql is the driver for PostgreSQL with streaming replication, without a failover manager or under repmgr (repmgr.go). It moves
+// the primary's role only as a part of package handover (hand_over.go), for which the user says how clients find the new primary.
 //
 // A status check first collects the servers' answers (ask.go), and then turns them into facts without further requests (judge.go).
 package postgresql
@@ -55,6 +55,7 @@ type postgresql struct {
 	servers driver.Pool[*pg.Client]
 	lines   pg.FirstLines
 	mover   *mover // nil unless the agent's file has primary: hand_over
+	repmgr  *repmgr
 
 	// Only Status uses the fields below.
 	lag        driver.LagTracker[int64]
@@ -67,6 +68,9 @@ type postgresql struct {
 }
 
 var (
+	_ driver.Cleaner     = (*postgresql)(nil)
+	_ driver.Consulter   = (*postgresql)(nil)
+	_ driver.Pauser      = (*postgresql)(nil)
 	_ driver.LogFinder   = (*postgresql)(nil)
 	_ driver.Predictor   = (*postgresql)(nil)
 	_ driver.Snapshotter = (*postgresql)(nil)
@@ -77,6 +81,7 @@ type memory struct {
 	Standby driver.LastSeen `json:"standby,omitzero"`
 	Primary string          `json:"primary,omitempty"`
 	Source  formerSource    `json:"source,omitzero"`
+	Repmgr  repmgrMemory    `json:"repmgr,omitzero"`
 }
 
 func open(c driver.Config) (driver.Driver, error) {
@@ -94,6 +99,7 @@ func open(c driver.Config) (driver.Driver, error) {
 	}
 	earlier := driver.Recall[memory](c)
 	p.hadStandby, p.primary, p.source = earlier.Standby.Time(), earlier.Primary, earlier.Source
+	p.repmgr = &repmgr{postgresql: p, known: earlier.Repmgr}
 	p.servers.Open = func(address string) *pg.Client { return pg.NewClient(c, address) }
 	p.servers.Close = (*pg.Client).Close
 	return p, nil
@@ -131,7 +137,8 @@ func (p *postgresql) Status(ctx context.Context) (driver.Facts, error) {
 		f.Revision = a.Own.Reloaded
 	}
 	p.source.note(a)
-	f.Remember(memory{driver.SeenAt(p.hadStandby, now), p.primary, p.source})
+	announcePause(p.config, a.Own, &f)
+	f.Remember(memory{driver.SeenAt(p.hadStandby, now), p.primary, p.source, p.repmgr.note(a.Own)})
 	return f, nil
 }
 
@@ -159,13 +166,15 @@ const (
 )
 
 // Prepare records the other members, so that Finish can check that none of them has become a second primary. It also runs a
-// checkpoint, which shortens the shutdown. A standby that lowers a limit catches up first.
+// checkpoint, which shortens the shutdown. A standby that lowers a limit catches up first. A primary pauses repmgr's daemons last,
+// so that a slow checkpoint does not prolong the time without a failover.
 func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	own, err := readServer(ctx, p.own())
 	if pg.WithCode(err, pg.CannotConnectNow) != nil {
-		return nil
+		return p.repmgr.pauseAll(ctx, notes)
 	}
 	if err == nil {
+		p.repmgr.note(own)
 		err = notes.Set(noteMembers, strings.Join(p.members(own), " "))
 	}
 	if err == nil && !own.Standby {
@@ -180,14 +189,22 @@ func (p *postgresql) Prepare(ctx context.Context, notes driver.Notes) error {
 	if err := p.own().Checkpoint(ctx); err != nil {
 		return fmt.Errorf("write a checkpoint: %w", err)
 	}
-	return nil
+	return p.repmgr.pauseAll(ctx, notes)
 }
 
-// Finish checks that there is no second primary, if this server has started as a primary.
+// Finish resumes repmgr's daemons, but only once there is no second primary.
 func (p *postgresql) Finish(ctx context.Context, notes driver.Notes) error {
+	if err := p.checkOnlyPrimary(ctx, notes); err != nil {
+		return err
+	}
+	return p.repmgr.resumeAll(ctx, notes)
+}
+
+// checkOnlyPrimary checks that there is no second primary, if this server has started as a primary.
+func (p *postgresql) checkOnlyPrimary(ctx context.Context, notes driver.Notes) error {
 	members := strings.Fields(notes.Get(noteMembers))
 	had, _ := strconv.Atoi(notes.Get(noteStandbys))
-	if len(members)+had == 0 {
+	if len(members)+had == 0 && notes.Get(noteStopping) == "" {
 		return nil
 	}
 	own, err := readServer(ctx, p.own())

@@ -39,6 +39,7 @@ var statusQuery = `SELECT json_build_object(
    FROM pg_replication_slots p WHERE slot_type = 'physical'),
  'Patroni', EXISTS (SELECT FROM pg_stat_activity WHERE application_name IN ('Patroni', 'Patroni heartbeat')) OR given = 4,
  'AutoFailover', EXISTS (SELECT FROM pg_roles WHERE rolname = 'pgautofailover_replicator'),
+ 'RepmgrSession', EXISTS (SELECT FROM pg_stat_activity WHERE application_name = 'repmgr' AND datid IS NOT NULL),
  'Settings', settings, 'Pending', pending)
 FROM pg_is_in_recovery() standby, (SELECT
  json_object_agg(name, setting) FILTER (WHERE name IN ('port', 'cluster_name', 'primary_conninfo', 'primary_slot_name', 'recovery_min_apply_delay',
@@ -94,6 +95,7 @@ type server struct {
 	Patroni, AutoFailover bool
 	Settings              map[string]string
 	Pending               string
+	RepmgrSession         bool `json:",omitempty"` // true if a program of repmgr is connected
 
 	Address string // the address at which the server was queried
 }
@@ -128,12 +130,9 @@ type slot struct {
 // unsupported returns why the driver must leave the server alone, or nil.
 func (s *server) unsupported() error {
 	const byHand = "use the driver service, with a probe and the commands of that tool in datastore.replace"
-	libraries := strings.FieldsFunc(s.Settings["shared_preload_libraries"], func(r rune) bool { return strings.ContainsRune(`, "/.`, r) })
 	switch {
 	case s.Patroni:
 		return reason.Errorf("Patroni runs this server").Advise("use the driver patroni, with the address of its REST API")
-	case slices.Contains(libraries, "repmgr"):
-		return reason.Errorf("the server has loaded repmgr, whose daemon may mistake a restart for a failure").Advise(byHand)
 	case s.AutoFailover:
 		return reason.Errorf("pg_auto_failover runs this server").Advise(byHand)
 	case s.Major < oldest:
@@ -142,11 +141,16 @@ func (s *server) unsupported() error {
 		return errors.New("it is in recovery without primary_conninfo, and the driver supports only streaming replication")
 	}
 	for _, name := range []string{"citus", "bdr", "spock"} {
-		if slices.Contains(libraries, name) {
+		if s.loads(name) {
 			return errors.New("the server has loaded " + name + ", and the driver supports only one primary with its standbys")
 		}
 	}
 	return nil
+}
+
+// loads reports whether the server has preloaded a library.
+func (s *server) loads(library string) bool {
+	return slices.Contains(strings.FieldsFunc(s.Settings["shared_preload_libraries"], func(r rune) bool { return strings.ContainsRune(`, "/.`, r) }), library)
 }
 
 // upstreams returns the address that a standby streams from. If it is not streaming, upstreams returns the addresses in primary_conninfo.

@@ -9,5 +9,6 @@ import (
 func TestWrittenByEachReleaseTheMemoryAndNotesAreRead(t *testing.T) {
 	stored.Values(t, map[string]any{
 		"memory": &memory{}, noteMembers: "", noteStandbys: "",
+		noteStopping: "", noteBack: "", noteAsked: "", notePause: &ownPause{},
 	})
 }
