@@ -138,6 +138,7 @@
     - {part: survival, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
     - {part: containers, budget: 12m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/containers]}
     - {part: neighbours, budget: 9m, cores: 0.8, needs: [programs, releases], tags: [outside], flags: [-parallel=3], tests: [tests/robustness/neighbours]}
+    - {part: hand-over, budget: 9m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [tests/robustness/neighbours/hand_over_test.go]}
     - {part: packages, budget: 8m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
       budget: 10m

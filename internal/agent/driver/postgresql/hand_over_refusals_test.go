@@ -78,7 +78,7 @@ func TestAHandOverThatWouldLoseSomethingIsRefusedUntilItIsCured(t *testing.T) {
 		{rejects(successor, "host replication replicator all reject"), []string{"could not replicate from pg-2", "pg_hba.conf"}},
 		{rejects(follower, "local all all reject"), []string{"pg-3: its administrative login fails"}},
 		{sets(successor, "synchronous_commit", "off"), []string{"pg-2 would be less durable"}},
-		{sets(primary, "archive_command", "true"), []string{"give pg-2 the archive_command"}},
+		{sets(primary, "archive_command", "cp %p /dev/null"), []string{"pg-2 would not archive WAL"}},
 		{sets(successor, "synchronous_standby_names", "elsewhere"), []string{"would wait for ever"}},
 		{sets(primary, "recovery_target_name", "left over"), []string{"it could promote itself again"}},
 		{sets(primary, "max_connections", "20"), []string{"max_connections"}},

@@ -42,7 +42,7 @@ func TestTheNewPrimaryArchivesAndOtherStandbysKeepTheirNature(t *testing.T) {
 	l := newPlainLab(in, debian(t), 1, settings)
 	first, second := l.members[0], l.members[1]
 	delayed := l.standby(first.address, true, settings+"\nrecovery_min_apply_delay = 2s")
-	cascaded := l.standby(second.address, false, settings)
+	cascaded := l.standby(second.address, true, settings)
 	l.handingOver(findPrimary)
 	h := l.Attach().WithWriters(cascading{l, cascaded, second})
 	defer h.ShowIfFailed()
