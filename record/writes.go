@@ -28,6 +28,8 @@ type WritesReport struct {
 	// ForMS is how long writes had already been down at the status check, if the driver knows. It is a duration, because the
 	// node's clock may differ from the leader's.
 	ForMS int64 `json:"for_ms,omitempty"`
+	// Stuck is true if a hand-over has paused the writes, and cannot go on. The alarm then comes at once, and no replica refutes a primary.
+	Stuck bool `json:"stuck,omitempty"`
 }
 
 // Is reports whether there is a report with the given state. The receiver may be nil.
@@ -41,7 +43,7 @@ func (r *WritesReport) storable() *WritesReport {
 		return nil
 	}
 	const year = 365 * 24 * time.Hour
-	return &WritesReport{r.State, CleanCause(r.Cause, maxSentences), CleanCause(r.Advice, maxSentences), min(max(r.ForMS, 0), year.Milliseconds())}
+	return &WritesReport{r.State, CleanCause(r.Cause, maxSentences), CleanCause(r.Advice, maxSentences), min(max(r.ForMS, 0), year.Milliseconds()), r.Stuck}
 }
 
 // RunWrites says whether the shards of a run's nodes take writes. After the run has ended, it shows the state at the end. Treat it
@@ -69,9 +71,11 @@ type ShardWrites struct {
 	Advice string     `json:"advice,omitempty"`
 	// Presumed is true if no driver has seen the outage: the primary's agent is silent, and its replicas get no answer from it.
 	Presumed bool `json:"presumed,omitempty"`
+	// Stuck is copied from the report.
+	Stuck bool `json:"stuck,omitempty"`
 	// BeforeRun is true if the outage began before the run's first action, so the run has not caused it.
 	BeforeRun bool `json:"before_run,omitempty"`
-	// Alarm is true once writes have been down for WritesAlarmAfter. Announced downtime does not count.
+	// Alarm is true once writes have been down for WritesAlarmAfter, or are stuck. Announced downtime does not count.
 	Alarm bool `json:"alarm,omitempty"`
 	// Announced is true while the run works on a node whose stop was known to interrupt clients.
 	Announced bool `json:"announced,omitempty"`
@@ -83,6 +87,9 @@ type ShardWrites struct {
 
 // AlarmTS returns when a shard whose writes are down gets its alarm, unless the downtime is announced.
 func (s *ShardWrites) AlarmTS() *time.Time {
+	if s.Stuck {
+		return s.Since
+	}
 	return new(cmp.Or(s.AnnouncedUntil, s.Since).Add(WritesAlarmAfter))
 }
 

@@ -66,9 +66,12 @@ type Reporter struct {
 // to have worked, and the second result is its new value.
 func Weigh(old *record.ShardWrites, lastUp time.Time, members []Reporter) (record.ShardWrites, time.Time) {
 	next := record.ShardWrites{Shard: old.Shard, State: record.WritesUnknown}
-	nobodyKnows := true
+	nobodyKnows, stuck := true, slices.ContainsFunc(members, func(m Reporter) bool { return m.Primary && m.down() && m.Report.Stuck })
 	for _, m := range members {
 		nobodyKnows = nobodyKnows && m.Healthy && m.Report == nil
+		if stuck && !m.Primary { // a replica cannot see that the clients are not moved
+			continue
+		}
 		if m.Report.Is(record.WritesUp) {
 			next.State = record.WritesUp
 		}
@@ -85,6 +88,7 @@ func Weigh(old *record.ShardWrites, lastUp time.Time, members []Reporter) (recor
 		r := bestReporter(members, explains)
 		next.State, next.Since = record.WritesDown, cmp.Or(old.Since, new(record.Time(later(proof.DownSince, lastUp))))
 		next.Node, next.Cause, next.Advice, next.Presumed = r.Node, r.Report.Cause, r.Report.Advice, r.presumed
+		next.Stuck = r.Report.Stuck
 	case old.State == record.WritesDown && !lastUp.After(*old.Since) && !nobodyKnows:
 		next = *old // the reporter can no longer tell, but nobody has seen the outage end
 	}

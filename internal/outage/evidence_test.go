@@ -27,3 +27,16 @@ func TestAPrimaryExplainsAnOutageThatOnlyItsReplicaCanProve(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnotherPrimaryRefutesAPrimaryThatIsStuck(t *testing.T) {
+	began := time.Unix(1000, 0)
+	stuck := Reporter{Primary: true, Evidence: Evidence{Report: &record.WritesReport{State: record.WritesDown, Stuck: true}, DownSince: began, At: began}}
+	for primary, want := range map[bool]record.WriteState{false: record.WritesDown, true: record.WritesUp} {
+		other := Reporter{Primary: primary, Evidence: Evidence{Report: &record.WritesReport{State: record.WritesUp}, At: began.Add(time.Second)}}
+		got, _ := Weigh(&record.ShardWrites{}, time.Time{}, []Reporter{stuck, other})
+		got.Continue(&record.ShardWrites{}, false, began)
+		if got.State != want || got.Alarm != (want == record.WritesDown) {
+			t.Errorf("beside a primary: %t: want %s, and an alarm at once if that is down; got %+v", primary, want, got)
+		}
+	}
+}

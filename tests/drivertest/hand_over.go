@@ -57,6 +57,7 @@ func RunHandOvers(t *testing.T, topology HandOvers) {
 		}
 		h.Lab.Restart(held)
 		h.Do("node", "release", held.Name, "--timeout", "2m")
+		h.restartWithoutTheStep()
 		h.Judge()
 		h.JudgeCauses()
 	})
@@ -69,6 +70,20 @@ func RunHandOvers(t *testing.T, topology HandOvers) {
 			h.sweep()
 			h.Judge()
 		})
+	}
+}
+
+// restartWithoutTheStep restarts the primary by a playbook that names no hand-over.
+func (h *HandOverFleet) restartWithoutTheStep() {
+	h.T.Helper()
+	from := h.AwaitSettled()
+	h.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: bare}, spec: {stages: [{name: restart, steps: [{name: restart, action: " +
+		record.ActionRestart + "}]}]}}")
+	var run record.Run
+	h.Read(&run, "run", "start", "bare", "--yes", "--node", from.Name)
+	h.AwaitDone(run.ID)
+	if h.AwaitSettled() == from {
+		h.T.Errorf("want the role moved before %s restarts", from.Name)
 	}
 }
 
@@ -92,14 +107,19 @@ func StartHandOvers(t *testing.T, topology HandOvers) *HandOverFleet {
 func (f *Fleet) WithWriters(c PlainCluster) *HandOverFleet {
 	f.T.Helper()
 	h := &HandOverFleet{Fleet: f, Cluster: c}
-	for _, s := range h.members() {
-		w := startWriter(func(ctx context.Context, n int) error { return c.WriteTo(ctx, s, n) }, 10*time.Millisecond, 10*time.Second)
-		f.Lab.Cleanup(w.Stop)
-		h.writers = append(h.writers, w)
-	}
+	h.writers = f.Lab.startWriters(c, h.members())
 	h.AwaitHealthy()
 	h.awaitWatched()
 	return h
+}
+
+func (l *Lab) startWriters(c PlainCluster, servers []*Server) (writers []*Writer) {
+	for _, s := range servers {
+		w := startWriter(func(ctx context.Context, n int) error { return c.WriteTo(ctx, s, n) }, 10*time.Millisecond, 10*time.Second)
+		l.Cleanup(w.Stop)
+		writers = append(writers, w)
+	}
+	return writers
 }
 
 func (h *HandOverFleet) members() []*Server {
@@ -128,11 +148,12 @@ func (h *HandOverFleet) Replicas() []*Server {
 	return slices.DeleteFunc(h.members(), func(s *Server) bool { return s == primary })
 }
 
-// SwitchTo runs builtin.switchover, and checks its result and what it prints.
-func (h *HandOverFleet) SwitchTo(to *Server) {
+// SwitchTo runs builtin.switchover, and checks its result and what it prints. It returns how long the command took.
+func (h *HandOverFleet) SwitchTo(to *Server) (took time.Duration) {
 	h.T.Helper()
-	from := h.Primary()
+	from, began := h.Primary(), time.Now()
 	printed := h.Try("", nil, "run", "start", record.SwitchoverPlaybook, "--yes", "--wait", "-p", "to="+to.Name, "-p", "settle=0s")
+	took = time.Since(began)
 	if all := printed.Stdout + printed.Stderr; printed.Exit != 0 || !strings.Contains(all, from.Name+": handed over to "+to.Name+" in ") || !strings.Contains(all, " "+to.Name+"\n") {
 		h.T.Fatalf("want the role moved from %s to %s; got %+v", from.Name, to.Name, printed)
 	}
@@ -140,6 +161,7 @@ func (h *HandOverFleet) SwitchTo(to *Server) {
 	if got := h.AwaitSettled(); got != to {
 		h.T.Fatalf("want %s to be the primary; got %s", to.Name, got.Name)
 	}
+	return took
 }
 
 // AwaitSettled waits until all servers follow one primary that takes writes, and no hand-over is open. It returns that primary.
@@ -200,9 +222,11 @@ func (h *HandOverFleet) Judge() {
 }
 
 // Pause returns the longest time in which no server has acknowledged a write, from a moment until now.
-func (h *HandOverFleet) Pause(since time.Time) (longest time.Duration) {
+func (h *HandOverFleet) Pause(since time.Time) time.Duration { return longestPause(h.writers, since) }
+
+func longestPause(writers []*Writer, since time.Time) (longest time.Duration) {
 	times := []time.Time{since}
-	for _, w := range h.writers {
+	for _, w := range writers {
 		for _, a := range w.SoFar().acked {
 			if a.at.After(since) {
 				times = append(times, a.at)

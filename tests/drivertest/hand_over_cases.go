@@ -127,6 +127,10 @@ func (h *HandOverFleet) endByHand() {
 	to.Kill()
 	h.Agents[from.Name].Thaw()
 	h.awaitPrinted("doctor", "takes no writes", "repliagent hand-over status on "+from.Name)
+	alarmed := h.AwaitRun(run, "has an alarm", func(run record.Run) bool { return run.Writes.Alarmed() })
+	if !alarmed.Writes.Down()[0].Stuck {
+		h.T.Errorf("want an alarm that does not wait for the usual time; got %+v", alarmed.Writes)
+	}
 	h.awaitPrinted("run get "+run, "repliagent hand-over status on "+from.Name)
 	h.mustOn(h.Agents[from.Name], "hand-over", "reclaim", "--others-are-off")
 	h.Must(to.Start())

@@ -118,6 +118,7 @@ func (d *Datastore) addOpenMove(status *serverStatus) {
 	if why := state.Why.Value(); state.NoWrites {
 		status.Writes = nil
 		status.WritesDown(reason.New(why.Key, "A hand-over has paused writes: %s.", why.Cause).Advise("%s", record.AsSentence(why.Advice)))
+		status.Writes.Stuck = state.Stuck
 	}
 }
 

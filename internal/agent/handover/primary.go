@@ -216,6 +216,8 @@ func (m *Member) callOff(ctx context.Context, r Record) {
 	})
 }
 
+var errPromoting = errors.New("is being promoted")
+
 // awaitSuccessor tells the successor to take over, until it leads or has declined.
 func (m *Member) awaitSuccessor(ctx context.Context, r Record) error {
 	node, kind := r.Move.Successor.Node, kindTakeOver
@@ -242,7 +244,7 @@ func (m *Member) awaitSuccessor(ctx context.Context, r Record) error {
 	case p.Problem != nil:
 		err = new(p.Problem.on(node))
 	case p.Phase == Taking:
-		err = fmt.Errorf("%s is being promoted", node)
+		err = fmt.Errorf("%s %w", node, errPromoting)
 	case p.Phase == Arriving || p.Phase == Moved:
 		err = reason.Errorf("%s has taken over, but takes no writes that this agent can see", node).Advise("start the server of %s", node)
 	default:

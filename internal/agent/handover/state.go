@@ -17,6 +17,8 @@ type State struct {
 	Unsettled bool
 	// NoWrites is true if the shard takes no writes because of the hand-over.
 	NoWrites bool
+	// Stuck is true if, besides, the hand-over waits for something that has failed.
+	Stuck bool
 	// MayStop is true if a stop of the server cannot prolong a pause of writes, and may be what it needs.
 	MayStop bool
 	// Fenced is true while only the hand-over may make this server writable.
@@ -37,6 +39,7 @@ func (m *Member) State() State {
 	s := State{Unsettled: r.Phase != Prepared && r.Phase != Cleaning, MayStop: r.Phase == Following || r.Phase == Cleaning}
 	s.Fenced = r.isPrimary() && s.Unsettled && r.Phase != Arriving
 	s.NoWrites = s.Unsettled && r.Phase != Following && (r.Phase != Arriving || m.trouble != nil) || errors.Is(m.trouble, errNoWriter)
+	s.Stuck = s.NoWrites && m.trouble != nil && !errors.Is(m.trouble, errPromoting) && time.Since(r.Since) > askTimeout
 	what := fmt.Sprintf("%s is handing its role over to %s", r.Move.Primary.Node, r.Move.Successor.Node)
 	switch {
 	case r.Why != "":

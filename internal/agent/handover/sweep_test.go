@@ -219,7 +219,7 @@ func TestWritesReturnWhileAMemberOrTheControlPlaneStaysAway(t *testing.T) {
 		t.Run(c.event+", "+c.fault, func(t *testing.T) {
 			simulate(t, c.event, faults()[slices.IndexFunc(faults(), func(f fault) bool { return f.name == c.fault })].begin, func(w *world) {
 				w.writesOn(c.writer, 20*time.Second)
-				if state := w.named("p").agent; c.writer == "" && (!state.State().NoWrites || !strings.Contains(state.State().Why.Error(), "repliagent hand-over status")) {
+				if state := w.named("p").agent; c.writer == "" && (!state.State().Stuck || !strings.Contains(state.State().Why.Error(), "repliagent hand-over status")) {
 					t.Errorf("want the outage reported with the way on; got %+v", state.State())
 				}
 				w.settles()
