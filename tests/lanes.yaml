@@ -334,7 +334,7 @@
       cores: 1000
       tags: [outside]
       env: *matrix
-      flags: [-p=1, -parallel=1, -run=IsRestartedWithoutALoss|BehindPgBouncer]
+      flags: [-p=1, -parallel=1, -run=IsRestartedWithoutALoss|BehindPgBouncer|FiguresOfAHandOver]
       repeats: [internal/agent/driver/..., tests/systemd]
 
 # These tests write files of the repository, and check nothing that other tests do not.
