@@ -20,7 +20,11 @@ func mayTakeUp(harm record.Harm, primary *record.Node, restarted []record.Node, 
 func ForSwitchover(ctx context.Context, a agents, run *record.Run, primary record.Node, to string) (result Result) {
 	var found []finding
 	restarts := primary.Upkeep != nil && primary.Upkeep.Switchover != nil && primary.Upkeep.Switchover.Restarts
-	for _, harm := range Ask(ctx, a, []record.Node{primary})[primary.NodeID].HandingOverTo(to).Harms {
+	report := Ask(ctx, a, []record.Node{primary})[primary.NodeID]
+	if report.NotCheckedKey == record.ReasonAgentUnreachable || report.NotChecked != "" && primary.Upkeep != nil && primary.Upkeep.Forwarding {
+		result.Forecast = record.NewForecast(map[string]*record.StartReport{primary.NodeID: notChecked(report.NotCheckedKey, report.NotChecked)})
+	}
+	for _, harm := range report.HandingOverTo(to).Harms {
 		if harm.Kind.OfHandOver() || restarts {
 			found = append(found, finding{primary.NodeID, harm})
 		}

@@ -199,3 +199,13 @@ func TestAnotherSeriesRefusesEveryStopButItsUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestASwitchoverSaysIfItsPrimaryHasNotAnswered(t *testing.T) {
+	got := ForSwitchover(t.Context(), answers{}, &record.Run{}, cluster()[0], "")
+	if got.Forecast == nil || len(got.Forecast.NotChecked) != 1 || got.Forecast.NotChecked[0].Key != record.ReasonAgentUnreachable {
+		t.Errorf("want the silence as a gap; got %+v", got.Forecast)
+	}
+	if got := ForSwitchover(t.Context(), answers{"p": {NotChecked: "its files"}}, &record.Run{}, cluster()[0], ""); got.Forecast != nil {
+		t.Errorf("want no gap for the files of a server that does not restart; got %+v", got.Forecast)
+	}
+}

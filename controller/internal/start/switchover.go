@@ -66,6 +66,8 @@ func whyPrimaryStays(primary, target *record.Node) string {
 		return "the agent of " + primary.NodeID + " has no driver that can make a switchover"
 	case target == nil:
 		return primary.Upkeep.Switchover.Refusal("")
+	case primary.Upkeep.Switchover.Refusal(target.NodeID) == "" && primary.Upkeep.Forwarding && (target.Upkeep == nil || !target.Upkeep.Forwarding):
+		return "the agent of " + target.NodeID + " has no primary: hand_over"
 	case target.SuccessorID() != "":
 		return primary.Upkeep.Switchover.Refusal(target.SuccessorID())
 	}

@@ -53,6 +53,10 @@ func (d *Datastore) predictMove(ctx context.Context, p *prediction) {
 	for _, problem := range handover.Lasting(outlook.Problems) {
 		p.Harms = append(p.Harms, moveHarm("", problem))
 	}
+	for _, member := range outlook.Indirect {
+		harm := moveHarm(record.SettingSuccessor, handover.Refusal("%s replicates from another replica", member.Node).Advise("choose a direct replica"))
+		p.Successors = append(p.Successors, record.SuccessorHarm{Member: cmp.Or(member.MemberID, member.Node), Harm: harm})
+	}
 	for i, choice := range outlook.Choices {
 		if against := handover.Lasting(choice.Problems); len(against) > 0 {
 			harm := moveHarm(record.SettingSuccessor, against...)

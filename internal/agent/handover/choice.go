@@ -17,6 +17,8 @@ type Outlook struct {
 	// Choices has the direct replicas, the best successor first. It is empty if a member is missing, because the others' problems could
 	// then be mere consequences.
 	Choices []Choice
+	// Indirect has the members that keep another source.
+	Indirect []Profile
 }
 
 // Choice is a possible hand-over, with the reasons against it.
@@ -101,7 +103,8 @@ func (m *Member) Check(ctx context.Context, ignoreWork bool) (o Outlook) {
 			if len(r.Problems) == 0 {
 				r.Problems = []Problem{Delay("it replicates from no server")}
 			}
-		default: // it keeps its source
+		default:
+			o.Indirect = append(o.Indirect, r)
 			continue
 		}
 		for _, p := range r.Problems {

@@ -47,7 +47,7 @@ func TestTheNewPrimaryArchivesAndOtherStandbysKeepTheirNature(t *testing.T) {
 	h := l.Attach().WithWriters(cascading{l, cascaded, second})
 	defer h.ShowIfFailed()
 	awaitPlan(h, delayed, "delayed standby")
-	awaitPlan(h, cascaded, "pg-4")
+	awaitPlan(h, cascaded, "pg-4 replicates from another replica")
 	h.SwitchTo(second.Server)
 	delayed.awaitSQL("SHOW recovery_min_apply_delay", "2s")
 	last := second.sql("SELECT pg_walfile_name(pg_switch_wal())")
