@@ -216,7 +216,10 @@ func (m movingServer) TryReplication(ctx context.Context, address string) error 
 }
 
 func (m movingServer) Judge(move handover.Move) []handover.Problem {
-	problems, _ := moving(m, func(s handover.Server) ([]handover.Problem, error) { return s.Judge(move), nil })
+	problems, err := moving(m, func(s handover.Server) ([]handover.Problem, error) { return s.Judge(move), nil })
+	if err != nil {
+		return []handover.Problem{handover.Delay("the successor cannot be judged: %s", err)}
+	}
 	return problems
 }
 
