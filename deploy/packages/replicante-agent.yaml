@@ -37,6 +37,8 @@ contents:
   - {src: usr/lib/replicante/unattended-upgrade, dst: /usr/lib/replicante/unattended-upgrade, packager: deb}
   - {src: usr/lib/replicante/await-certificate, dst: /usr/lib/replicante/await-certificate}
   - {src: usr/lib/replicante/drain-haproxy, dst: /usr/lib/replicante/drain-haproxy}
+  - {src: usr/lib/replicante/move-address, dst: /usr/lib/replicante/move-address}
+  - {src: usr/lib/replicante/move-pgbouncer, dst: /usr/lib/replicante/move-pgbouncer}
   - {src: usr/lib/replicante/restart-behind-pgbouncer, dst: /usr/lib/replicante/restart-behind-pgbouncer}
   - {src: usr/lib/replicante/validate-config, dst: /usr/lib/replicante/validate-config}
   - {src: packages/needrestart/repliagent.conf, dst: /etc/needrestart/conf.d/repliagent.conf, type: config|noreplace, packager: deb}
