@@ -189,7 +189,7 @@ func TestAStopThatCannotPauseRepmgrIsRefused(t *testing.T) {
 
 	t.Log("an override of the plan does not lift the check before the stop")
 	var run record.Run
-	f.Read(&run, "run", "start", drivertest.Quick, "--yes", "--node", first.Name, "--override", string(record.RuleBadStart))
+	f.Read(&run, "run", "start", drivertest.Quick, "--yes", "--node", first.Name, "--override", string(record.RuleBadStart), "--reason", "a test")
 	awaitScreen(f, "nothing was stopped: no agent can pause repmgrd on "+third.Name, "run", "get", run.ID)
 	f.Try("", nil, "run", "cancel", run.ID)
 	l.awaitPaused()
