@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -194,7 +195,7 @@ func (a *Agent) RunAside(ctx context.Context, name string) error {
 	case result.Error != nil:
 		return fmt.Errorf("action %s: %s", name, result.Error.Message)
 	case *result.ExitCode != 0:
-		return fmt.Errorf("action %s has exited with status %d; see the agent's log", name, *result.ExitCode)
+		return fmt.Errorf("action %s has exited with status %d: %s", name, *result.ExitCode, cmp.Or(output.LastLine(result.Stderr), "it has printed no error"))
 	}
 	return nil
 }

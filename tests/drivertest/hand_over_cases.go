@@ -126,7 +126,7 @@ func (h *HandOverFleet) endByHand() {
 	h.Agents[to.Name].Kill()
 	to.Kill()
 	h.Agents[from.Name].Thaw()
-	h.awaitPrinted("doctor", "takes no writes", "repliagent hand-over status on "+from.Name)
+	h.awaitPrinted("doctor", "writes_down", "repliagent hand-over status on "+from.Name)
 	alarmed := h.AwaitRun(run, "has an alarm", func(run record.Run) bool { return run.Writes.Alarmed() })
 	if !alarmed.Writes.Down()[0].Stuck {
 		h.T.Errorf("want an alarm that does not wait for the usual time; got %+v", alarmed.Writes)
@@ -178,19 +178,19 @@ func (h *HandOverFleet) moveClients() {
 	touch("at-" + from.Name)
 	for _, s := range h.members() {
 		s.Datastore = strings.Replace(s.Datastore, "clients: find_primary", "leave: leave, arrive: arrive", 1)
-		s.Actions += fmt.Sprintf(`, leave: {command: [sh, -c, 'cd %s; rm at-%s; ! test -e no-leave']}, arrive: {command: [sh, -c, 'cd %[1]s; ! test -e no-arrive && touch at-%[2]s']}`, dir, s.Name)
+		s.Actions += fmt.Sprintf(`, leave: {command: [sh, -c, 'cd %s; rm at-%s; ! ls no-leave >&2']}, arrive: {command: [sh, -c, 'cd %[1]s; ! test -e no-arrive && touch at-%[2]s']}`, dir, s.Name)
 		h.StartAgentOf(s)
 	}
 	h.wantPrimary(from)
 	start := "run start builtin.switchover --yes --wait -p to=" + to.Name
 	repair := touch("no-leave")
-	h.awaitPrinted(start, "the clients could not be taken away", "the role has not moved")
+	h.awaitPrinted(start, "the clients could not be taken away", "status 1: no-leave", "the role has not moved")
 	wantClientsAt(from)
 	repair()
 
 	repair = touch("no-arrive")
 	run := h.StartRun(record.RunRequest{Playbook: record.SwitchoverPlaybook, Cluster: ClusterID, Params: record.Document{"to": to.Name, "settle": "0s"}}).ID
-	h.awaitPrinted("doctor", "takes no writes", "the clients are not moved")
+	h.awaitPrinted("doctor", "writes_down", "the clients are not moved")
 	h.awaitPrinted("run get "+run, "the clients are not moved")
 	repair()
 	wantClientsAt(to)

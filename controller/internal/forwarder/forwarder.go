@@ -54,6 +54,8 @@ type Forwarder struct {
 
 	mu      sync.Mutex // no other lock is taken while mu is held
 	changed map[record.NodeKey]source
+	// takesPart has the nodes that have reported Upkeep.Forwarding. The facts of a status check that has timed out lack that.
+	takesPart map[record.NodeKey]bool
 }
 
 // source identifies a running agent. The zero value stands for a node that is not polled.
@@ -64,7 +66,7 @@ type source struct {
 
 // New returns a Forwarder. It does nothing until Run is called.
 func New(c Config) *Forwarder {
-	return &Forwarder{Config: c, wake: make(chan struct{}, 1), changed: map[record.NodeKey]source{},
+	return &Forwarder{Config: c, wake: make(chan struct{}, 1), changed: map[record.NodeKey]source{}, takesPart: map[record.NodeKey]bool{},
 		metadata: map[string]string{wire.MetaTerm: strconv.FormatInt(c.Term.Term, 10), wire.MetaInstallation: c.Term.Installation}}
 }
 
@@ -73,12 +75,15 @@ func (f *Forwarder) NodesChanged(cluster string, present []record.Node, gone []s
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range present {
-		if n := &present[i]; forwards(n) {
+		if n := &present[i]; n.Upkeep != nil && n.Upkeep.Forwarding {
+			f.takesPart[n.Key()] = true
 			f.changed[n.Key()] = source{n.AgentURL, cmp.Or(n.StartTS, new(time.Time)).UnixMilli()}
 		}
 	}
 	for _, node := range gone {
-		f.changed[record.NodeKey{Cluster: cluster, Node: node}] = source{}
+		key := record.NodeKey{Cluster: cluster, Node: node}
+		f.changed[key] = source{}
+		delete(f.takesPart, key)
 	}
 	if len(f.changed) > 0 {
 		select {
@@ -87,8 +92,6 @@ func (f *Forwarder) NodesChanged(cluster string, present []record.Node, gone []s
 		}
 	}
 }
-
-func forwards(n *record.Node) bool { return n.Upkeep != nil && n.Upkeep.Forwarding }
 
 // Run polls the agents until ctx ends.
 func (f *Forwarder) Run(ctx context.Context) {
@@ -161,7 +164,7 @@ func (f *Forwarder) forward(ctx context.Context, sender wire.Agent, request wire
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(min(request.TimeoutMS, maxTimeout.Milliseconds()))*time.Millisecond)
 	defer cancel()
 	allowed := !strings.HasPrefix(request.Kind, wire.MemberOrderPrefix) || f.InBatch(record.NodeKey{Cluster: sender.Cluster, Node: sender.Node})
-	to := receivers(f.Known(sender.Cluster), sender.Node, request.To)
+	to := f.receivers(f.Known(sender.Cluster), sender.Node, request.To)
 	answers := make([]wire.MemberAnswer, len(to))
 	var asking sync.WaitGroup
 	for i := range to {
@@ -189,7 +192,9 @@ func (f *Forwarder) forward(ctx context.Context, sender wire.Agent, request wire
 }
 
 // receivers returns the named node, or else the other nodes that take requests and may belong to the sender's shard.
-func receivers(known []record.Node, sender, named string) []record.Node {
+func (f *Forwarder) receivers(known []record.Node, sender, named string) []record.Node {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	shard := ""
 	if at := slices.IndexFunc(known, func(n record.Node) bool { return n.NodeID == sender }); at >= 0 {
 		shard = known[at].WriteShard()
@@ -198,6 +203,6 @@ func receivers(known []record.Node, sender, named string) []record.Node {
 		if named != "" || n.NodeID == sender {
 			return n.NodeID != named || n.NodeID == sender
 		}
-		return n.Disabled || !forwards(&n) || shard != "" && n.WriteShard() != "" && n.WriteShard() != shard
+		return n.Disabled || !f.takesPart[n.Key()] || shard != "" && n.WriteShard() != "" && n.WriteShard() != shard
 	})
 }

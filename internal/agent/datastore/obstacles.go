@@ -32,12 +32,15 @@ func (d *Datastore) obstacles(ctx context.Context, status *serverStatus) []recor
 
 // noHandOver returns why a primary may not stop, with the ways to allow that.
 func (d *Datastore) noHandOver() *reason.Reason {
-	why := reason.New(record.ReasonNoHandOver, "it is a primary with replicas, and cannot hand its role over")
+	advice := "if the cluster has no automatic failover, set primary: in_place in the agent's configuration, or else name an action in replace.hand_over"
 	if d.kind.Moves {
-		return why.Advise("if the cluster has no automatic failover, run repliagent hand-over set-up on each member, or set primary: in_place in the agent's configuration; " +
-			"otherwise name an action in replace.hand_over")
+		advice = "if the cluster has no automatic failover, run repliagent hand-over set-up on each member, or set primary: in_place in the agent's configuration; " +
+			"otherwise name an action in replace.hand_over"
 	}
-	return why.Advise("if the cluster has no automatic failover, set primary: in_place in the agent's configuration, or else name an action in replace.hand_over")
+	if d.kind.Pauses != "" {
+		advice += ". With " + d.kind.Pauses + ", in_place works too"
+	}
+	return reason.New(record.ReasonNoHandOver, "it is a primary with replicas, and cannot hand its role over").Advise("%s", advice)
 }
 
 // caveats returns the known consequences of stopping the node, such as downtime or data loss. A run checks them before the stop.

@@ -123,6 +123,8 @@ func (d *Datastore) addOpenMove(status *serverStatus) {
 		status.Writes = nil
 		status.WritesDown(reason.New(why.Key, "A hand-over has paused writes: %s.", why.Cause).Advise("%s", record.AsSentence(why.Advice)))
 		status.Writes.Stuck = state.Stuck
+	} else if state.Unsettled && status.Writes.Is(record.WritesDown) && status.Role != record.RolePrimary { // it has judged the old primary
+		status.Writes = nil
 	}
 }
 

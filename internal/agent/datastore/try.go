@@ -45,6 +45,8 @@ type Trial struct {
 	Restarts bool
 	// InPlace is true if the server is a primary that cannot hand its role over, or would be one after a failover.
 	InPlace bool
+	// Pauses is driver.Kind.Pauses.
+	Pauses string
 	// MissesMembers is true if another member cannot be queried.
 	MissesMembers bool
 	// Warnings describe other problems that would hinder a run.
@@ -70,7 +72,7 @@ func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	case !status.answers():
 		return Trial{}, errors.New(status.Reason)
 	}
-	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts,
+	t := Trial{Product: cmp.Or(status.Product, d.kind.Name), Marks: d.marks(&status), Restarts: d.kind.Restarts, Pauses: d.kind.Pauses,
 		Status: record.Status(status.Status), Reason: status.WhyStatus().Value().Parts(),
 		InPlace: status.HandOverMode == driver.CannotHandOver || status.PlainReplication && status.HandOverMode == driver.NoHandOverNeeded,
 		Alone:   status.HandOverMode == driver.Alone && d.file.Options["shard"] == ""}

@@ -285,6 +285,8 @@ type Kind struct {
 	Restarts bool
 	// Moves is true if the driver implements Mover. FenceRestarts is true if its hand-over restarts the old primary.
 	Moves, FenceRestarts bool
+	// Pauses names the failover manager that a Pauser keeps from replacing a primary that stops in place.
+	Pauses string
 	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is
 	// down, so Status itself has to find out whether the server is down.
 	Manager bool

@@ -42,16 +42,19 @@ func (i *interview) askWhatIsAllowed(ctx context.Context, trial *datastore.Trial
 		return fmt.Errorf("--restart-command: %w", err)
 	}
 	if trial.InPlace && i.Primary == "" && i.Interactive && store.Stops() {
-		return i.askAboutPrimary(ctx)
+		return i.askAboutPrimary(ctx, trial.Pauses)
 	}
 	return nil
 }
 
 // askAboutPrimary asks what runs may do with a primary that has no hand-over of its own.
-func (i *interview) askAboutPrimary(ctx context.Context) error {
+func (i *interview) askAboutPrimary(ctx context.Context, pauses string) error {
 	store := &i.file.datastore
 	choices := []string{config.PrimaryInPlace, "skip"}
 	i.Say("This cluster does not move the primary's role by itself. Give the same answer on all nodes, and choose skip if it has an automatic failover.")
+	if pauses != "" {
+		i.Say("With %s, you can also choose in_place: the agents then pause its failover.", pauses)
+	}
 	if datastore.CanMove(store.Driver) && store.Container == nil {
 		choices = slices.Insert(choices, 0, config.PrimaryHandOver)
 		i.Say("  hand_over  a replica becomes the primary first, and writes pause for about a second")
