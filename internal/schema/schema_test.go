@@ -88,6 +88,8 @@ var beyond = regexp.MustCompile(strings.Join([]string{
 	`is not a valid label name`, `is not a regular expression`, `does not apply to an Alertmanager hook`,
 	`renamed_commands: (each key|names|has no new name)`,
 	`datastore\.allow: `, `is not a valid (systemd unit|package) name`, `reports the facts itself`, `"elected" is allowed only`, `contradicts replace`, `needs an address such as`,
+	`datastore\.hand_over: (has no effect|needs|must say)`, `the section datastore\.hand_over is missing`, `contradicts leave and arrive`, `may list only hand_over`,
+	`is not a valid address; write HOST:PORT`, `hand_over\.accept: may contain only`,
 	`a Compose service needs all`, `the unit that runs datastore\.sentinel`,
 	`actions_dir: open `, `any public certificate would be accepted`, `an entry in the secrets section`, `is not a valid variable name`,
 	`health: has no status`, `needs exactly one of the keys url, command and file`, `conflicting credentials`, `remove it if there is no minimum`,

@@ -47,6 +47,32 @@ api: {listen: none}
 replicas: ["http://127.0.0.1:16016"]
 datastore: {driver: redis, address: 127.0.0.1:6379, primary: in_place, accept: [manual_start]}
 ---
+node: {id: db-1, cluster: orders}
+api: {listen: none}
+replicas: ["http://127.0.0.1:16016"]
+datastore:
+  driver: postgresql
+  address: 127.0.0.1:5432
+  primary: hand_over
+  hand_over: {members: ["db-2:5432"], clients: find_primary, replication: {user: a}, never_primary: true}
+---
+node: {id: db-1, cluster: orders}
+api: {listen: none}
+replicas: ["http://127.0.0.1:16016"]
+actions: {move: {command: [/move]}}
+datastore:
+  driver: mysql
+  address: 127.0.0.1:3306
+  primary: [hand_over, in_place]
+  hand_over:
+    members: ["db-2:3306"]
+    leave: move
+    arrive: move
+    replication: {user: a, password: {file: /a.pw}, tls: {ca_file: /ca.crt, cert_file: /a.crt, key_file: /a.key, verify: ca}}
+    admin: {socket: /a.sock, user: a, password: {credential: a}}
+    option_file: /a.cnf
+    accept: [events]
+---
 node: {id: search-1, cluster: search}
 api: {listen: none}
 replicas: ["http://127.0.0.1:16016"]

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -69,13 +70,14 @@ func writingAnywhere(driver, source string, all []machine, work func()) {
 }
 
 // maintain reboots and upgrades a whole cluster, and gives the role back to its first machine.
-func maintain(core machine, cluster, pkg string, all []machine) {
+func maintain(core machine, cluster, packages string, all []machine) {
 	core.t.Helper()
+	pkg, _, _ := strings.Cut(packages, " ")
 	core.do("within 60 replictl plan builtin.switchover -c " + cluster)
 	rebootsOnce(func() { core.says(start("builtin.reboot", cluster), done, "handed over") }, all...)
 	old := all[0].do("installed " + pkg)
 	for _, m := range all {
-		m.do("rebuild " + pkg)
+		m.do("rebuild " + packages)
 	}
 	core.says(start("builtin.upgrade", cluster), done, "handed over")
 	for _, m := range []machine{all[len(all)-1], all[0]} {
@@ -104,7 +106,7 @@ func TestPlainPostgreSQLIsSetUpRebootedAndUpgradedWhole(t *testing.T) {
 
 func TestPlainMariaDBIsRebootedAndUpgradedWhole(t *testing.T) {
 	t.Parallel()
-	maintainMySQL(t, "mariadb", "", " --option-file /etc/mysql/mariadb.conf.d/99-primary.cnf")
+	maintainMySQL(t, "mariadb", "mariadb-server mariadb-server-core mariadb-client mariadb-client-core mariadb-common", "", " --option-file /etc/mysql/mariadb.conf.d/99-primary.cnf")
 }
 
 // This test is not parallel, because it changes what new machines mount.
@@ -112,10 +114,10 @@ func TestPlainMySQLIsRebootedAndUpgradedWhole(t *testing.T) {
 	home := filepath.Dir(filepath.Dir(testenv.Program(t, "mysql", "/usr/local/lib/datastores/mysql-server-8.4/bin/mysqld")))
 	controlPlane(t)
 	site.network.Programs = []string{home}
-	maintainMySQL(t, "mysql", "package_mysql "+home+"; ", "")
+	maintainMySQL(t, "mysql", "mysql-server", "package_mysql "+home+"; ", "")
 }
 
-func maintainMySQL(t *testing.T, flavor, first, flags string) {
+func maintainMySQL(t *testing.T, flavor, packages, first, flags string) {
 	core := controlPlane(t)
 	all := []machine{boot(t, flavor+"-a"), boot(t, flavor+"-b"), boot(t, flavor+"-c")}
 	all[0].do(first + "start_" + flavor)
@@ -123,7 +125,7 @@ func maintainMySQL(t *testing.T, flavor, first, flags string) {
 		m.do(first + "start_" + flavor + " " + all[0].Address)
 	}
 	core.join(flavor, mysqlAt+handOver+flags, all...)
-	writingAnywhere("mysql", "shop:pw@tcp(%s)/shop?timeout=2s", all, func() { maintain(core, flavor, flavor+"-server", all) })
+	writingAnywhere("mysql", "shop:pw@tcp(%s)/shop?timeout=2s", all, func() { maintain(core, flavor, packages, all) })
 }
 
 func TestAPlainPrimaryHandsOverForItsNeighboursReboot(t *testing.T) {

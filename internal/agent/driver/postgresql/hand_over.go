@@ -269,7 +269,7 @@ func (m *mover) Promote(ctx context.Context, move handover.Move) error {
 	if err := m.run(ctx, "SELECT pg_promote(false) WHERE pg_is_in_recovery()"); err != nil {
 		return err
 	}
-	if err := poll(ctx, stepTimeout, m.leads); err != nil {
+	if err := m.awaitStartup(ctx, m.leads); err != nil {
 		return err
 	}
 	own := detailsOf(move.Successor)
@@ -277,6 +277,20 @@ func (m *mover) Promote(ctx context.Context, move handover.Move) error {
 		return err
 	}
 	return m.run(ctx, "ALTER SYSTEM RESET primary_conninfo", "ALTER SYSTEM RESET primary_slot_name", "SELECT pg_reload_conf()")
+}
+
+// awaitStartup waits for a step of a standby's startup process. Whenever a stream ends, even for a promotion or a new timeline, that process
+// may sleep for wal_retrieve_retry_interval, by default 5 s. A reload wakes it.
+func (m *mover) awaitStartup(ctx context.Context, done func(context.Context) error) error {
+	began, wake := time.Now(), 50*time.Millisecond
+	return poll(ctx, stepTimeout, func(ctx context.Context) error {
+		err := done(ctx)
+		if err != nil && time.Since(began) > wake {
+			wake = 2 * time.Since(began)
+			_ = m.run(ctx, "SELECT pg_reload_conf()") // it only saves time
+		}
+		return err
+	})
 }
 
 var errStandby = errors.New("the server is still a standby")
@@ -300,7 +314,7 @@ func (m *mover) Follow(ctx context.Context, move handover.Move, address, positio
 	if err := m.pointAt(ctx, move, address); err != nil {
 		return err
 	}
-	if err := poll(ctx, stepTimeout, func(ctx context.Context) error { return m.streamsFrom(ctx, address) }); err != nil || !wasPrimary {
+	if err := m.awaitStartup(ctx, func(ctx context.Context) error { return m.streamsFrom(ctx, address) }); err != nil || !wasPrimary {
 		return err
 	}
 	var dead []string

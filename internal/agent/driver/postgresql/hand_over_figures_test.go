@@ -18,7 +18,7 @@ func TestFiguresOfAHandOver(t *testing.T) {
 	const synchronous = "synchronous_standby_names = '*'\n"
 	measure := func(t *testing.T, l *plainLab, other *drivertest.OtherSwitchover) {
 		for _, m := range l.members {
-			m.set("fsync", "on")
+			m.useDefaults()
 		}
 		l.handingOver(findPrimary).AttachAsInstalled().WithWriters(l).Measure("PostgreSQL 15, "+strings.ReplaceAll(filepath.Base(t.Name()), "_", " "), other)
 	}
@@ -42,7 +42,20 @@ func TestFiguresOfAHandOver(t *testing.T) {
 		l.Server(&drivertest.Server{Name: "pgbench", Command: l.Unprivileged("sh", "-c", load, filepath.Join(l.programs, "pgbench"),
 			conninfoOf("127.0.0.1,127.0.0.1:"+ports+","+port)+" target_session_attrs=read-write")})
 		measure(t, l, nil)
+		const size = "SELECT pg_size_pretty(pg_database_size('postgres')) || ', ' || count(*) / extract(epoch FROM max(mtime) - min(mtime))::int || ' transactions/s' " +
+			"FROM public.pgbench_history HAVING max(mtime) > localtimestamp - interval '30s'"
+		if load := first.sql(size); load == "" {
+			t.Error("want pgbench to write until the end")
+		} else {
+			t.Log("the load was: " + load)
+		}
 	})
+}
+
+// useDefaults undoes the settings that make a lab faster than an installation.
+func (m *member) useDefaults() {
+	m.set("fsync", "on")
+	m.set("wal_retrieve_retry_interval", "5s")
 }
 
 // repmgrSwitchover starts three servers under repmgr, with its default settings. A script stands in for ssh, which only makes repmgr faster.
@@ -53,7 +66,7 @@ func repmgrSwitchover(t *testing.T, synchronous bool) *drivertest.OtherSwitchove
 	other := &drivertest.OtherSwitchover{Name: "`repmgr standby switchover`", Lab: l.Lab, Cluster: &plainLab{lab: l.lab}}
 	for _, m := range l.members {
 		l.daemons[m].Kill()
-		m.set("fsync", "on")
+		m.useDefaults()
 		if synchronous {
 			m.set("synchronous_standby_names", "*")
 		}
