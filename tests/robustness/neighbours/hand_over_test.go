@@ -157,7 +157,7 @@ func TestAPlainPrimaryHandsOverForItsNeighboursReboot(t *testing.T) {
 func TestAPlainPrimaryInAContainerIsToldToStopInPlace(t *testing.T) {
 	t.Parallel()
 	core, m := controlPlane(t), boot(t, "docker-c")
-	m.do(`systemctl -q enable --now docker.socket docker; postgres 15-novolume; start; sql "select pg_create_physical_replication_slot('standby')"; echo secret >/root/pw`)
+	m.do(`systemctl -q enable --now docker.socket docker; postgres 15-novolume; start; sql "select pg_create_physical_replication_slot('standby', true)"; echo secret >/root/pw`)
 	core.join("boxed", "--allow restart --driver postgresql --user postgres --password-file /root/pw --address 127.0.0.1:5432", m)
 	m.says("repliagent hand-over set-up --members 127.0.0.1:5432"+findPrimary, refused, "outside containers")
 	m.do(`sed -i '/^datastore:/a\  primary: hand_over\n  hand_over: {members: ["127.0.0.1:5432"], clients: find_primary, replication: {user: postgres}}' /etc/replicante/repliagent.yaml
