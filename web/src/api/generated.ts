@@ -75,6 +75,7 @@ export interface Explanation {
   headline: string
 }
 export interface HandOver {
+  followers?: string[]
   pause_ms?: number
   to?: string
 }
@@ -706,6 +707,7 @@ export interface ShardWrites {
   shard?: string
   since?: string
   state: string
+  stuck?: boolean
 }
 export interface CampaignClusters {
   items: CampaignCluster[]
@@ -1176,6 +1178,7 @@ export interface Upkeep {
   elects?: boolean
   explained?: boolean
   failed_start?: FailedStart
+  forwarding?: boolean
   goes_late?: boolean
   hand_over_blocked?: string
   individual?: string[]
@@ -1264,12 +1267,14 @@ export interface Switchover {
   barred?: BarredMember[]
   impossible?: string
   no_choice?: string
+  restarts?: boolean
 }
 export interface WritesReport {
   advice?: string
   cause?: string
   for_ms?: number
   state: string
+  stuck?: boolean
 }
 export interface EnrollTokenInputBody {
   /** When the token expires, at most 7 days from now. */
