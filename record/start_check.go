@@ -31,8 +31,8 @@ type StartReport struct {
 	Unchanged []string `json:"unchanged,omitempty"`
 	// NotChecked says why the report is incomplete. If it is set, an empty list of changes does not mean that nothing changes.
 	NotChecked string `json:"not_checked,omitempty"`
-	// NotCheckedKey is the key of that reason: ReasonServerDown, ReasonNoAnswer, ReasonQueryFailed or ReasonAgentUnreachable. An empty
-	// key stands for ReasonSettingsUnread.
+	// NotCheckedKey is the key of that reason: ReasonServerDown, ReasonNoAnswer, ReasonQueryFailed or ReasonAgentUnreachable, or
+	// ReasonNoHandOver while a hand-over would have to wait. An empty key stands for ReasonSettingsUnread.
 	NotCheckedKey ReasonKey `json:"not_checked_key,omitempty"`
 }
 

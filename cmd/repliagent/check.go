@@ -75,6 +75,13 @@ Exit: 0 the agent can work with this configuration, 1 it cannot.`, Args: cobra.N
 				return text.Prediction(predicted)
 			}))
 		}
+		if err == nil && store != nil && !*offline && agent.Datastore.HandOver != nil {
+			problems, _ := store.HandOverProblems(cmd.Context())
+			for _, problem := range problems {
+				verdict = "the agent can work with its configuration, but it cannot take part in a hand-over"
+				fmt.Fprintln(&report, "Hand-over: "+problem)
+			}
+		}
 		fmt.Fprint(cmd.OutOrStdout(), report.String())
 		if err != nil {
 			return err

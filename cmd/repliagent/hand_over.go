@@ -175,5 +175,8 @@ func printHandOver(out io.Writer, r handover.Record) {
 			to, escape.Shell("repliagent", "hand-over", "take-over", r.Move.ID+"/"+r.Position))
 	case handover.Superseded:
 		fmt.Fprintln(out, "The agent changes nothing more. Make sure that this server follows the present primary, unless it is that primary.")
+	case handover.Moved, handover.Undone, handover.Declined:
+	default:
+		fmt.Fprintln(out, "It goes on by itself while this node's agent and server run. Start them if they are down. replictl node get shows what else it waits for.")
 	}
 }

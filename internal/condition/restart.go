@@ -73,7 +73,12 @@ func (j *judge) judgeNextStart(n *record.Node, next *record.NextStart) {
 		if h.Kind == record.HarmNoHandOver || h.Kind == record.HarmFailover { // the server would survive a crash
 			code = record.FindingRestartRefused
 		}
-		j.add(with(code, n, record.Document{"harm": string(h.Kind), "setting": h.Setting, "cause_id": h.CauseID()}).saying(h.Cause, h.Advice))
+		p := with(code, n, record.Document{"harm": string(h.Kind), "setting": h.Setting, "cause_id": h.CauseID()}).saying(h.Cause, h.Advice)
+		if code == record.FindingBadStart {
+			j.add(p)
+		} else { // the other agents may just be starting
+			j.addIfLasting(p, lastingAfter, false)
+		}
 	}
 	if next.Changes > 0 && len(next.Harms) == 0 {
 		j.add(with(record.FindingRestartChanges, n, record.Document{"changes": int64(next.Changes)}))

@@ -75,7 +75,7 @@ func serverDownAdvice(v values) string {
 	v = v.with("Boot", when(len(unseen) < len(v.strings("seen_by_members")), "A boot of its machine may start the server too."))
 	steps := v.sentences("Do not start {Unsaved} yet: its disk may lack writes, and its replicas would then lose them too. "+
 		"Another node must take over first. Without an automatic failover, promote the replica with the most writes.", "{Boot}",
-		"Make sure that the former primary {Primaries} does not return as a second one.",
+		"If another member has become the primary, make sure that {Primaries} does not return as a second one.",
 		"If {Roleless} was the primary, make sure that it does not return as a second one.",
 		"Check that {Unseen} can be reached, and that both the server and repliagent run there.")
 	switch {

@@ -22,7 +22,7 @@ func SummarizePlan(plan *record.Plan) *record.PlanSummary {
 	s := &record.PlanSummary{Verdict: r.Verdict, Reasons: explainItems(plan, &r, r.Reasons), Warnings: explainItems(plan, &r, r.Warnings),
 		Folded: explainItems(plan, &r, r.Folded), LeftOut: leftOutOfPlan(plan)}
 	for _, item := range r.NotChecked {
-		s.NotChecked = append(s.NotChecked, "Settings not checked on "+SomeNodes(item.Gap.SomeNodes, plan.Forecast.Nodes)+
+		s.NotChecked = append(s.NotChecked, notChecked(item.Gap)+SomeNodes(item.Gap.SomeNodes, plan.Forecast.Nodes)+
 			cmp.Or(when(item.SameCause, ". "+sameCause), ": "+item.Gap.Why))
 	}
 	s.NotChecked = append(s.NotChecked, values{"Nodes": List(plan.NoProbe)}.sentences("No probe checks the health of {Nodes}.")...)
@@ -119,9 +119,13 @@ func leftOutOfPlan(plan *record.Plan) (lines []string) {
 // ForecastGaps says what a forecast could not check before its run, and which changes its run leaves unapplied. The argument may be nil.
 func ForecastGaps(f *record.Forecast) (lines []string) {
 	for _, gap := range cmp.Or(f, &record.Forecast{}).NotChecked {
-		lines = append(lines, "Settings not checked on "+SomeNodes(gap.SomeNodes, f.Nodes)+" before the run: "+gap.Why)
+		lines = append(lines, notChecked(&gap)+SomeNodes(gap.SomeNodes, f.Nodes)+" before the run: "+gap.Why)
 	}
 	return append(lines, unappliedChanges(f)...)
+}
+
+func notChecked(gap *record.ForecastGap) string {
+	return cmp.Or(when(gap.Key == record.ReasonNoHandOver, "Not fully checked on "), "Settings not checked on ")
 }
 
 func unappliedChanges(f *record.Forecast) []string {

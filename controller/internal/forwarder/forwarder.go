@@ -54,7 +54,7 @@ type Forwarder struct {
 
 	mu      sync.Mutex // no other lock is taken while mu is held
 	changed map[record.NodeKey]source
-	// takesPart has the nodes that have reported Upkeep.Forwarding. The facts of a status check that has timed out lack that.
+	// takesPart has the nodes that have reported Upkeep.Forwarding in this term. The facts of a status check that has timed out lack that.
 	takesPart map[record.NodeKey]bool
 }
 
@@ -75,15 +75,13 @@ func (f *Forwarder) NodesChanged(cluster string, present []record.Node, gone []s
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for i := range present {
-		if n := &present[i]; n.Upkeep != nil && n.Upkeep.Forwarding {
+		if n := &present[i]; forwards(n) {
 			f.takesPart[n.Key()] = true
 			f.changed[n.Key()] = source{n.AgentURL, cmp.Or(n.StartTS, new(time.Time)).UnixMilli()}
 		}
 	}
 	for _, node := range gone {
-		key := record.NodeKey{Cluster: cluster, Node: node}
-		f.changed[key] = source{}
-		delete(f.takesPart, key)
+		f.changed[record.NodeKey{Cluster: cluster, Node: node}] = source{}
 	}
 	if len(f.changed) > 0 {
 		select {
@@ -92,6 +90,8 @@ func (f *Forwarder) NodesChanged(cluster string, present []record.Node, gone []s
 		}
 	}
 }
+
+func forwards(n *record.Node) bool { return n.Upkeep != nil && n.Upkeep.Forwarding }
 
 // Run polls the agents until ctx ends.
 func (f *Forwarder) Run(ctx context.Context) {
@@ -203,6 +203,6 @@ func (f *Forwarder) receivers(known []record.Node, sender, named string) []recor
 		if named != "" || n.NodeID == sender {
 			return n.NodeID != named || n.NodeID == sender
 		}
-		return n.Disabled || !f.takesPart[n.Key()] || shard != "" && n.WriteShard() != "" && n.WriteShard() != shard
+		return n.Disabled || !forwards(&n) && !f.takesPart[n.Key()] || shard != "" && n.WriteShard() != "" && n.WriteShard() != shard
 	})
 }

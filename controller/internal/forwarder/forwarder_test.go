@@ -34,9 +34,9 @@ func TestARequestReachesOnlyItsShardAndBeginsWorkOnlyInARun(t *testing.T) {
 		node("gone", "a", func(n *record.Node) { n.Present = false }), node("disabled", "a", func(n *record.Node) { n.Disabled = true }),
 		node("old", "a", func(n *record.Node) { n.Upkeep = nil })}
 	f := New(Config{Agents: echo{}, Known: func(string) []record.Node { return slices.Clone(known) }, InBatch: func(n record.NodeKey) bool { return n.Node == "p" }})
-	f.NodesChanged("c", known, nil)
+	f.NodesChanged("c", known[:2], nil)
 	known[1].Upkeep = nil // its last status check has timed out
-	f.NodesChanged("c", known, nil)
+	f.NodesChanged("c", known[:2], []string{"gone"})
 	for _, c := range []struct{ from, to, kind, want string }{
 		{"p", "", "ask", "s: p, failing: refused, gone: it does not report"},
 		{"p", "s", "begin.work", "s: p"},

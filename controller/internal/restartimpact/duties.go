@@ -21,8 +21,13 @@ func ForSwitchover(ctx context.Context, a agents, run *record.Run, primary recor
 	var found []finding
 	restarts := primary.Upkeep != nil && primary.Upkeep.Switchover != nil && primary.Upkeep.Switchover.Restarts
 	report := Ask(ctx, a, []record.Node{primary})[primary.NodeID]
-	if report.NotCheckedKey == record.ReasonAgentUnreachable || report.NotChecked != "" && primary.Upkeep != nil && primary.Upkeep.Forwarding {
+	switch report.NotCheckedKey {
+	case record.ReasonAgentUnreachable:
 		result.Forecast = record.NewForecast(map[string]*record.StartReport{primary.NodeID: notChecked(report.NotCheckedKey, report.NotChecked)})
+	case record.ReasonNoHandOver: // a switchover does not wait
+		cause := (&record.Harm{Kind: record.HarmNoHandOver, Cause: record.AsSentence(report.NotChecked)}).Data(primary.NodeID)
+		result.Warnings = append(result.Warnings, record.Error{Code: record.CodeMayFail,
+			Data: record.Document{"error": map[string]any{"code": record.CodeBadStart, "data": map[string]any(cause)}}})
 	}
 	for _, harm := range report.HandingOverTo(to).Harms {
 		if harm.Kind.OfHandOver() || restarts {

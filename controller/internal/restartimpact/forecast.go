@@ -85,7 +85,7 @@ type Result struct {
 func (r *Result) WithCaveats(known []record.Node) []record.Node {
 	known = slices.Clone(known)
 	for i := range known {
-		if n, report := &known[i], r.reports[known[i].NodeID]; report != nil && report.NotCheckedKey == "" && n.Upkeep != nil {
+		if n, report := &known[i], r.reports[known[i].NodeID]; report != nil && cmp.Or(report.NotCheckedKey, record.ReasonNoHandOver) == record.ReasonNoHandOver && n.Upkeep != nil {
 			n.Upkeep = new(*n.Upkeep) // the inventory shares it
 			n.Upkeep.Caveats = append(slices.DeleteFunc(slices.Clone(n.Upkeep.Caveats), func(c record.Caveat) bool { return c.Key.OfNextStart() }), report.Caveats...)
 			// Another series is among the harms.

@@ -209,3 +209,10 @@ func TestASwitchoverSaysIfItsPrimaryHasNotAnswered(t *testing.T) {
 		t.Errorf("want no gap for the files of a server that does not restart; got %+v", got.Forecast)
 	}
 }
+
+func TestASwitchoverWarnsOfWhatARestartWouldWaitFor(t *testing.T) {
+	got := ForSwitchover(t.Context(), answers{"p": {NotChecked: "a is held", NotCheckedKey: record.ReasonNoHandOver}}, &record.Run{}, cluster()[0], "")
+	if len(got.Warnings) != 1 || got.Warnings[0].Code != record.CodeMayFail || got.Refusal != nil {
+		t.Errorf("want only a warning that the run may fail; got %+v", got)
+	}
+}

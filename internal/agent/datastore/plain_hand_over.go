@@ -48,17 +48,19 @@ func (d *Datastore) predictMove(ctx context.Context, p *prediction) {
 		return
 	}
 	if len(lasting) == 0 && len(problems) > 0 {
-		p.AddNotChecked("the hand-over would have to wait: " + problems[0].Cause)
+		p.AddNotChecked("the hand-over would have to wait: " + problems[0].Error())
+		p.NotCheckedKey = cmp.Or(p.NotCheckedKey, record.ReasonNoHandOver)
 	}
-	for _, problem := range handover.Lasting(outlook.Problems) {
-		p.Harms = append(p.Harms, moveHarm("", problem))
+	general := handover.Lasting(outlook.Problems)
+	if len(general) > 0 && len(outlook.Choices) == 0 {
+		p.Harms = append(p.Harms, moveHarm("", general...))
 	}
 	for _, member := range outlook.Indirect {
 		harm := moveHarm(record.SettingSuccessor, handover.Refusal("%s replicates from another replica", member.Node).Advise("choose a direct replica"))
 		p.Successors = append(p.Successors, record.SuccessorHarm{Member: cmp.Or(member.MemberID, member.Node), Harm: harm})
 	}
 	for i, choice := range outlook.Choices {
-		if against := handover.Lasting(choice.Problems); len(against) > 0 {
+		if against := slices.Concat(general, handover.Lasting(choice.Problems)); len(against) > 0 {
 			harm := moveHarm(record.SettingSuccessor, against...)
 			if i == 0 {
 				p.Harms = append(p.Harms, harm)
@@ -100,9 +102,13 @@ func (d *Datastore) checkMove(ctx context.Context) error {
 	return nil
 }
 
-// addOpenMove puts an open hand-over into the status. A fenced server has no meaningful status of its own.
-func (d *Datastore) addOpenMove(status *serverStatus) {
+// addOpenMove puts an open hand-over into the status. A fenced server has no meaningful status of its own. The argument before is
+// the state when the status check began.
+func (d *Datastore) addOpenMove(status *serverStatus, before handover.State) {
 	state := d.handOverState()
+	if state.Why == nil && before.Unsettled { // the end of the hand-over has ordered another check
+		state = handover.State{Why: before.Why, Unsettled: true, Fenced: before.Fenced}
+	}
 	if state.Why == nil {
 		return
 	}
@@ -233,17 +239,23 @@ func (d *Datastore) FindMembers(ctx context.Context) (addresses []string, err er
 	return addresses, err
 }
 
-// HandOverProblems returns what keeps this node from taking part in a hand-over, as far as it can tell without the other agents.
-func (d *Datastore) HandOverProblems(ctx context.Context) (problems []error) {
+// HandOverProblems returns what keeps this node from taking part in a hand-over, as far as it can tell without the other agents. The second
+// result is true if a user or a right is missing.
+func (d *Datastore) HandOverProblems(ctx context.Context) (problems []string, ofRights bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*d.file.Timeout)
 	defer cancel()
 	status, _ := d.server.check(ctx) // the profile has the error
 	own := d.member.Describe(ctx, status.Role != record.RolePrimary)
-	for _, p := range own.Problems {
-		problems = append(problems, &p)
-	}
 	for _, id := range slices.Sorted(maps.Keys(own.Unreachable)) {
-		problems = append(problems, reason.Errorf("it could not replicate from another member: %w", new(own.Unreachable[id])))
+		p := own.Unreachable[id]
+		p.Cause = "it could not replicate from another member: " + p.Cause
+		own.Problems = append(own.Problems, p)
 	}
-	return slices.CompactFunc(problems, func(a, b error) bool { return a.Error() == b.Error() })
+	if len(own.Sees)+len(own.Problems) == 0 {
+		own.Problems = append(own.Problems, handover.Refusal("datastore.hand_over.members has no other server").Advise("list the primary and all its replicas"))
+	}
+	for _, p := range own.Problems {
+		problems, ofRights = append(problems, p.Error()), ofRights || p.OfRights
+	}
+	return slices.Compact(problems), ofRights
 }

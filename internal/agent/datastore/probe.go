@@ -21,7 +21,7 @@ const afterStartPause = 15 * time.Second
 
 // Probe returns the facts of the node. If the datastore answers and no action is running, Probe first completes any pending work.
 func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
-	began := time.Now()
+	began, move := time.Now(), d.handOverState()
 	d.startStopped(ctx)
 	status, err := d.server.check(ctx)
 	failedStart := d.followStart(ctx, &status)
@@ -30,7 +30,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 		status = d.completePending(ctx, status, began)
 	}
 	d.mend(ctx, &status)
-	d.addOpenMove(&status)
+	d.addOpenMove(&status, move)
 	d.reportPause(&status)
 	if status.RestartCures {
 		status.NeedsRestart = agent.JoinReasons(status.NeedsRestart, "the server stays unhealthy until it restarts")

@@ -63,6 +63,7 @@ func (m *Member) Describe(ctx context.Context, asked bool) Profile {
 	for _, s := range all.silent {
 		problem := problemOf(s.err)
 		problem.Cause = "it cannot query " + s.address + ": " + problem.Cause
+		problem.Silent = true
 		p.Problems = append(p.Problems, problem.Advise("%s", cmp.Or(problem.Advice, "start that server, or remove it from datastore.hand_over.members")))
 	}
 	if !asked && all.leader != "" {
@@ -92,6 +93,9 @@ func (m *Member) Check(ctx context.Context, ignoreWork bool) (o Outlook) {
 	own := m.Describe(ctx, false)
 	asking.Wait()
 	complete := len(o.Problems) == 0 && own.ID != ""
+	if complete {
+		markStrangers(append(slices.Clone(replicas), own))
+	}
 	o.Problems = append(own.Problems, o.Problems...)
 	var direct []Profile
 	for _, r := range replicas {
@@ -123,6 +127,16 @@ func (m *Member) Check(ctx context.Context, ignoreWork bool) (o Outlook) {
 			cmp.Compare(b.Move.Successor.Rank, a.Move.Successor.Rank), strings.Compare(a.Move.Successor.Node, b.Move.Successor.Node))
 	})
 	return o
+}
+
+// markStrangers makes it a lasting problem if an address does not answer a member that sees all others. No run or agent will start that server.
+func markStrangers(all []Profile) {
+	for _, member := range all {
+		seesAll := !slices.ContainsFunc(all, func(other Profile) bool { return other.Node != member.Node && !slices.Contains(member.Sees, other.ID) })
+		for i, p := range member.Problems {
+			member.Problems[i].Passing = p.Passing && !(p.Silent && seesAll)
+		}
+	}
 }
 
 const setUpAdvice = "run repliagent hand-over set-up on each member"
@@ -162,7 +176,7 @@ func (m *Member) judge(move Move, ignoreWork bool) (problems []Problem) {
 		passing := slices.ContainsFunc(on.Problems, func(p Problem) bool { return p.Passing }) // its address may not have answered
 		if on.Node != missing.Node && !slices.Contains(on.Sees, missing.ID) && !passing {
 			problems = append(problems, Refusal("%s has no address of %s", on.Node, missing.Node).
-				Advise("add it to datastore.hand_over.members on %s", on.Node))
+				Advise("list all members in datastore.hand_over.members, or with repliagent hand-over set-up --members"))
 		}
 	}
 	members := append(move.Replicas(), move.Primary)

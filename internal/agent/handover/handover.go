@@ -124,10 +124,19 @@ type Problem struct {
 	Advice string `json:"advice,omitempty"`
 	// Passing is true if waiting, or the restart of a member, may end the problem. A run then waits, and its plan is not refused.
 	Passing bool `json:"passing,omitempty"`
+	// Silent is true if an address in the member's file does not answer.
+	Silent bool `json:"silent,omitempty"`
+	// OfRights is true if a user or a right is missing.
+	OfRights bool `json:"-"`
 }
 
 // Refusal returns a problem that only a person can end.
 func Refusal(format string, args ...any) Problem { return Problem{Cause: fmt.Sprintf(format, args...)} }
+
+// Denial returns the refusal of a login or a right.
+func Denial(format string, args ...any) Problem {
+	return Problem{Cause: fmt.Sprintf(format, args...), OfRights: true}
+}
 
 // Delay returns a passing problem.
 func Delay(format string, args ...any) Problem {

@@ -151,7 +151,12 @@ func (m *Member) prepareAll(ctx context.Context, r Record) error {
 	if err := m.Server.Prepare(ctx, r.Move); err != nil {
 		return err
 	}
-	position, err := m.Server.Position(ctx) // the preparation may have taken minutes
+	return m.awaitCloseBehind(ctx, r) // the preparation may have taken minutes
+}
+
+// awaitCloseBehind returns an error unless the successor is soon ready with all that the primary has written so far.
+func (m *Member) awaitCloseBehind(ctx context.Context, r Record) error {
+	position, err := m.Server.Position(ctx)
 	if err != nil {
 		return err
 	}
@@ -182,6 +187,9 @@ func (m *Member) fence(ctx context.Context, r Record) (position string, err erro
 	if m.Leave != nil {
 		if err := m.Leave(ctx); err != nil {
 			return "", fmt.Errorf("the clients could not be taken away: %w", err)
+		}
+		if err := m.awaitCloseBehind(ctx, r); err != nil { // the action may have taken long, and undoing it is quicker than undoing a fence
+			return "", err
 		}
 	}
 	if position, err = m.Server.Fence(ctx, r.Move); err != nil {

@@ -52,7 +52,7 @@ func (m *Member) State() State {
 		key = record.ReasonUnfinished
 	}
 	s.Why = reason.New(key, "%s", what)
-	if m.trouble != nil {
+	if m.trouble != nil && time.Since(r.Since) > askTimeout { // a step often fails at its first tries
 		s.Why = reason.New(key, "%s; %w", what, reason.Of(m.trouble))
 	}
 	return s

@@ -330,3 +330,24 @@ func TestAnAgentThatHasLostItsRecordLiftsNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestASuccessorThatDiesWhileTheClientsLeaveCausesNoFence(t *testing.T) {
+	simulate(t, "p after record fencing", func(w *world, _ func()) { w.killServer(w.named("s")) }, func(w *world) {
+		w.writesOn("p", successorTimeout/2)
+		w.locked(func() {
+			if slices.Contains(w.events, "p before fence") {
+				t.Errorf("want no fence; got %q", w.events)
+			}
+		})
+		w.settles()
+	})
+}
+
+func TestASilentAddressIsALastingProblemOnlyIfItIsNoMembers(t *testing.T) {
+	for id, wantPassing := range map[string]bool{"seen": false, "unseen": true, "": true} {
+		all := []Profile{{Node: "p", Sees: []string{"seen"}, Problems: []Problem{{Passing: true, Silent: true}, {Passing: true}}}, {Node: "s", ID: id}}
+		if markStrangers(all); all[0].Problems[0].Passing != wantPassing || !all[0].Problems[1].Passing {
+			t.Errorf("beside a server with the ID %q: want passing to be %t; got %+v", id, wantPassing, all[0].Problems)
+		}
+	}
+}

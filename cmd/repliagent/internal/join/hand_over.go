@@ -62,12 +62,12 @@ func askForHandOver(ctx context.Context, t *prompt.Terminal, f HandOverFlags, bl
 		return nil, errors.New("this datastore needs no hand-over by the agents, or has none; that is only for PostgreSQL, MySQL and MariaDB with plain replication, outside containers")
 	case f.Members != nil:
 		h.Members = f.Members
-	case err != nil:
-		return nil, fmt.Errorf("the other members cannot be found: %w\n  Name them with --members", err)
-	case len(found)+len(h.Members) == 0:
-		return nil, errors.New("this server has no replica that is connected\n  Name the members with --members")
-	default:
+	case err == nil && len(found)+len(h.Members) > 0:
 		h.Members = slices.Compact(slices.Sorted(slices.Values(append(found, h.Members...))))
+	default:
+		if h.Members, err = askForMembers(ctx, t, h.Members, cmp.Or(err, errors.New("this server has no replica that is connected"))); err != nil {
+			return nil, err
+		}
 	}
 	h.OptionFile, h.Admin.User = cmp.Or(f.OptionFile, h.OptionFile), cmp.Or(f.AdminUser, h.Admin.User)
 	if err := d.askForClients(ctx, t, f); err != nil {
@@ -81,6 +81,20 @@ func askForHandOver(ctx context.Context, t *prompt.Terminal, f HandOverFlags, bl
 	}
 	h.Replication.User = cmp.Or(f.ReplicationUser, h.Replication.User)
 	return d, d.askForReplication(ctx, t, passwords)
+}
+
+// askForMembers is for members that cannot be found. The earlier ones may be nil.
+func askForMembers(ctx context.Context, t *prompt.Terminal, earlier []string, why error) ([]string, error) {
+	switch {
+	case len(earlier) > 0:
+		t.Say("warning: the list of members stays, because they cannot be found: %s. To change it, give --members", why)
+		return earlier, nil
+	case !t.Interactive:
+		return nil, fmt.Errorf("the other members cannot be found: %w\n  Name them with --members", why)
+	}
+	t.Say("The other members cannot be found: %s.", why)
+	answer, err := t.Ask(ctx, "Addresses of the primary and of all its replicas, as HOST:PORT:")
+	return strings.Fields(strings.ReplaceAll(answer, ",", " ")), err
 }
 
 const replicationFile = "replication.pw"
@@ -233,12 +247,12 @@ func reportHandOver(ctx context.Context, t *prompt.Terminal, block config.Datast
 		return err
 	}
 	defer store.Close()
-	t.Say("this server and %s take part in hand-overs", strings.Join(block.HandOver.Members, ", "))
-	problems := store.HandOverProblems(ctx)
+	t.Say("the members for hand-overs are %s", strings.Join(block.HandOver.Members, ", "))
+	problems, ofRights := store.HandOverProblems(ctx)
 	for _, problem := range problems {
 		t.Say("warning: %s", problem)
 	}
-	if len(problems) > 0 {
+	if ofRights {
 		t.Say("The least rights that the agent needs:\n\n  %s\n", strings.ReplaceAll(store.Rights(), "\n", "\n  "))
 	}
 	t.Say("Once all members are set up, test the whole hand-over with: replictl plan builtin.switchover")

@@ -47,7 +47,7 @@ func (m *mover) identify(ctx context.Context, address string) (*server, error) {
 	s := &server{client: m.clients.Get(address), address: address}
 	var err error
 	if s.Variables, err = s.queryRow(ctx, identityQuery); deniesAccess(err) {
-		return nil, new(handover.Refusal("the server refuses the driver's login: %s", err).Advise("let the driver's user log in from every member"))
+		return nil, new(handover.Denial("the server refuses the driver's login: %s", err).Advise("let the driver's user log in from every member"))
 	}
 	return s, err
 }

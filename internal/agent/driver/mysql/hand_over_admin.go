@@ -215,9 +215,9 @@ func (m *mover) inSession(ctx context.Context, begin func(context.Context, *serv
 	})
 	switch {
 	case isMissingRight(err):
-		return new(handover.Refusal("the administrative user %s lacks a privilege: %s", settings.User, err).Advise(grantAdvice))
+		return new(handover.Denial("the administrative user %s lacks a privilege: %s", settings.User, err).Advise(grantAdvice))
 	case deniesAccess(err):
-		return new(handover.Refusal("the server refuses the administrative login: %s", err).Advise("set user and password in datastore.hand_over.admin"))
+		return new(handover.Denial("the server refuses the administrative login: %s", err).Advise("set user and password in datastore.hand_over.admin"))
 	}
 	return err
 }

@@ -39,7 +39,7 @@ func (m *mover) TryReplication(ctx context.Context, address string) error {
 	_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
 	switch {
 	case deniesAccess(err):
-		return new(handover.Refusal("the replication login is refused: %s", err).
+		return new(handover.Denial("the replication login is refused: %s", err).
 			Advise("correct datastore.hand_over.replication, or %s", grantAdvice))
 	case unverified || errors.Is(err, gomysql.ErrNoTLS):
 		return new(handover.Refusal("TLS fails: %s", err).Advise("correct that server's certificate, or datastore.hand_over.replication.tls"))
@@ -87,7 +87,7 @@ func (m *mover) logInAsReplica(ctx context.Context, address string, encrypted bo
 	return withSession(ctx, settings, func(source *server) error {
 		missing, err := source.missingRights(ctx, replicationRight)
 		if err == nil && len(missing) > 0 {
-			return new(handover.Refusal("the user %s lacks the privilege %s", login.User, replicationRight).Advise(grantAdvice))
+			return new(handover.Denial("the user %s lacks the privilege %s", login.User, replicationRight).Advise(grantAdvice))
 		}
 		return err
 	})

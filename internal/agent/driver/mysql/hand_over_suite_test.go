@@ -78,3 +78,19 @@ func TestAPlainPrimaryHandsOverWithoutALoss(t *testing.T) {
 		run("MariaDB 11.8", newerMariaDB, true, false)
 	}
 }
+
+func TestAnOldPrimaryThatRelaysNothingIsNotBlamedForItsFormerReplicas(t *testing.T) {
+	t.Parallel()
+	l := movable(drivertest.NewLab(t), mariaDB(t), false, true).handingOver()
+	first := l.nodes[0]
+	first.addOptions("log_slave_updates=OFF")
+	l.Restart(first.Server)
+	first.addOptions("log_slave_updates")
+	h := l.Attach().WithWriters(l)
+	defer h.ShowIfFailed()
+	h.SwitchTo(l.nodes[1].Server)
+	if events := h.Do("run", "events", "last"); strings.Contains(events, "log_slave_updates") {
+		t.Errorf("want no advice to rebuild the replicas; got:\n%s", events)
+	}
+	h.Judge()
+}

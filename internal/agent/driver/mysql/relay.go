@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -34,7 +35,9 @@ func (m *mysql) askNextRelay(ctx context.Context, own *server) nextRelay {
 	if !own.relaysNothing() || own.Variables["replica_connections"] == "0" {
 		return relayStaysOff
 	}
-	if replicas, _ := own.replicas(ctx); len(replicas) == 0 { // after an error, the next status check asks again
+	// The server keeps listing a replica that has changed its source, until it next tries to send to it.
+	replicas, _ := own.replicas(ctx) // after an error, the next status check asks again
+	if !slices.ContainsFunc(m.askReplicas(ctx, replicas), func(r reply) bool { return r.err() != nil || r.Server.follows(own.id()) }) {
 		return relayStaysOff
 	}
 	pid, _ := m.config.Listener(m.config.Address) // without a PID, findProcess tries the unit

@@ -1,6 +1,7 @@
 package postgresql
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -28,6 +29,12 @@ import (
 type mover struct {
 	*postgresql
 	file *driver.HandOverConfig
+
+	// copied is the last try of refreshPassword.
+	copied struct {
+		password string
+		at       time.Time
+	}
 
 	mu      sync.Mutex // no other lock is taken while mu is held
 	admin   *admin     // nil until it is needed
@@ -66,9 +73,14 @@ func (p *postgresql) FindMembers(ctx context.Context) ([]string, error) {
 		addresses = append(addresses, primary.Address)
 	}
 	for _, to := range primary.standbys() {
-		if to.Host != "" && len(p.peers) == 0 {
-			addresses = append(addresses, pg.JoinAddress(to.Host, primary.Settings["port"]))
+		if to.Host == "" || len(p.peers) > 0 {
+			continue
 		}
+		address := pg.JoinAddress(to.Host, primary.Settings["port"])
+		if found, err := readServer(ctx, p.servers.Get(address)); slices.Contains(addresses, address) || err == nil && !found.Standby {
+			return nil, fmt.Errorf("several of them run on %s, and PostgreSQL does not know their ports", to.Host)
+		}
+		addresses = append(addresses, address)
 	}
 	slices.Sort(addresses)
 	return slices.Compact(addresses), nil
@@ -113,7 +125,7 @@ func refusalOf(err error, advice string) error {
 		return err
 	}
 	why := reason.Of(err).Value()
-	return new(handover.Refusal("%s", why.Cause).Advise("%s", cmp.Or(why.Advice, advice)))
+	return new(handover.Denial("%s", why.Cause).Advise("%s", cmp.Or(why.Advice, advice)))
 }
 
 func (m *mover) TryReplication(ctx context.Context, address string) error {
@@ -364,13 +376,46 @@ func (m *mover) pointAt(ctx context.Context, move handover.Move, address string)
 	}
 	if password != "" {
 		values["passfile"] = filepath.Join(a.dataDir, passwordFile)
-		line := "*:*:*:*:" + strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password) + "\n"
-		if err := a.view.WriteFile(values["passfile"], []byte(line), 0o600); err != nil {
+		if err := a.view.WriteFile(values["passfile"], passwordLine(password), 0o600); err != nil {
 			return err
 		}
 	}
 	return m.run(ctx, "ALTER SYSTEM SET primary_slot_name = "+literal(slot), "ALTER SYSTEM SET primary_conninfo = "+literal(formatConninfo(values)),
 		"SELECT pg_reload_conf()")
+}
+
+func passwordLine(password string) []byte {
+	return []byte("*:*:*:*:" + strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(password) + "\n")
+}
+
+// refreshPassword copies a new password into the passwordFile of a standby that uses that file, once its source accepts the password.
+// The calls must not overlap.
+func (m *mover) refreshPassword(ctx context.Context) error {
+	password, err := m.file.Replication.Password()
+	if err != nil || password == "" || password == m.copied.password && time.Since(m.copied.at) < time.Minute {
+		return err
+	}
+	m.copied.password, m.copied.at = password, time.Now()
+	own, err := readServer(ctx, m.own())
+	if err != nil {
+		return err
+	}
+	source := conninfoValues(own.Settings["primary_conninfo"])
+	if !own.Standby || filepath.Base(source["passfile"]) != passwordFile || source["user"] != m.file.Replication.User || len(own.upstreams()) == 0 {
+		return nil
+	}
+	a, err := m.asAdmin(ctx)
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(a.dataDir, passwordFile)
+	if old, _, _ := a.view.ReadFile(path); bytes.Equal(old, passwordLine(password)) || !slices.Contains(m.file.Members, own.upstreams()[0]) {
+		return nil
+	}
+	if err := m.TryReplication(ctx, own.upstreams()[0]); err != nil {
+		return err
+	}
+	return a.view.WriteFile(path, passwordLine(password), 0o600)
 }
 
 func formatConninfo(values map[string]string) string {

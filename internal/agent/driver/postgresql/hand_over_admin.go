@@ -81,12 +81,12 @@ func (m *mover) reopenAdmin(ctx context.Context) (*admin, error) {
 	}
 	answer, err := a.Run(ctx, "SELECT current_setting('is_superuser') || current_setting('data_directory')")
 	if err == nil && string(answer) != "on"+a.dataDir {
-		err = new(handover.Refusal("it is no superuser of this server").Advise(advice))
+		err = new(handover.Denial("it is no superuser of this server").Advise(advice))
 	}
 	if err != nil {
 		a.Close()
 		if problem, is := refusalOf(err, advice).(*handover.Problem); is {
-			return nil, new(handover.Refusal("its administrative login fails: %s", problem.Cause).Advise("%s", problem.Advice))
+			return nil, new(handover.Denial("its administrative login fails: %s", problem.Cause).Advise("%s", problem.Advice))
 		}
 		return nil, reason.Errorf("its administrative login fails: %w", err)
 	}

@@ -92,6 +92,13 @@ func TestAHandOverThatWouldLoseSomethingIsRefusedUntilItIsCured(t *testing.T) {
 		cure()
 		awaitPlan(h, successor)
 	}
+	t.Log("an address in the file belongs to no member")
+	whole := follower.Datastore
+	follower.Datastore = strings.Replace(whole, "members: [", fmt.Sprintf("members: ['127.0.0.1:%d', ", l.Port()), 1)
+	h.StartAgentOf(follower.Server)
+	awaitPlan(h, successor, "remove it from datastore.hand_over.members")
+	follower.Datastore = whole
+	h.StartAgentOf(follower.Server)
 	t.Log("doctor finds a decayed set-up without a plan")
 	cure := statements("ALTER ROLE replicator PASSWORD 'rotated'", "ALTER ROLE replicator PASSWORD '"+drivertest.Password+"'")()
 	h.JudgeCauses(drivertest.Cause{Code: record.FindingRestartRefused, Names: []string{"hand-over", "replicator"}})

@@ -125,7 +125,7 @@ func TestJoinSetsAHandOverUpAndPrintsWhatToGrant(t *testing.T) {
 	t.Parallel()
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	standby, invitation := l.standby(l.members[0].address, true, ""), l.Invite()
-	printed, ok := invitation.JoinAnswering("hand_over\nyes\nreplicator\nits password\n", standby.Server, Kind.Name, standby.address)
+	printed, ok := invitation.JoinAnswering("hand_over\n"+l.members[0].address+", "+standby.address+"\nyes\nreplicator\nits password\n", standby.Server, Kind.Name, standby.address)
 	if !ok || !strings.Contains(printed, "local all postgres peer") {
 		t.Error("want the join to succeed, and to name the missing rule")
 	}
@@ -133,5 +133,32 @@ func TestJoinSetsAHandOverUpAndPrintsWhatToGrant(t *testing.T) {
 		if file := invitation.File(standby.Server); !strings.Contains(file, want) || strings.Contains(file, "its password") {
 			t.Errorf("want %q and no password in the file; got:\n%s", want, file)
 		}
+	}
+}
+
+func TestAStandbyGetsARotatedPasswordOfReplication(t *testing.T) {
+	t.Parallel()
+	l := newPlainLab(drivertest.NewLab(t), debian(t), 1, "").handingOver(findPrimary)
+	file := l.WriteFile("replication.pw", drivertest.Password)
+	for _, m := range l.members {
+		m.Datastore = strings.Replace(m.Datastore, "replicator, password: {file: "+l.PasswordFile, "replicator, password: {file: "+file, 1)
+	}
+	h := l.Attach().WithWriters(l)
+	defer h.ShowIfFailed()
+	standby, primary := l.members[0], l.members[1]
+	h.SwitchTo(primary.Server)
+	primary.sql("ALTER ROLE replicator PASSWORD 'rotated'")
+	l.WriteFile("replication.pw", "rotated")
+	l.Restart(standby.Server)
+	h.Judge()
+}
+
+func TestSetUpAsksForTheMembersIfTheyShareAHost(t *testing.T) {
+	t.Parallel()
+	l := newPlainLab(drivertest.NewLab(t), debian(t), 1, "")
+	l.members[0].Datastore = fmt.Sprintf("driver: postgresql, address: '%s', user: replicante, %s", l.members[0].address, l.Secured())
+	f := l.Attach()
+	if printed, ok := f.On(f.Agents["pg-1"], "hand-over", "set-up", "--clients", "find_primary", "--replication-user", "replicator"); ok || !strings.Contains(printed, "--members") {
+		t.Error("want the set-up to ask for --members")
 	}
 }

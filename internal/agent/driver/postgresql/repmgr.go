@@ -364,6 +364,9 @@ func (p *postgresql) CleanUp(ctx context.Context) error {
 	_ = p.repmgr.resume(ctx)
 	_ = p.repmgr.remind(ctx)
 	p.repmgr.refreshNodes(ctx)
+	if p.mover != nil {
+		_ = p.mover.refreshPassword(ctx) // the primary's prediction reports a login that fails
+	}
 	return nil
 }
 
