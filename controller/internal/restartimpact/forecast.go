@@ -184,7 +184,11 @@ func (r *Result) addHarms(found []finding, stops map[string]Stop) {
 	const maxWarnings = 10
 	refusesStop := func(f finding) bool { return stops[f.node].Check.Refuses(f.Harm) }
 	refusesRun := func(f finding) bool { return refusesStop(f) && !stops[f.node].MayRepair }
-	if at := slices.IndexFunc(found, refusesRun); at >= 0 {
+	at := slices.IndexFunc(found, func(f finding) bool { return refusesRun(f) && f.Kind == record.HarmNoHandOver }) // no override lifts it
+	if at < 0 {
+		at = slices.IndexFunc(found, refusesRun)
+	}
+	if at >= 0 {
 		r.Refusal, found = merge(found, found[at], sameKind)
 		r.Refusals = append(r.Refusals, *r.Refusal)
 	}
