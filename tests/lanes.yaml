@@ -138,7 +138,7 @@
     - {part: survival, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
     - {part: containers, budget: 12m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/containers]}
     - {part: neighbours, budget: 9m, cores: 0.8, needs: [programs, releases], tags: [outside], flags: [-parallel=3], tests: [tests/robustness/neighbours]}
-    - {part: hand-over, budget: 9m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [tests/robustness/neighbours/hand_over_test.go]}
+    - {part: plain-machines, budget: 9m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [tests/robustness/neighbours/hand_over_test.go]}
     - {part: packages, budget: 8m, cores: 0.8, needs: [lab-files], tags: [outside], tests: [tests/packages]}
     - part: lab-faults
       budget: 10m
@@ -233,6 +233,21 @@
     - {part: mysql, budget: 15m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/mysql]}
     - {part: mongodb, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [internal/agent/driver/mongodb]}
     - {part: postgresql, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [internal/agent/driver/postgresql]}
+    - part: plain-primaries
+      budget: 24m
+      cores: 0.4
+      needs: [programs]
+      tags: [outside]
+      flags: [-parallel=6]
+      tests:
+        - internal/agent/driver/mysql/hand_over_clients_test.go
+        - internal/agent/driver/mysql/hand_over_suite_test.go
+        - internal/agent/driver/mysql/hand_over_test.go
+        - internal/agent/driver/postgresql/hand_over_clients_address_test.go
+        - internal/agent/driver/postgresql/hand_over_clients_test.go
+        - internal/agent/driver/postgresql/hand_over_refusals_test.go
+        - internal/agent/driver/postgresql/hand_over_test.go
+        - internal/agent/driver/postgresql/repmgr_test.go
     - {part: etcd, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/etcd]}
 
     # Without -short, the engine's property tests try five times as many histories.
