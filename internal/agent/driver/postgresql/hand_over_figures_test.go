@@ -39,7 +39,7 @@ func TestFiguresOfAHandOver(t *testing.T) {
 		_, port, _ := strings.Cut(l.standby(first.address, true, settings).address, ":")
 		// pgbench ends when it loses its connections.
 		load := `while :; do "$0" -n -c 4 -T 3600 "$1"; sleep 0.1; done`
-		l.Server(&drivertest.Server{Name: "pgbench", Command: l.Unprivileged("sh", "-c", load, filepath.Join(l.programs, "pgbench"),
+		l.Server(&drivertest.Server{Name: "pgbench", Command: l.Unprivileged("env", "HOME="+l.Dir, "sh", "-c", load, filepath.Join(l.programs, "pgbench"),
 			conninfoOf("127.0.0.1,127.0.0.1:"+ports+","+port)+" target_session_attrs=read-write")})
 		measure(t, l, nil)
 		const size = "SELECT pg_size_pretty(pg_database_size('postgres')) || ', ' || count(*) / extract(epoch FROM max(mtime) - min(mtime))::int || ' transactions/s' " +
