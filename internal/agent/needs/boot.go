@@ -40,7 +40,9 @@ func (c *checker) checkBoot() {
 	gaps := len(c.result.NotCheckedAtBoot)
 	b := &boot{checker: c, end: end, mounts: mounts()}
 	b.checkStart()
+	b.checkFstab()
 	b.checkMounts()
+	b.checkKernel()
 	if end > 0 && !c.container {
 		b.checkTemporary()
 		b.checkAddresses()
@@ -51,6 +53,24 @@ func (c *checker) checkBoot() {
 	if c.Memory.HugePages && !declared("vm.nr_hugepages", kernelSettings...) && !declared("hugepages", "/proc/cmdline") && !declared("nr_hugepages", scripts...) {
 		c.report(MayFailAtBoot, failure{Place: c.Memory.Place, cause: "it needs huge pages, and no file sets vm.nr_hugepages", advice: "add that setting to /etc/sysctl.d"})
 	}
+}
+
+// checkKernel finds a kernel setting that is high enough only until the next boot.
+func (b *boot) checkKernel() {
+	for _, k := range b.Kernel {
+		if !k.tooLow(kernelSetting(k.Name)) && !k.isDeclared(linesOf(kernelSettings...)) && !declared(k.Name, scripts...) {
+			b.report(MayFailAtBoot, failure{Place: Place{Setting: k.Name}, cause: fmt.Sprintf("it needs a %s of at least %d, and no file sets that", k.Name, k.Least),
+				advice: "add that setting to /etc/sysctl.d"})
+		}
+	}
+}
+
+// isDeclared reports whether a line of sysctl.d gives the setting a value that is high enough.
+func (k KernelSetting) isDeclared(lines []string) bool {
+	return slices.ContainsFunc(lines, func(line string) bool {
+		name, value, _ := strings.Cut(line, "=")
+		return line == unreadable || strings.ReplaceAll(strings.Trim(name, "- \t"), "/", ".") == k.Name && !k.tooLow(value)
+	})
 }
 
 func (c *checker) doubtAtBoot(what string) {

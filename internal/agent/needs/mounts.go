@@ -67,27 +67,24 @@ func (b *boot) mountsItself(point string) bool {
 
 // whyUnmounted continues the words "the volume". The result is empty if the next boot would mount the volume, as far as is known.
 func (b *boot) whyUnmounted(point string) (why, advice string) {
-	const table = "/etc/fstab"
 	unit, err := b.options.Boot.Mount(b.ctx, point)
 	if err != nil {
 		b.doubtAtBoot("the mounts, because " + err.Error())
 		return "", ""
 	}
-	booted := machine.StartedExactly(1)
-	edited := booted != nil && machine.System().Changed(table).After(*booted)
+	edited := fstabIsEdited()
 	// systemd learns of a new line only at a daemon-reload, but the next boot reads it in any case.
-	for _, line := range slices.Backward(linesOf(table)) {
-		fields := append(strings.Fields(line), "", "", "", "")
-		if fields[1] == "" || b.mountPoint(unescapeMount(fields[1])) != point {
+	for _, line := range slices.Backward(parseFstab(linesOf(fstab))) {
+		if b.mountPoint(line.point) != point {
 			continue
 		}
-		options := strings.Split(fields[3], ",")
+		options := line.options
 		switch {
 		case slices.Contains(options, "noauto") && !slices.Contains(options, "x-systemd.automount") && !unit.AtBoot() && !b.namedByScript(point) &&
 			(edited || b.end > 0 && unit.Mounted > b.end):
-			return "has the option noauto in " + table, "remove that option"
-		case edited && sourceIsMissing(fields[0]):
-			return "has a line in " + table + " whose device does not exist", "correct that line"
+			return "has the option noauto in " + fstab, "remove that option"
+		case edited && line.isMissing(machine.System().Missing):
+			return "has a line in " + fstab + " whose device does not exist", "correct that line"
 		}
 		return "", ""
 	}
@@ -97,18 +94,9 @@ func (b *boot) whyUnmounted(point string) (why, advice string) {
 	case unit.OwnFile && (unit.ByManager || b.end > 0 && unit.Mounted > b.end):
 		return "has a mount unit that would not start at boot", "enable that unit"
 	case edited && (unit.FromTable || unit.ByManager && unit.Noticed):
-		return "is no longer in " + table, "add it again"
+		return "is no longer in " + fstab, "add it again"
 	case b.end > 0 && unit.Mounted > b.end:
-		return "was mounted by hand", "add it to " + table
+		return "was mounted by hand", "add it to " + fstab
 	}
 	return "", ""
-}
-
-// sourceIsMissing reports whether the device or the directory in the first field of /etc/fstab certainly does not exist.
-func sourceIsMissing(source string) bool {
-	if tag, name, tagged := strings.Cut(source, "="); tagged {
-		dir := "/dev/disk/by-" + strings.ToLower(tag)
-		return !machine.System().Missing(dir) && !strings.Contains(name, `\`) && machine.System().Missing(filepath.Join(dir, strings.Trim(name, `"`)))
-	}
-	return filepath.IsAbs(source) && !strings.HasPrefix(source, "//") && machine.System().Missing(unescapeMount(source))
 }

@@ -31,7 +31,14 @@ type List struct {
 	Memory    Memory
 	// OpenFiles is the lowest limit of open files with which the server starts, or 0.
 	OpenFiles uint64
+	Kernel    []KernelSetting
 	Faults    []Fault
+}
+
+// KernelSetting is a sysctl that a server checks at its start, and whose default is too low.
+type KernelSetting struct {
+	Name  string
+	Least int64
 }
 
 // Place is a setting, and the line that sets it. File is empty for a default or an argument.

@@ -310,3 +310,17 @@ func TestAStartWithoutTheLatestDataIsALossUnlessTheServerCopiesItBack(t *testing
 		}
 	}
 }
+
+func TestAKernelSettingMustBeHighEnoughNowAndInAFile(t *testing.T) {
+	s := startServer(t)
+	for least, want := range map[int64]string{1: "", 1 << 40: "warns"} {
+		if s.Kernel = []KernelSetting{{"vm.max_map_count", least}}; s.outcome() != want {
+			t.Errorf("with a need of %d: want %q; got %+v", least, want, s.check())
+		}
+	}
+	for line, want := range map[string]bool{"vm.max_map_count=262144": true, "-vm/max_map_count = 1048576": true, unreadable: true, "vm.max_map_count = 65530": false, "vm.swappiness=262144": false} {
+		if got := (KernelSetting{"vm.max_map_count", 262144}).isDeclared([]string{line}); got != want {
+			t.Errorf("%q: want %t; got %t", line, want, got)
+		}
+	}
+}

@@ -183,21 +183,25 @@ func (c *checker) deny(p Path) *denial {
 	return nil
 }
 
-// closedByUnit reports whether the unit hides a path, or lets nobody write where the start has to. The most specific entry counts.
+// closedByUnit reports whether the unit hides a path, or lets nobody write where the start has to.
 func (c *checker) closedByUnit(p Path) bool {
-	path := c.target(p.Path)
-	depth := func(dirs []string) int {
-		deepest := -1
-		for _, dir := range dirs {
-			if within(path, dir, c.target(dir)) {
-				deepest = max(deepest, len(c.target(dir)))
-			}
-		}
-		return deepest
-	}
 	box := c.Definition.Sandbox
-	open, writes := depth(box.Writable), p.Access != Read && p.Access != execute
-	return depth(box.Hidden) > open || writes && depth(box.ReadOnly) > open
+	return c.hiddenByUnit(p) || p.Access != Read && p.Access != execute && c.depth(p, box.ReadOnly) > c.depth(p, box.Writable)
+}
+
+func (c *checker) hiddenByUnit(p Path) bool {
+	return c.depth(p, c.Definition.Sandbox.Hidden) > c.depth(p, c.Definition.Sandbox.Bound)
+}
+
+// depth returns how specific the deepest of the directories above a path is, or -1.
+func (c *checker) depth(p Path, dirs []string) int {
+	path, deepest := c.target(p.Path), -1
+	for _, dir := range dirs {
+		if within(path, dir, c.target(dir)) {
+			deepest = max(deepest, len(c.target(dir)))
+		}
+	}
+	return deepest
 }
 
 // target resolves the symbolic links in a path, as far as the path exists.
@@ -297,6 +301,9 @@ func (c *checker) describe(p Path, d *denial) failure {
 	case errors.Is(d.err, errSandbox):
 		f.cause = fmt.Sprintf("the sandbox of %s does not let the server %s %s", c.Definition.By, verb, noun)
 		f.advice, f.detail = c.Definition.Sandbox.Advice, "The path is "+p.Path+"."
+		if c.hiddenByUnit(p) {
+			f.advice = c.Definition.Sandbox.HiddenAdvice
+		}
 	case errors.Is(d.err, unix.EROFS):
 		f.cause, f.advice = noun+" is on a read-only file system", "repair that file system"+orSetting
 	default:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
@@ -89,6 +90,21 @@ func (c *checker) checkOpenFiles() {
 			f.changed = true
 			c.fail(f)
 			return
+		}
+	}
+}
+
+func (k KernelSetting) tooLow(value string) bool {
+	number, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+	return err == nil && number < k.Least
+}
+
+// checkKernelNow finds a kernel setting that has been lowered. It only warns, because the server may not check it in every set-up.
+func (c *checker) checkKernelNow() {
+	for _, k := range c.Kernel {
+		if value := kernelSetting(k.Name); k.tooLow(value) {
+			c.fail(failure{Place: Place{Setting: k.Name}, changed: true, cause: fmt.Sprintf("it needs a %s of at least %d, and the machine has %s", k.Name, k.Least, value),
+				advice: "raise it with sysctl -w, and in /etc/sysctl.d"})
 		}
 	}
 }

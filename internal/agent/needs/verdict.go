@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -87,7 +88,7 @@ func Check(ctx context.Context, o Options, lists ...List) *Result {
 			r.Unsupervised = r.Unsupervised || l.Companion == ""
 		}
 		for _, check := range []func(){c.checkDefinition, c.checkProgram, c.checkData, c.checkPaths, c.checkKeys, c.checkAddresses, c.checkMemory,
-			c.checkOpenFiles, c.checkFaults, c.checkBoot} {
+			c.checkKernelNow, c.checkOpenFiles, c.checkFaults, c.checkBoot} {
 			r.Unfinished = r.Unfinished || ctx.Err() != nil
 			if !r.Unfinished {
 				check()
@@ -127,6 +128,8 @@ func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
 		for _, command := range slices.Concat(l.Definition.Before, l.Definition.Start) {
 			if known := c.wrappersOf(command); len(known) > 0 {
 				c.wrappers = append(c.wrappers, known...)
+			} else if filepath.IsAbs(command.Program) && machine.System().Missing(command.Program) && len(c.helpers) == 0 {
+				continue // it repairs nothing, and no earlier command could make it
 			} else if command.Role != supervisor.Starts || !c.isOwn(command) {
 				c.helpers = append(c.helpers, command)
 			}

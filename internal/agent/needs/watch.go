@@ -36,7 +36,7 @@ func (w *Watch) follow(c *checker) {
 	if c.Definition == nil || c.Managed {
 		return
 	}
-	for _, path := range append([]string{"/etc/fstab", "/etc/group"}, c.Definition.Watch...) {
+	for _, path := range append([]string{fstab, "/etc/group"}, c.Definition.Watch...) {
 		w.add(watchedPath{path, true})
 	}
 }

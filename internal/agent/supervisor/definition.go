@@ -143,7 +143,10 @@ const (
 // Sandbox has the parts of the file system that a supervisor closes to its processes.
 type Sandbox struct {
 	Hidden, ReadOnly, Writable []string
-	Advice                     string // how to open a path
+	// Bound has the mounts that show through a hidden directory. No writable path does.
+	Bound []string
+	// Advice says how to make a path writable, and HiddenAdvice how to show one.
+	Advice, HiddenAdvice string
 }
 
 // Resource is a limit of a resource. A Max of 0 means no limit.

@@ -107,6 +107,8 @@ func (m *Machine) PowerOn(ctx context.Context) error {
 		if m.init != 0 {
 			if state, err = m.Run(ctx, "systemctl is-system-running --wait"); strings.Contains(state, "running") || strings.Contains(state, "degraded") {
 				return nil
+			} else if strings.Contains(state, "maintenance") {
+				return ErrEmergency
 			}
 		}
 		select {
@@ -119,6 +121,9 @@ func (m *Machine) PowerOn(ctx context.Context) error {
 		}
 	}
 }
+
+// ErrEmergency means that a machine has stopped its boot in emergency mode.
+var ErrEmergency = errors.New("the machine has booted into emergency mode")
 
 // findInit returns the PID of the machine's systemd, which is a child of nspawn. It returns 0 if systemd has not started yet.
 func (m *Machine) findInit() int {

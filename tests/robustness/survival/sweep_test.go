@@ -148,7 +148,11 @@ func (m *machine) survives(c trial) bool {
 	}
 	if c.reboots {
 		_, _ = m.try("systemctl reboot") // the shutdown may end this command
-		must(m.t, m.AwaitReboot(context.WithoutCancel(m.t.Context())))
+		err := m.AwaitReboot(context.WithoutCancel(m.t.Context()))
+		if errors.Is(err, lab.ErrEmergency) {
+			return false
+		}
+		must(m.t, err)
 	} else {
 		_, _ = m.try("timeout 30 systemctl restart " + m.server.unit) // the data decides
 	}

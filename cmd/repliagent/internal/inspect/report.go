@@ -91,7 +91,7 @@ type Finding struct {
 	Data record.Document `json:"data,omitempty"`
 }
 
-var neverChecked = []string{"damage inside data files", "what a script or a plugin does at the start", "other machines and the network"}
+var neverChecked = []string{"damage inside data files", "what a script or a plugin does at the start", "this machine's firewall", "other machines and the network"}
 
 func needsAgent(driver string) []string {
 	stalls := "whether writes stall"

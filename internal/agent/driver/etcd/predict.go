@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"path/filepath"
 	"regexp"
@@ -48,8 +49,28 @@ func (e *etcd) Predict(ctx context.Context, restart driver.Restart) (p driver.Pr
 	default:
 		p.Compared, p.Changes, l.Faults = true, next.changes(now), next.faults(now)
 	}
+	next.judgeNewCluster(len(restart.Facts.Members), &p, &l)
 	p.Needs, p.Files = []needs.List{l}, l.Files
 	return p, nil
+}
+
+// judgeNewCluster finds a leftover of a disaster recovery. It does no harm to a single member, until others are added.
+func (o *options) judgeNewCluster(members int, p *driver.Prediction, l *needs.List) {
+	const name, advice = "force-new-cluster", "remove that setting"
+	cause := "it would start with " + o.at(name).String() + ", and so would found a cluster of its own"
+	switch {
+	case o.fault != nil || !isOn(o.text(name)):
+	case members > 1:
+		p.Harms = append(p.Harms, record.Harm{Kind: record.HarmOwnCluster, Setting: name, Cause: record.AsSentence(cause), Advice: record.AsSentence(advice)})
+	default:
+		l.Faults = append(l.Faults, needs.Fault{Place: o.at(name), Proven: true, Cause: cause, Advice: advice})
+	}
+}
+
+// isOn reads a boolean as a flag, a variable or a file spells it.
+func isOn(text string) bool {
+	on, _ := strconv.ParseBool(text)
+	return on || slices.Contains([]string{"y", "yes", "on"}, strings.ToLower(text))
 }
 
 // runningOptions returns nil if they come from a file that has changed before the driver read it.
@@ -90,21 +111,21 @@ func (o *options) changes(now *options) (changes []record.SettingChange) {
 	return changes
 }
 
-// faults returns the new settings that etcd rejects or ignores, and one that must not stay.
+// faults returns the new settings that etcd rejects or ignores.
 func (o *options) faults(now *options) (faults []needs.Fault) {
 	for _, name := range slices.Sorted(maps.Keys(o.values)) {
 		set := o.values[name]
 		place := cmp.Or(flatyaml.Where(set.at.File, set.at.Line), "its unit")
 		fault := needs.Fault{Place: set.at, Proven: true, Advice: "correct or remove it"}
 		switch old := now.values[name].text == set.text; {
-		case name == "force-new-cluster" && set.text == "true":
-			fault.Cause, fault.Advice = "it would start with "+set.at.String()+", and so would found a cluster of its own", "remove that setting"
 		case old:
 			continue
 		case !isKnown(name):
 			fault.Setting, fault.Cause, fault.Detail = "", place+" has an option that etcd does not know", fmt.Sprintf("The option is %.80q.", set.at.Setting)
 		case !fits(name, set.text):
 			fault.Cause = place + " has an invalid value for " + name
+		case strings.HasPrefix(name, "listen-") && strings.HasSuffix(name, "-urls") && slices.ContainsFunc(strings.Split(set.text, ","), namesHost):
+			fault.Cause, fault.Advice, fault.Fatal = place+" has a host name in "+name+", and etcd listens only on IP addresses", "write the IP address there", true
 		default:
 			continue
 		}
@@ -114,6 +135,13 @@ func (o *options) faults(now *options) (faults []needs.Fault) {
 		faults = append(faults, needs.Fault{Place: o.conflict, Proven: true, Cause: "etcd rejects " + o.conflict.String() + ", because a flag sets the same", Advice: "remove one of them"})
 	}
 	return faults
+}
+
+// namesHost reports whether a URL of HTTP has a name other than localhost.
+func namesHost(address string) bool {
+	parsed, err := url.Parse(strings.TrimSpace(address))
+	return err == nil && strings.HasPrefix(parsed.Scheme, "http") && parsed.Hostname() != "" && parsed.Hostname() != "localhost" && !strings.Contains(parsed.Hostname(), ":") &&
+		net.ParseIP(parsed.Hostname()) == nil
 }
 
 // fits reports whether a value has the form of a setting's default.

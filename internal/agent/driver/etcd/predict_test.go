@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 )
 
@@ -36,7 +37,9 @@ func TestTheNextOptionsAreComparedWithThoseOfTheStart(t *testing.T) {
 		{"--heartbeat-interval=1", "data-dir: /data\nheartbeat-interval: 200", ""},
 		{"--data-dir=/secret", "", "data-dir > heartbeat-interval 200>100"},
 		{same + "--snapshot-cuont=5", "", "its unit has an option that etcd does not know"},
-		{same + "--force-new-cluster", "", "force-new-cluster false>true it would start with --force-new-cluster, and so would found a cluster of its own"},
+		{same + "--force-new-cluster", "", "force-new-cluster false>true"},
+		{same + "--listen-peer-urls=http://db-1:2380,http://[::1]:2380", "", "listen-peer-urls http://localhost:2380>http://db-1:2380,http://[::1]:2380 " +
+			"its unit has a host name in listen-peer-urls, and etcd listens only on IP addresses"},
 		{same + "ETCD_DATA_DIR=/data", "", "etcd rejects ETCD_DATA_DIR, because a flag sets the same"},
 	} {
 		var got []string
@@ -49,6 +52,23 @@ func TestTheNextOptionsAreComparedWithThoseOfTheStart(t *testing.T) {
 		}
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: want %q; got %q", c.words, c.want, got)
+		}
+	}
+}
+
+func TestForceNewClusterIsAHarmInEverySpellingIfThereAreOtherMembers(t *testing.T) {
+	for _, c := range []struct {
+		words, text string
+		on          bool
+	}{{"--force-new-cluster", "", true}, {"ETCD_FORCE_NEW_CLUSTER=True", "", true}, {"ETCD_FORCE_NEW_CLUSTER=1", "", true}, {"", "force-new-cluster: yes", true},
+		{"ETCD_FORCE_NEW_CLUSTER=False", "", false}, {"", "force-new-cluster: no", false}, {"", "", false}} {
+		for _, members := range []int{1, 3} {
+			var p driver.Prediction
+			var l needs.List
+			optionsOf(t, c.words, c.text).judgeNewCluster(members, &p, &l)
+			if (len(p.Harms) == 1) != (c.on && members > 1) || (len(l.Faults) == 1) != (c.on && members == 1) {
+				t.Errorf("%s%s with %d members: want it found: %t; got %v and %v", c.words, c.text, members, c.on, p.Harms, l.Faults)
+			}
 		}
 	}
 }

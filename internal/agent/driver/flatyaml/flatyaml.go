@@ -22,11 +22,18 @@ const maxNodes = 100_000 // aliases can make a small file huge
 
 // Parse returns the settings in a file. A section may appear twice, but a setting may not. Its errors can quote the file.
 func Parse(file string, text []byte) (map[string]Value, error) {
+	values, _, err := ParseAll(file, text)
+	return values, err
+}
+
+// ParseAll is like Parse, and also returns the keys that have no value.
+func ParseAll(file string, text []byte) (values, empty map[string]Value, _ error) {
 	var document yaml.Node
 	if err := yaml.Unmarshal(text, &document); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	values, nodes := map[string]Value{}, 0
+	values, empty = map[string]Value{}, map[string]Value{}
+	nodes := 0
 	var walk func(name string, key, n *yaml.Node) error
 	walk = func(name string, key, n *yaml.Node) error {
 		nodes++
@@ -53,6 +60,7 @@ func Parse(file string, text []byte) (map[string]Value, error) {
 		}
 		switch _, repeated := values[name]; {
 		case n.Tag == "!!null":
+			empty[name] = Value{File: file, Line: key.Line}
 		case name == "" || repeated:
 			return fmt.Errorf("line %d: a key is missing or repeated", key.Line)
 		default:
@@ -61,9 +69,9 @@ func Parse(file string, text []byte) (map[string]Value, error) {
 		return nil
 	}
 	if len(document.Content) == 0 {
-		return values, nil
+		return values, empty, nil
 	}
-	return values, walk("", document.Content[0], document.Content[0])
+	return values, empty, walk("", document.Content[0], document.Content[0])
 }
 
 // Valid reports whether a text has the syntax of YAML.

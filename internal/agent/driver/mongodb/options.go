@@ -2,6 +2,7 @@ package mongodb
 
 import (
 	_ "embed"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,6 +30,11 @@ func isKnown(option string) bool {
 	return len(lookUp(func(name string, _ []string) bool {
 		return option == name || strings.HasPrefix(option, strings.TrimSuffix(name, ".")+".") && (strings.HasSuffix(name, ".") || name == "operationProfiling.filter")
 	})) > 0
+}
+
+// isSection reports whether a name only groups options. The server rejects such a key without a value.
+func isSection(key string) bool {
+	return !isKnown(key) && len(lookUp(func(name string, _ []string) bool { return strings.HasPrefix(name, key+".") })) > 0
 }
 
 // startOptions are the options of the next start, as far as the file and the command line tell.
@@ -97,7 +103,13 @@ func (o *startOptions) readFile(p *needs.Process) {
 		return
 	}
 	at := needs.Place{File: o.file}
-	switch values, err := flatyaml.Parse(o.file, text); {
+	values, empty, err := flatyaml.ParseAll(o.file, text)
+	sections := slices.DeleteFunc(slices.Sorted(maps.Keys(empty)), func(name string) bool { return !isSection(name) })
+	switch {
+	case err == nil && len(sections) > 0:
+		at.Line = empty[sections[0]].Line
+		o.fault = &needs.Fault{Place: at, Fatal: true, Cause: flatyaml.Where(at.File, at.Line) + " has the section " + sections[0] + " with nothing in it",
+			Advice: "remove that line, or make it a comment too"}
 	case err == nil:
 		o.values = values
 		o.partial = strings.Contains(string(text), "__rest") || strings.Contains(string(text), "__exec")

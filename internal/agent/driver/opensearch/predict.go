@@ -5,7 +5,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"net"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -116,6 +118,12 @@ func (s *nodeSettings) addNeeds(l *needs.List) {
 			}
 		}
 	}
+	if s.checksItsMachine() {
+		l.OpenFiles = 65535
+		if s.values["node.store.allow_mmap"].Text != "false" {
+			l.Kernel = []needs.KernelSetting{{Name: "vm.max_map_count", Least: 262144}}
+		}
+	}
 	for _, layer := range []string{"transport", "http"} {
 		prefix := "plugins.security.ssl." + layer + "."
 		if !s.secures(layer) {
@@ -127,6 +135,15 @@ func (s *nodeSettings) addNeeds(l *needs.List) {
 		}
 		l.Keys = append(l.Keys, needs.KeyPair{Place: s.at(prefix + "pemkey_filepath"), Key: file("pemkey_filepath"), Certificate: file("pemcert_filepath")})
 	}
+}
+
+// checksItsMachine reports whether the bootstrap checks are fatal, as they are for a node that other machines can join.
+func (s *nodeSettings) checksItsMachine() bool {
+	hosts := cmp.Or(s.values["transport.host"].Text, s.values["network.host"].Text)
+	return s.values["discovery.type"].Text != "single-node" && slices.ContainsFunc(strings.Split(hosts, ","), func(host string) bool {
+		host = strings.TrimSpace(host)
+		return host != "" && host != "localhost" && !strings.HasPrefix(host, "_local") && !strings.HasPrefix(host, "$") && !net.ParseIP(host).IsLoopback()
+	})
 }
 
 // secures reports whether the security plugin uses TLS for the layer "http" or "transport".

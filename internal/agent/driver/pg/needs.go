@@ -78,9 +78,15 @@ func (s *start) at(name string) needs.Place {
 // path returns the path in a setting, which may be relative to the data directory.
 func (s *start) path(name string) string { return needs.Launch{Dir: s.data}.Path(s.value(name)) }
 
+// listItem matches an item of a list. Inside quotes, a comma is part of the item.
+var listItem = regexp.MustCompile(`"((?:[^"]|"")*)"|[^,"\s][^,]*`)
+
 func splitList(text string) (items []string) {
-	for item := range strings.SplitSeq(text, ",") {
-		item = strings.Trim(item, "\" \t")
+	for _, found := range listItem.FindAllStringSubmatch(text, -1) {
+		item := strings.TrimSpace(found[0])
+		if item[0] == '"' {
+			item = strings.ReplaceAll(found[1], `""`, `"`)
+		}
 		if item != "" {
 			items = append(items, item)
 		}
@@ -167,8 +173,11 @@ func (s *start) addLibraries() {
 				break
 			}
 		}
-		s.Paths = append(s.Paths, needs.Path{Place: s.at(setting), Path: chosen, Fatal: true, What: "a library in " + s.at(setting).String(),
-			Advice: "install it, or correct the setting"})
+		advice := "install it, or correct the setting"
+		if strings.Contains(name, ",") {
+			advice = "repeat ALTER SYSTEM with each library in quotes of its own, because it has stored the whole list as one name"
+		}
+		s.Paths = append(s.Paths, needs.Path{Place: s.at(setting), Path: chosen, Fatal: true, What: "a library in " + s.at(setting).String(), Advice: advice})
 	}
 }
 

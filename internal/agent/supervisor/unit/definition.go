@@ -36,6 +36,7 @@ func (s *Supervisor) Define(ctx context.Context, service *Service) *supervisor.D
 		// systemd replaces the output of its generators at each daemon-reload.
 		Watch: append(slices.Clip(files), localUnits+"/multi-user.target.wants", "/run/systemd/generator")}
 	d.Sandbox.Advice = "open the path in a drop-in, for example with ReadWritePaths, and run systemctl daemon-reload"
+	d.Sandbox.HiddenAdvice = "choose another path, or show this one with ProtectHome=no or InaccessiblePaths= in a drop-in, and run systemctl daemon-reload"
 	for _, path := range files {
 		d.Changed = later(d.Changed, system.Changed(path))
 	}

@@ -133,12 +133,16 @@ func readSandbox(all map[string]any) supervisor.Sandbox {
 		return found
 	}
 	s := supervisor.Sandbox{Hidden: paths("InaccessiblePaths"), ReadOnly: paths("ReadOnlyPaths"), Writable: paths("ReadWritePaths")}
+	var bound []string
 	for _, bind := range slices.Concat(units.Property[[][]any](all, "BindPaths"), units.Property[[][]any](all, "BindReadOnlyPaths")) {
-		s.Writable = append(s.Writable, units.Field[string](bind, 1))
+		bound = append(bound, units.Field[string](bind, 1))
 	}
+	s.Writable = append(s.Writable, bound...)
 	switch homes := []string{"/home", "/root", "/run/user"}; units.Property[string](all, "ProtectHome") {
-	case "yes", "tmpfs":
+	case "yes":
 		s.Hidden = append(s.Hidden, homes...)
+	case "tmpfs":
+		s.Hidden, s.Bound = append(s.Hidden, homes...), bound
 	case "read-only":
 		s.ReadOnly = append(s.ReadOnly, homes...)
 	}
