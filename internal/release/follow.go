@@ -16,6 +16,8 @@ func (r Release) TooOldFor(primary Release) bool {
 		return !primary.Behind(primary.At(ownFormat)) || r.Behind(r.At(fork))
 	case r.Product == Valkey && primary.Product == Redis:
 		return primary.At(fork).Behind(primary)
+	case r.Product == Valkey && primary.Behind(primary.At(ownFormat)):
+		return false
 	}
 	return (r.Product == Redis || r.Product == Valkey) && r.Behind(primary)
 }

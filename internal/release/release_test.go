@@ -79,6 +79,7 @@ func TestAReplicaIsTooOldOnlyForADumpThatItMayNotLoad(t *testing.T) {
 		{"redis 7.0.15", "redis 7.4.1"}: true, {"redis 7.4.1", "redis 7.0.15"}: false, {"redis 7.0.1", "redis 7.0.15"}: false, {"redis ", "redis 7.4.1"}: false,
 		{"valkey 8.1.0", "redis 7.2.4"}: false, {"valkey 9.0.0", "redis 7.4.0"}: true, {"redis 7.2.4", "valkey 8.1.0"}: false, {"redis 7.0.1", "valkey 8.1.0"}: true,
 		{"redis 8.8.0", "valkey 9.0.0"}: true, {"mongodb 6.0.1", "mongodb 7.0.1"}: false,
+		{"valkey 7.2.5", "valkey 8.1.0"}: false, {"valkey 8.1.0", "valkey 9.0.0"}: true,
 	} {
 		if got := parse(pair[0]).TooOldFor(parse(pair[1])); got != want {
 			t.Errorf("%q: want %v; got %v", pair, want, got)

@@ -103,7 +103,12 @@ func (m *mongodb) StartsAs(ctx context.Context, f driver.Facts, next release.Rel
 }
 
 // CheckUpgrade implements driver.Upgrader.
-func (m *mongodb) CheckUpgrade(ctx context.Context, f driver.Facts, _ release.Release) error {
+func (m *mongodb) CheckUpgrade(ctx context.Context, f driver.Facts, next release.Release) error {
+	if process, err := m.config.Process(ctx, f.PID); err == nil { // the plan says if the agent cannot see the server's files
+		if err := readOptions(process).removedBy(next); err != nil {
+			return err
+		}
+	}
 	if f.Role == roleArbiter {
 		return nil
 	}
@@ -116,6 +121,16 @@ func (m *mongodb) CheckUpgrade(ctx context.Context, f driver.Facts, _ release.Re
 		return m.checkShardedUpgrade(ctx)
 	}
 	return err
+}
+
+// removedBy returns an error if the file has an option with which a series does not start.
+func (o *startOptions) removedBy(next release.Release) error {
+	for _, name := range []string{"storage.journal.enabled", "net.serviceExecutor", "cloud.monitoring.free.state"} {
+		if set := o.values[name]; set.Line > 0 && next.Series() != "" && !next.Behind(at("7.0")) {
+			return reason.Errorf("%s does not start with %s", next.SeriesName(), o.at(name)).Advise("remove that option, and its section if that is then empty")
+		}
+	}
+	return nil
 }
 
 // transition matches the name of a state of the feature compatibility version. The latest one ends in the program's own series.

@@ -17,7 +17,7 @@ import (
 
 const (
 	maxIncludeDepth = 10 // MariaDB has the same limit
-	maxOptionFiles  = 200
+	maxOptionFiles  = 5000
 	maxFolderNames  = 10_000
 	maxOptionLine   = 4000 // MariaDB splits a line that is slightly longer
 )

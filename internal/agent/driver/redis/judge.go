@@ -296,7 +296,7 @@ func short(id string) string { return id[:min(len(id), 12)] }
 // a replica with priority 0 is never chosen. The higher offset breaks a tie.
 func bestCandidate(candidates []candidate) (string, error) {
 	var eligible []candidate
-	reasons := []error{errors.New("no replica can take over")}
+	var reasons []error
 	for _, c := range candidates {
 		if c.err != nil {
 			reasons = append(reasons, c.err)
@@ -307,7 +307,7 @@ func bestCandidate(candidates []candidate) (string, error) {
 		}
 	}
 	if len(eligible) == 0 {
-		return "", reason.Errorf("%w", errors.Join(reasons...)).Lacking(1)
+		return "", reason.Join([]error{errors.New("no replica can take over"), reason.Join(reasons, "; ")}, ": ").Lacking(1)
 	}
 	return slices.MinFunc(eligible, func(a, b candidate) int {
 		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(b.offset, a.offset))

@@ -221,7 +221,7 @@ func TestTheSuccessorInAClusterIsChosenByPriorityAndThenByOffset(t *testing.T) {
 		{[]candidate{{"a", 100, 9, nil}, {"b", 10, 8, nil}}, "b", ""},
 		{[]candidate{{"a", 100, 8, nil}, {"b", 100, 9, nil}}, "b", ""},
 		{[]candidate{{"a", 1, 7, behind}, {"b", 0, 9, nil}, {"c", 100, 8, nil}}, "c", ""},
-		{[]candidate{{"a", 1, 7, behind}, {"b", 0, 9, nil}}, "", "no replica can take over…a is behind"},
+		{[]candidate{{"a", 1, 7, behind}, {"b", 0, 9, nil}}, "", "no replica can take over: …a is behind; replica b"},
 	} {
 		got, err := bestCandidate(row.candidates)
 		recorded.Text(t, "the successor", got, row.want)

@@ -20,7 +20,7 @@ import (
 // These limits apply to all files of a server together.
 const (
 	maxBytes = 4 << 20
-	maxFiles = 200
+	maxFiles = 5000
 )
 
 // Start describes how a server is started.
@@ -87,9 +87,16 @@ type Files struct {
 	view                  machine.View
 	directives            []directive
 	problems              []Problem
+	including             []openInclude
 	swallowed             map[string]Place // see Swallowed
 	bytes, files, entries int
 	generated             Place // the comment below which CONFIG REWRITE appends its lines
+}
+
+// openInclude is an include whose files are being read, with the working directory at that time.
+type openInclude struct {
+	Place
+	dir string
 }
 
 // Read reads the main file, the files that it includes, and the command line.
@@ -107,7 +114,10 @@ func Read(start Start) *Files {
 }
 
 // Sought returns the paths and patterns of the configuration files. They need not exist.
-func (f *Files) Sought() []string { return f.sought[:min(len(f.sought), 2*maxFiles)] }
+func (f *Files) Sought() []string {
+	const mostWatched = 400
+	return f.sought[:min(len(f.sought), mostWatched)]
+}
 
 // Each calls do with the arguments and the place of each directive that has a name.
 func (f *Files) Each(name string, do func(args []string, at Place)) {
@@ -244,7 +254,13 @@ func (f *Files) add(at Place, words []string, included bool) bool {
 		f.skip(Problem{Place: at, What: "has a directive without a name"})
 		return included
 	case d.name == "include" && len(d.args) == 1:
-		f.include(d.args[0], at)
+		if open := (openInclude{at, f.Dir}); slices.Contains(f.including, open) {
+			f.skip(Problem{Place: at, What: "includes its own file, directly or through others, which crashes the server", Fatal: true})
+		} else {
+			f.including = append(f.including, open)
+			f.include(d.args[0], at)
+			f.including = f.including[:len(f.including)-1]
+		}
 		return true
 	case d.name == "dir" && len(d.args) == 1:
 		f.Dir = f.path(d.args[0])
