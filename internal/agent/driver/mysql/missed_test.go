@@ -70,6 +70,7 @@ func TestAReplicaThatHasMissedWritesStaysUnhealthy(t *testing.T) {
 		primary.do("TRUNCATE shop.written; INSERT INTO shop.written VALUES (100)")
 		last.awaitRow("shop.written", 100)
 		fleet.StartAgentOf(last.Server)
+		fleet.AwaitNode(last.Server, "has its new agent", func(n record.Node) bool { return n.AgentURL == fleet.Agents[last.Name].URL })
 		awaitReason(record.ReasonMissedWrites)
 		fleet.Do("node", "release", last.Name)
 		awaitReason(record.ReasonMissedWrites)
