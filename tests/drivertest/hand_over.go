@@ -77,8 +77,11 @@ func RunHandOvers(t *testing.T, topology HandOvers) {
 func (h *HandOverFleet) restartWithoutTheStep() {
 	h.T.Helper()
 	from := h.AwaitSettled()
-	h.Apply("{apiVersion: replicante.io/v1, kind: Playbook, metadata: {name: bare}, spec: {stages: [{name: restart, steps: [{name: restart, action: " +
-		record.ActionRestart + "}]}]}}")
+	h.Apply(`apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: bare}
+spec: {stages: [{name: restart, steps: [{name: restart, action: agent.replicante.io/restart}]}]}
+`)
 	var run record.Run
 	h.Read(&run, "run", "start", "bare", "--yes", "--node", from.Name)
 	h.AwaitDone(run.ID)

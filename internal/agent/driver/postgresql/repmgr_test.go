@@ -174,8 +174,11 @@ func TestAStopThatCannotPauseRepmgrIsRefused(t *testing.T) {
 	w := drivertest.StartWriter(l, writePause)
 	defer w.Stop()
 	f.AwaitHealthy()
-	f.Apply("apiVersion: replicante.io/v1\nkind: Playbook\nmetadata: {name: own}\n" +
-		"spec: {stages: [{name: restart, steps: [{name: restart, action: own}], health: {settle: 1s}}]}\n")
+	f.Apply(`apiVersion: replicante.io/v1
+kind: Playbook
+metadata: {name: own}
+spec: {stages: [{name: restart, steps: [{name: restart, action: own}], health: {settle: 1s}}]}
+`)
 
 	awaitRefusal(f, "repmgrd on "+third.Name, "builtin.restart")
 	t.Log(f.Try("", nil, "plan", "builtin.restart").Stdout)
