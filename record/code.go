@@ -340,7 +340,8 @@ const (
 	// Restarting a server [would cause a problem](config-checks.md). If the risk arises during a run, the node fails
 	// before its server is stopped. `--override bad_start` turns the refusal into a warning.
 	// Data: node, harm (the kind of problem), setting, cause, advice, others (a sample of other nodes with this problem), count (the
-	// number of affected nodes), step (during a run), at_stop (in a warning: an earlier step may repair it, and otherwise the stop is refused).
+	// number of affected nodes), step (during a run), at_stop (in a warning: an earlier step may repair it, and otherwise the stop is refused),
+	// on_all (all nodes have a change that cannot be made node by node).
 	CodeBadStart = "bad_start"
 	// The run is [certain to fail](../tasks/plan.md#the-verdict), so it was not created. No override lifts this. Data: error.
 	CodeWouldFail = "would_fail"

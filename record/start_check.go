@@ -69,6 +69,8 @@ const (
 	HarmDropsDuty          HarmKind = "drops_duty"          // The next primary does not do what this one does by its own settings, such as archiving WAL.
 	HarmNoHandOver         HarmKind = "no_hand_over"        // The hand-over of plain replication would lose or break something. No override lifts this.
 	HarmFailover           HarmKind = "failover"            // A failover manager could promote a replica while the primary is down, so that it returns as a second primary.
+	HarmAgainstData        HarmKind = "against_data"        // The server starts with a setting or a limit that does not fit its data.
+	HarmAgainstMembers     HarmKind = "against_members"     // The server starts with a setting that must be the same on the other members, and is not.
 	HarmUnmetNeed          HarmKind = "unmet_need"          // The server does not start, because the machine lacks something that it needs.
 	HarmOtherVersion       HarmKind = "other_version"       // The server does not start, because the installed version cannot take over its data or its plugins.
 	HarmOtherSeries        HarmKind = "other_series"        // The server starts in another release series, without the checks of an upgrade.

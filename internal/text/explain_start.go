@@ -1,6 +1,7 @@
 package text
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -24,6 +25,8 @@ var harmHeadlines = map[record.HarmKind]struct{ predicted, observed string }{
 	record.HarmDropsDuty:          {"would hand over to a member that does not keep its duties", "has handed over to a member that does not keep its duties"},
 	record.HarmNoHandOver:         {"cannot hand its role over", "cannot hand its role over"},
 	record.HarmFailover:           {"could be replaced while it is down", "has been replaced while it was down"},
+	record.HarmAgainstData:        {"would start with a setting that does not fit its data", "has come back with a setting that does not fit its data"},
+	record.HarmAgainstMembers:     {"would disagree with the other members after a restart", "has come back with a setting that the other members do not share"},
 	record.HarmUnmetNeed:          {"would not start again", "lacks something that it needs"},
 	record.HarmOtherSeries:        {"would change its release series in a restart", "has come back in another release series"},
 	record.HarmUnchecked:          {"cannot be checked before its stop", "could not be checked"},
@@ -45,7 +48,8 @@ func startExplainers() map[string]explainer {
 		record.CodeBadStart: func(v values) draft {
 			v = v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].predicted).with("Others", v.names("others", v.number("count")-1))
 			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not restart correctly (bad_start)").
-				cause("{cause}", "{message}", "This also concerns {Others}; replictl node get shows the repair for each.", when(v.text("step") != "", "The server was not stopped."),
+				cause("{cause}", "{message}", cmp.Or(when(v["on_all"] == true, "All nodes have this change, but it cannot be made node by node."),
+					"This also concerns {Others}; replictl node get shows the repair for each."), when(v.text("step") != "", "The server was not stopped."),
 					when(v["at_stop"] == true, "An earlier step may repair this. Otherwise the node fails before its stop.")).
 				advice("{advice}", when(v.text("node") != "" && ofNeed(v.text("harm"), ""), seeInspect))
 		},

@@ -189,7 +189,11 @@ func (r *Result) addHarms(found []finding, stops map[string]Stop) {
 		at = slices.IndexFunc(found, refusesRun)
 	}
 	if at >= 0 {
+		kind := found[at].Kind
 		r.Refusal, found = merge(found, found[at], sameKind)
+		if (kind == record.HarmAgainstData || kind == record.HarmAgainstMembers) && len(stops) > 1 && r.Refusal.Data["count"] == int64(len(stops)) {
+			r.Refusal.Data["on_all"] = true
+		}
 		r.Refusals = append(r.Refusals, *r.Refusal)
 	}
 	for _, f := range worstFirst(found, maxWarnings) {

@@ -216,3 +216,12 @@ func TestASwitchoverWarnsOfWhatARestartWouldWaitFor(t *testing.T) {
 		t.Errorf("want only a warning that the run may fail; got %+v", got)
 	}
 }
+
+func TestAChangeThatAllNodesHaveCannotBeMadeNodeByNode(t *testing.T) {
+	changed := &record.StartReport{Harms: []record.Harm{{Kind: record.HarmAgainstData, Setting: "layout", Cause: "It has changed."}}}
+	for onAll, given := range map[bool]answers{true: {"p": changed, "a": changed, "b": changed}, false: {"p": changed, "a": changed, "b": {}}} {
+		if got := ForRun(t.Context(), given, &record.Run{}, cluster(), set("p a b")).Refusal; got == nil || (got.Data["on_all"] == true) != onAll {
+			t.Errorf("want a refusal, with on_all %t; got %+v", onAll, got)
+		}
+	}
+}

@@ -1,0 +1,27 @@
+//go:build outside
+
+package survival
+
+var mongodbTrials = group{"mongodb", mongodb, []trial{
+	{name: "a tab", twin: `add $GF $'# a\tcomment'`, fault: `add $GF operationProfiling: $'\tslowOpThresholdMs: 50'`, names: "tab", certain: true},
+	{name: "an unknown option", twin: "sed -i 's/port: 27017/port: \"27017\"/' $GF", fault: "add $GF '  listen: 127.0.0.1'", names: "does not know"},
+	{name: "an empty section", twin: "add $GF replication: '  replSetName:' '#security:'", fault: "sed -i 's/^#security/security/' $GF", names: "with nothing in it", certain: true},
+	{name: "a mistyped option", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpp: 127.0.0.1'", names: "Write net.bindIp", certain: true},
+	{name: "another data directory", twin: "touch $GF", fault: "install -d -o mongodb /srv/new; sed -i 's|/var/lib/mongodb|/srv/new|' $GF", names: "storage.dbPath", certain: true},
+	{name: "the lock's owner", twin: "chgrp -R root /var/lib/mongodb", fault: "chown root /var/lib/mongodb/WiredTiger.lock", names: "WiredTiger.lock", certain: true},
+	{name: "the data directory's owner", setUp: `sed -i '/dbPath/a\  syncPeriodSecs: 600' $GF`, // the next checkpoint would end the running server
+		twin: "chmod 775 /var/lib/mongodb", fault: "chown root:root /var/lib/mongodb", names: "may not work in", certain: true},
+	{name: "the catalog's owner", twin: "touch /var/lib/mongodb/notes.txt", fault: "chown root /var/lib/mongodb/WiredTiger.wt", names: "WiredTiger.wt", certain: true},
+	{name: "a socket of root", twin: "touch /tmp/mongodb-27018.sock", fault: "chown root /tmp/mongodb-27017.sock", names: "Unix socket", certain: true},
+	{name: "the key file's mode", setUp: "(umask 077; openssl rand -hex 20 >/srv/key); chown mongodb /srv/key; add $GF security: '  keyFile: /srv/key' '  transitionToAuth: true'",
+		twin: "chmod 400 /srv/key", fault: "chmod 440 /srv/key", names: "security.keyFile", certain: true},
+	{name: "the log's directory", twin: "rm /var/log/mongodb/*", fault: "rm -r /var/log/mongodb", names: "systemLog.path", certain: true},
+	{name: "a key of another certificate", setUp: mongoTLS, twin: renew, fault: mismatch, names: "does not belong", certain: true},
+	{name: "an expired certificate", setUp: mongoTLS, twin: "expire b", fault: "expire a", names: "expired on", certain: true},
+	{name: "an address", setUp: "vip add; add /etc/rc.local 'ip address add 10.99.0.5/32 dev lo'; sed -i 's/bindIp: .*/&,10.99.0.5/' $GF", twin: "vip del; vip add", fault: "vip del",
+		names: "10.99.0.5", certain: true},
+	{name: "a directory under /run", setUp: "install -d -o mongodb /run/db; add $GF processManagement: '  pidFilePath: /run/db/pid'", twin: "add /etc/tmpfiles.d/db.conf 'd /run/db 0755 mongodb'",
+		fault: "rm -r /etc/tmpfiles.d/db.conf /run/db; install -d -o mongodb /run/db; systemctl restart mongod", names: "a reboot removes", reboots: true},
+	{name: "ip_nonlocal_bind", setUp: "sysctl -q net.ipv4.ip_nonlocal_bind=1; sed -i 's/bindIp: .*/&,10.99.0.5/' $GF", twin: "add /etc/sysctl.d/db.conf net.ipv4.ip_nonlocal_bind=1",
+		fault: "rm /etc/sysctl.d/db.conf", names: "ip_nonlocal_bind", reboots: true},
+}}
