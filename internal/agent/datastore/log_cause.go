@@ -47,7 +47,9 @@ func (s *server) markLogs() (observe func(context.Context, *serverStatus)) {
 		}
 		switch {
 		case status.Status == wire.StatusHealthy:
-			s.log.skipTo(serverEnd)
+			if !s.isReplaced(status.StartID) { // its successor may have been started too early, and have failed already
+				s.log.skipTo(serverEnd)
+			}
 			s.struggle.Store(nil)
 		case (status.answers() || status.notListening) && oldIsGone && from == s.log.position():
 			s.struggle.Store(&struggle{began, start{status.StartID, status.PID}, status.WhyStatus()})
@@ -62,6 +64,12 @@ func (s *server) markLogs() (observe func(context.Context, *serverStatus)) {
 		}
 		s.history.Logs, s.history.SentinelLogs = s.log.known(), s.sentinelLog.known()
 	}
+}
+
+// isReplaced reports whether the agent has ordered the restart of the process with a start ID.
+func (s *server) isReplaced(startID string) bool {
+	stop := s.pending.peek().Stop
+	return stop.pending(startID) && !stop.Held
 }
 
 // sentinelDown returns the index of the reason that the node's Sentinel does not answer, or -1.

@@ -2,8 +2,12 @@ package datastore
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
@@ -43,7 +47,7 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 			data.CopiesBack = data.CopiesBack && status.HandOverMode != driver.Alone
 		}
 	}
-	a := machineAnswer{Result: *needs.Check(ctx, needs.Options{Boot: d.host.Boot(), OwnRestart: d.supervisor.Traits().Indirect,
+	a := machineAnswer{Result: *needs.Check(ctx, needs.Options{Boot: d.host.Boot(), OwnRestart: d.supervisor.Traits().Indirect, Served: d.served,
 		ManualStart: d.file.Accepts(config.AcceptManualStart), VolatileData: d.file.Accepts(config.AcceptVolatileData)}, lists...)}
 	if p.Details == nil {
 		p.Details = map[string]string{}
@@ -78,6 +82,13 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 	}
 	p.AddNotChecked(strings.Join(a.NotChecked, "; "))
 	p.Harms, p.machine = append(p.Harms, a.harms...), a
+}
+
+// served implements needs.Options.Served.
+func (d *Datastore) served(ctx context.Context, at *net.TCPAddr) []*x509.Certificate {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return d.server.config.ReadChain(ctx, at.String(), new(tls.Config), d.kind.StartTLS)
 }
 
 func harmOf(kind record.HarmKind, f needs.Finding, details map[string]string) record.Harm {

@@ -35,6 +35,7 @@ type server struct {
 	elected     bool                                      // true if a primary reported by the probe needs no hand-over
 	timeout     time.Duration
 	files       *watched.Files
+	pending     *pendingFile
 	log         *logSearch
 	sentinelLog *logSearch
 	struggle    atomic.Pointer[struggle]     // the last one since the server was healthy, or nil
@@ -121,7 +122,7 @@ func (s *serverStatus) rejoined() bool { return s.Status == wire.StatusHealthy |
 // newServer takes from the argument members what a driver needs to work with the other nodes.
 func newServer(c Config, kind driver.Kind, on *host.Host, notes *pendingFile, members driver.Config) (*server, error) {
 	s := &server{kind: kind, credentials: newCredentials(c), probe: c.Probe, elected: c.File.Primary.Has(config.PrimaryElected),
-		timeout: c.File.Timeout, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
+		timeout: c.File.Timeout, pending: notes, marks: recentMarks{}, workAges: workAges{}, files: watched.New(c.File.WatchFiles, c.DataDir)}
 	s.config = driver.Config{Login: driver.Login{Address: c.File.Address, User: c.File.User}, Options: c.File.Options, Accept: c.File.Accept,
 		Keys: c.File.DriverKeys(), MaxLag: c.File.MaxLag, Supervisor: on.Named, Host: on,
 		Notes: notes, Memory: notes.memory, CustomHandOver: c.File.Replace.HandOver != "", LagGrace: new(driver.LagGrace), DataDir: c.DataDir,

@@ -11,7 +11,7 @@ func TestAChangeAgainstTheMembersIsAHarmOnlyWhileTheServerAgreesWithThem(t *test
 	agreements := []Agreement{{Kind: record.HarmAgainstData, Settings: []string{"layout.*"}, Effect: "it would not open its data", Way: "copy it anew"},
 		{Kind: record.HarmAgainstMembers, Settings: []string{"name"}, Effect: "it would not rejoin"}}
 	for _, c := range []struct {
-		status wire.Status
+		status string
 		mode   HandOverMode
 		want   int
 	}{{wire.StatusHealthy, CanHandOver, 2}, {wire.StatusUnhealthy, CanHandOver, 1}, {wire.StatusHealthy, Alone, 1}} {

@@ -294,6 +294,8 @@ type Kind struct {
 	Elects bool
 	// PeersVerify is true if the driver may set Presented.PeersVerify. Each start check then reads the certificates.
 	PeersVerify bool
+	// StartTLS is set if the protocol begins in plain text. See Config.ReadChain.
+	StartTLS func(net.Conn) error
 	// IsFull reports whether an error of Status means that the server has no free connection. It may be nil.
 	IsFull func(error) bool
 	// Rights returns the commands that grant a user the minimum rights for the driver. PASSWORD is a placeholder in these commands.

@@ -33,6 +33,7 @@ var (
 
 	jsonLevel   = regexp.MustCompile(`"(?:s|level|log\.level|error_severity)": ?"(\w+)"`)
 	jsonSession = regexp.MustCompile(`"ctx":"conn\d`)
+	jsonBackend = regexp.MustCompile(`"backend_type":"(client backend|not initialized|walsender)"`) // PostgreSQL's jsonlog
 	systemdLine = regexp.MustCompile(`^(\S+\.service: |(Starting|Started|Stopping|Stopped|Failed to start) \S+\.service)`)
 	levelName   = regexp.MustCompile(`^.{0,120}?(?:\b(TRACE|DEBUG|INFO|NOTICE|DEPRECATION|WARN|WARNING|ERROR|SEVERE|FATAL|CRITICAL)\b|` +
 		`\[(Note|System|Warning|Error)\]| ([DINWEC]) \| |\blevel=(\w+))`)
@@ -61,6 +62,8 @@ func recognize(line string) entry {
 			e := entry{form: jsonObject, level: levels[strings.ToLower(parts[1])], hasError: strings.Contains(line, `"error":`)}
 			if jsonSession.MatchString(line) && e.level < failure { // MongoDB's other members log in as __system
 				e.client, e.hasError = !strings.Contains(line, `"__system"`), false
+			} else if jsonBackend.MatchString(line) && parts[1] != "PANIC" {
+				e.client = true
 			}
 			return e
 		}

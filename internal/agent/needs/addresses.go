@@ -71,9 +71,10 @@ type addressFacts struct {
 // ipFacts is what the machine says about one IP address of an Address.
 type ipFacts struct {
 	netip.Addr
-	absent bool // no process can listen on it
-	inUse  bool // the server listens on it now
-	taken  bool // another process has the port
+	absent   bool // no process can listen on it
+	noFamily bool // the kernel has no IPv6, and servers skip such an address
+	inUse    bool // the server listens on it now
+	taken    bool // another process has the port
 }
 
 // askAddress resolves an address, and compares it with the machine's addresses and with the sockets of the server and of other processes.
@@ -87,10 +88,11 @@ func (c *checker) askAddress(a Address, own, others []netip.AddrPort) (addressFa
 		c.result.Watch.addAddress(c, ip)
 		at := netip.AddrPortFrom(ip, uint16(a.Port))
 		facts.ips = append(facts.ips, ipFacts{
-			Addr:   ip,
-			absent: !ip.IsUnspecified() && !machine.HasAddress(c.PID, ip) && !bindsAnyAddress(ip),
-			inUse:  slices.ContainsFunc(own, func(held netip.AddrPort) bool { return held.Addr() == ip }),
-			taken:  !slices.Contains(own, at) && slices.ContainsFunc(others, func(held netip.AddrPort) bool { return overlap(held, at) }),
+			Addr:     ip,
+			noFamily: ip.Is6() && machine.System().Missing("/proc/net/if_inet6"),
+			absent:   !ip.IsUnspecified() && !machine.HasAddress(c.PID, ip) && !bindsAnyAddress(ip),
+			inUse:    slices.ContainsFunc(own, func(held netip.AddrPort) bool { return held.Addr() == ip }),
+			taken:    !slices.Contains(own, at) && slices.ContainsFunc(others, func(held netip.AddrPort) bool { return overlap(held, at) }),
 		})
 	}
 	return facts, nil
@@ -113,7 +115,7 @@ func judgeAddress(a Address, facts addressFacts) (_ *addressFault, works bool) {
 	works = slices.ContainsFunc(facts.ips, func(ip ipFacts) bool { return !ip.absent && !ip.taken })
 	var absent, taken *addressFault
 	for _, ip := range facts.ips {
-		required := !a.Optional && (facts.literal || !ip.IsLoopback()) // localhost may name ::1 on a machine without IPv6
+		required := !a.Optional && !ip.noFamily && (facts.literal || !ip.IsLoopback()) // localhost may name ::1 on a machine without IPv6
 		switch {
 		case ip.absent && (ip.inUse || required):
 			absent = &addressFault{ip: ip, changed: ip.inUse || facts.hostsChanged, fatal: a.Fatal && facts.literal && !a.Optional}

@@ -50,8 +50,9 @@ func (c *checker) checkBoot() {
 	if len(c.result.NotCheckedAtBoot) == gaps {
 		c.checked("the start at boot")
 	}
-	if c.Memory.HugePages && !declared("vm.nr_hugepages", kernelSettings...) && !declared("hugepages", "/proc/cmdline") && !declared("nr_hugepages", scripts...) {
-		c.report(MayFailAtBoot, failure{Place: c.Memory.Place, cause: "it needs huge pages, and no file sets vm.nr_hugepages", advice: "add that setting to /etc/sysctl.d"})
+	pages := KernelSetting{"vm.nr_hugepages", c.Memory.Bytes / max(hugePageSize(), 1)}
+	if c.Memory.HugePages && !pages.isDeclared(linesOf(kernelSettings...)) && !declared("hugepages", "/proc/cmdline") && !declared("nr_hugepages", scripts...) {
+		c.report(MayFailAtBoot, failure{Place: c.Memory.Place, cause: "it needs huge pages, and no file sets enough in vm.nr_hugepages", advice: "add that setting to /etc/sysctl.d"})
 	}
 }
 
@@ -283,7 +284,16 @@ func (b *boot) checkAddresses() {
 
 func (b *boot) checkAddress(a Address, ip netip.Addr) {
 	setting := nonlocalBind(ip)
-	if declared(ip.String(), networks...) || b.namedByScript(ip.String()) || bindsAnyAddress(ip) && declared(setting, slices.Concat(kernelSettings, scripts)...) {
+	if bindsAnyAddress(ip) && declared(setting, slices.Concat(kernelSettings, scripts)...) {
+		return
+	}
+	if provider := providerOf(ip); provider != "" && b.Definition != nil && !b.Managed && len(b.helpers) == 0 && provider != b.Definition.Name &&
+		b.options.Boot.MayOvertake(b.ctx, b.Definition.Name, provider) {
+		b.report(MayFailAtBoot, failure{Place: a.Place, cause: fmt.Sprintf("the address %s in %s comes from %s, and at boot the server does not wait for that", ip, a, provider),
+			advice: fmt.Sprintf("add After=%s to the server's unit, or set %s in /etc/sysctl.d", provider, setting)})
+		return
+	}
+	if declared(ip.String(), networks...) || b.namedByScript(ip.String()) {
 		return
 	}
 	switch static := machine.FindStaticAddress(ip); {
@@ -301,9 +311,34 @@ func (b *boot) namedByScript(word string) bool {
 	return slices.ContainsFunc(b.helpers, func(h supervisor.Command) bool {
 		return h.Role != supervisor.Starts && hasWord(strings.Join(h.Args, " "), word)
 	}) ||
-		slices.ContainsFunc(linesOf(scripts...), func(line string) bool {
-			return hasWord(line, word) && (strings.Contains(line, "mount ") || strings.Contains(line, "ip a") || strings.Contains(line, "ifconfig "))
-		})
+		makes(linesOf(scripts...), word)
+}
+
+// makes reports whether a command among the lines mounts a path, or adds an address.
+func makes(lines []string, word string) bool {
+	return slices.ContainsFunc(lines, func(line string) bool {
+		return hasWord(line, word) && (strings.Contains(line, "mount ") || strings.Contains(line, "ip a") || strings.Contains(line, "ifconfig "))
+	})
+}
+
+// providerOf returns the service that adds an address beside the machine's network, or "".
+func providerOf(ip netip.Addr) string {
+	for _, path := range machine.System().Glob("/etc/systemd/system/*.service") {
+		if makes(linesOf(path), ip.String()) && !strings.Contains(path, "@.") {
+			return filepath.Base(path)
+		}
+	}
+	static := machine.FindStaticAddress(ip)
+	switch {
+	case static == nil:
+	case !machine.System().Missing("/etc/wireguard/" + static.Interface.Name + ".conf"):
+		return "wg-quick@" + static.Interface.Name + ".service"
+	case static.Interface.Name == "docker0":
+		return "docker.service"
+	case strings.HasPrefix(static.Interface.Name, "tailscale"):
+		return "tailscaled.service"
+	}
+	return ""
 }
 
 // madeByDaemon reports whether a VPN or a container engine makes an interface, which may be long after the boot.

@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/x509"
 	"encoding/pem"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -22,6 +23,7 @@ func (c *checker) checkKeys() {
 		c.checked("keys and certificates")
 		chain := ParseCertificates(text)
 		key, hasKey := parseKey(keyText)
+		fits := func(one *x509.Certificate) bool { return key.Equal(one.PublicKey) }
 		changed := slices.MaxFunc([]time.Time{c.inside.Changed(pair.Key), c.inside.Changed(pair.Certificate)}, time.Time.Compare)
 		f := failure{Place: pair.Place, changed: changed.After(c.Started), fatal: pair.Fatal && time.Since(changed) > renewalTime,
 			detail: "The key is in " + pair.Key + ", and the certificate is in " + pair.Certificate + "."}
@@ -31,16 +33,23 @@ func (c *checker) checkKeys() {
 		switch {
 		case !hasKey:
 			f.cause, f.advice = "the file in "+pair.String()+" has no key", "restore the key"
-		case !strings.Contains(string(text), "CERTIFICATE-----"):
-			f.cause, f.advice = "the file of the certificate for "+pair.String()+" has no certificate", "restore the certificate"
+		case pair.Plain && encrypted.Match(keyText):
+			f.cause, f.advice = "the key in "+pair.String()+" is encrypted, and the server has no password for it", "install the key without a password"
+		case !hasBlock(text, "CERTIFICATE"):
+			f.cause, f.advice = "the file of the certificate for "+pair.String()+" has no whole certificate", "restore the certificate"
 		case len(chain) == 0:
 			continue
-		case key != nil && !slices.ContainsFunc(chain, func(one *x509.Certificate) bool { return key.Equal(one.PublicKey) }):
+		case key != nil && !slices.ContainsFunc(chain, fits):
 			f.cause, f.advice = "the key in "+pair.String()+" does not belong to its certificate", "install the key and the certificate of one pair"
+		case key != nil && !fits(chain[0]):
+			f.cause, f.advice = "the key in "+pair.String()+" does not belong to the first certificate of its chain", "put the server's own certificate first"
 		case pair.Current && time.Now().After(chain[0].NotAfter):
 			f.cause, f.advice = "the certificate for "+pair.String()+" expired on "+chain[0].NotAfter.UTC().Format("2006-01-02 at 15:04")+" UTC", "renew the certificate"
 			f.changed, f.fatal = f.changed || chain[0].NotAfter.After(c.Started), pair.Fatal
 		default:
+			if c.inside.Changed(pair.Certificate).After(c.Started) || c.settingChanged(pair.Place) {
+				c.checkRenewal(pair, chain)
+			}
 			continue
 		}
 		c.fail(f)
@@ -57,13 +66,20 @@ func ParseCertificates(text []byte) (chain []*x509.Certificate) {
 	return chain
 }
 
+var encrypted = regexp.MustCompile(`BEGIN ENCRYPTED PRIVATE KEY|Proc-Type: 4,ENCRYPTED`)
+
+// hasBlock reports whether a text has a whole block of PEM whose type has a suffix. OpenSSL reads some blocks that Go does not, so the end counts.
+func hasBlock(text []byte, suffix string) bool {
+	return regexp.MustCompile(`-----END [A-Z0-9 ]*` + suffix + `-----`).Match(text)
+}
+
 type publicKey interface{ Equal(crypto.PublicKey) bool }
 
 // parseKey returns the public half of the first private key in a file. That is nil if the key is encrypted, or of an unknown kind. A
 // file in another format than PEM counts as having a key.
 func parseKey(text []byte) (public publicKey, found bool) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if !strings.Contains(block.Type, "KEY") {
+		if !strings.Contains(block.Type, "PRIVATE KEY") {
 			continue
 		}
 		var key any
@@ -81,6 +97,6 @@ func parseKey(text []byte) (public publicKey, found bool) {
 		}
 		return public, true
 	}
-	block, _ := pem.Decode(text)
-	return nil, len(strings.TrimSpace(string(text))) > 0 && (block == nil || strings.Contains(string(text), "KEY"))
+	isPEM := strings.Contains(string(text), "-----BEGIN ")
+	return nil, hasBlock(text, "PRIVATE KEY") || !isPEM && strings.TrimSpace(string(text)) != ""
 }

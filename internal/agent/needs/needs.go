@@ -31,8 +31,16 @@ type List struct {
 	Memory    Memory
 	// OpenFiles is the lowest limit of open files with which the server starts, or 0.
 	OpenFiles uint64
-	Kernel    []KernelSetting
-	Faults    []Fault
+	// FullOpenFiles is the limit below which the server starts with less than it has now.
+	FullOpenFiles Limit
+	Kernel        []KernelSetting
+	Faults        []Fault
+}
+
+// Limit is what a setting needs of a resource.
+type Limit struct {
+	Setting string
+	Needs   uint64
 }
 
 // KernelSetting is a sysctl that a server checks at its start, and whose default is too low.
@@ -104,6 +112,8 @@ type Mode struct {
 	// Own is true if the path must belong to the server's user. If ForbiddenIfRoot is not 0, it may also belong to root.
 	Own             bool
 	ForbiddenIfRoot fs.FileMode
+	// AnyOf has bits of which a library that the server loads must have one. The unit must also let the server run code from there.
+	AnyOf fs.FileMode
 }
 
 // KeyPair is a key in PEM format that must belong to a certificate. Both can be in one file. List the files as paths too.
@@ -113,6 +123,8 @@ type KeyPair struct {
 	Fatal            bool
 	// Current is true if the server does not start with an expired certificate.
 	Current bool
+	// Plain is true if the server has no password for the key.
+	Plain bool
 }
 
 // Address is where a server listens. Host is an IP address, a name, or "*".

@@ -226,7 +226,8 @@ func TestAKeyOfAnotherCertificateRefusesNothingDuringARenewal(t *testing.T) {
 	encrypted := string(pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("x")}))
 	s := startServer(t)
 	for i, c := range []struct{ key, certificate, want string }{
-		{key, certificate, ""}, {certificate + key, key + authority + certificate, ""}, {encrypted, certificate, ""},
+		{key, certificate, ""}, {certificate + key, key + certificate + authority, ""}, {encrypted, certificate, ""},
+		{key, authority + certificate, "warns"}, {key[:60], certificate, "warns"}, {key, certificate[:200], "warns"},
 		{otherKey, certificate, "warns"}, {"", certificate, "warns"}, {key, key, "warns"},
 	} {
 		began := time.Now()

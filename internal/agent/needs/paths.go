@@ -26,15 +26,16 @@ type denial struct {
 
 // The denials that no system call returns.
 var (
-	errExists  = errors.New("the path exists")
-	errMode    = errors.New("the mode is forbidden")
-	errOwner   = errors.New("the owner is forbidden")
-	errSandbox = errors.New("the unit's sandbox closes the path")
+	errExists    = errors.New("the path exists")
+	errMode      = errors.New("the mode is forbidden")
+	errNoExecute = errors.New("the library is not executable")
+	errOwner     = errors.New("the owner is forbidden")
+	errSandbox   = errors.New("the unit's sandbox closes the path")
 )
 
 // definite reports whether the denial would be the same at the next try.
 func (d *denial) definite() bool {
-	return slices.ContainsFunc([]error{unix.ENOENT, unix.ENOTDIR, unix.EISDIR, unix.ELOOP, unix.EACCES, unix.EPERM, unix.EROFS, errExists, errMode, errOwner, errSandbox},
+	return slices.ContainsFunc([]error{unix.ENOENT, unix.ENOTDIR, unix.EISDIR, unix.ELOOP, unix.EACCES, unix.EPERM, unix.EROFS, errExists, errMode, errNoExecute, errOwner, errSandbox},
 		func(known error) bool { return errors.Is(d.err, known) })
 }
 
@@ -78,6 +79,8 @@ func probe(v machine.View, p Path) *denial {
 	}
 	if info.Mode()&forbidden != 0 {
 		return &denial{p.Path, errMode}
+	} else if p.Mode.AnyOf != 0 && info.Mode()&p.Mode.AnyOf == 0 {
+		return &denial{p.Path, errNoExecute}
 	}
 	return nil
 }
@@ -170,7 +173,7 @@ func (c *checker) deny(p Path) *denial {
 	}
 	closed := c.closedByUnit(p)
 	switch {
-	case d == nil && closed && !c.Managed && c.definitionMayHaveChanged():
+	case d == nil && closed && !c.Managed && (c.definitionMayHaveChanged() || c.barredByUnit(p)):
 		return &denial{p.Path, errSandbox}
 	case d == nil:
 		return nil
@@ -186,11 +189,16 @@ func (c *checker) deny(p Path) *denial {
 // closedByUnit reports whether the unit hides a path, or lets nobody write where the start has to.
 func (c *checker) closedByUnit(p Path) bool {
 	box := c.Definition.Sandbox
-	return c.hiddenByUnit(p) || p.Access != Read && p.Access != execute && c.depth(p, box.ReadOnly) > c.depth(p, box.Writable)
+	return c.hiddenByUnit(p) || c.barredByUnit(p) || p.Access != Read && p.Access != execute && c.depth(p, box.ReadOnly) > c.depth(p, box.Writable)
 }
 
 func (c *checker) hiddenByUnit(p Path) bool {
 	return c.depth(p, c.Definition.Sandbox.Hidden) > c.depth(p, c.Definition.Sandbox.Bound)
+}
+
+// barredByUnit reports whether the unit lets the server run no code from a library.
+func (c *checker) barredByUnit(p Path) bool {
+	return p.Mode.AnyOf != 0 && c.depth(p, c.Definition.Sandbox.NoCode) > c.depth(p, c.Definition.Sandbox.Code)
 }
 
 // depth returns how specific the deepest of the directories above a path is, or -1.
@@ -234,11 +242,13 @@ func (c *checker) startsAsRoot() bool {
 	return c.Definition != nil && c.Container() == nil && (c.Definition.DynamicUser || c.Definition.User == "" && c.inside.User.UID != 0 && len(c.wrappers) == 0)
 }
 
-// checkUnderNewRules warns if the user gets at a path only through a group that the user has left. AppArmor and SELinux are not modelled.
+// checkUnderNewRules finds a path that the user gets at only through a group that the user has left. AppArmor and SELinux are not modelled.
 func (c *checker) checkUnderNewRules(p Path) {
 	if left, remaining := c.leftGroups(); len(left) > 0 {
 		if d := probe(c.inside.As(remaining), p); d != nil && errors.Is(d.err, unix.EACCES) {
-			c.fail(failure{Place: p.Place, path: d.at, changed: true, cause: fmt.Sprintf("the user %s has left a group that it needs for %s", c.user, p.noun()),
+			// A directory service could still give the user that group.
+			fatal := p.Fatal && c.inside.Exact && !c.startsAsRoot() && onlySources("group", "files", "compat", "systemd")
+			c.fail(failure{Place: p.Place, path: d.at, changed: true, fatal: fatal, cause: fmt.Sprintf("the user %s has left a group that it needs for %s", c.user, p.noun()),
 				advice: "add the user to " + strings.Join(left, " or ") + " again", detail: c.stateOf(d.at)})
 		}
 	}
@@ -296,6 +306,8 @@ func (c *checker) describe(p Path, d *denial) failure {
 		f.cause, f.advice = noun+" exists", "remove it, unless you intend that"
 	case errors.Is(d.err, errMode):
 		f.cause, f.advice = noun+" has a mode that the server rejects", fmt.Sprintf("give it to the user %s, with the mode %04o", c.user, p.usualMode())
+	case errors.Is(d.err, errNoExecute):
+		f.cause, f.advice = noun+" is not executable", "run chmod +x on it"
 	case errors.Is(d.err, errOwner):
 		f.cause, f.advice = noun+" has an owner that the server rejects", fmt.Sprintf("give it to the user %s, with the mode %04o", c.user, p.usualMode())
 	case errors.Is(d.err, errSandbox):
@@ -303,6 +315,8 @@ func (c *checker) describe(p Path, d *denial) failure {
 		f.advice, f.detail = c.Definition.Sandbox.Advice, "The path is "+p.Path+"."
 		if c.hiddenByUnit(p) {
 			f.advice = c.Definition.Sandbox.HiddenAdvice
+		} else if c.barredByUnit(p) {
+			f.cause, f.advice = fmt.Sprintf("the sandbox of %s does not let the server load %s", c.Definition.By, noun), c.Definition.Sandbox.CodeAdvice
 		}
 	case errors.Is(d.err, unix.EROFS):
 		f.cause, f.advice = noun+" is on a read-only file system", "repair that file system"+orSetting
@@ -332,6 +346,10 @@ func (c *checker) stateOf(path string) string {
 		return path + " is missing."
 	}
 	stat := info.Sys().(*syscall.Stat_t)
-	return fmt.Sprintf("%s belongs to %s:%s, and has the mode %04o. It was last changed on %s.", path, machine.UserName(int(stat.Uid)),
-		machine.GroupName(int(stat.Gid)), info.Mode().Perm(), machine.ChangeTime(info).Format(time.DateTime))
+	state := fmt.Sprintf("%s belongs to %s:%s, and has the mode %04o.", path, machine.UserName(int(stat.Uid)), machine.GroupName(int(stat.Gid)), info.Mode().Perm())
+	// Each new entry changes a directory too, and a change before the start has done no harm.
+	if changed := machine.ChangeTime(info); changed.After(c.Started) && (!info.IsDir() || changed.After(info.ModTime())) {
+		state += " It was last changed on " + changed.Format(time.DateTime) + "."
+	}
+	return state
 }

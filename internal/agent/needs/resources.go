@@ -43,6 +43,9 @@ func (c *checker) checkMemory() {
 	case m.Bytes > number(info.MemTotalBytes)+number(info.SwapTotalBytes):
 		f.cause, f.fatal = needs+"the machine has less memory and swap", m.Fatal && kernelSetting("vm.overcommit_memory") != "1"
 		f.detail = "The machine has " + size(number(info.MemTotalBytes)+number(info.SwapTotalBytes)) + "."
+	case !m.HugePages && kernelSetting("vm.overcommit_memory") == "2" && m.Bytes > number(info.CommitLimitBytes):
+		f.cause, f.fatal, f.changed = needs+"the kernel grants less with vm.overcommit_memory = 2", m.Fatal, true
+		f.advice, f.detail = "lower the setting, or raise vm.overcommit_ratio", "CommitLimit is "+size(number(info.CommitLimitBytes))+"."
 	case limit.Max > 0 && !m.HugePages && uint64(m.Bytes) > limit.Max && number(info.SwapTotalBytes) == 0:
 		f.cause, f.advice = needs+c.Definition.By.String()+" allows only "+size(int64(limit.Max)), "raise "+limit.Setting+", or lower the setting"
 		f.changed = limit.Changed.After(c.Started)
@@ -52,22 +55,52 @@ func (c *checker) checkMemory() {
 	c.fail(f)
 }
 
+func hugePageSize() int64 {
+	if proc, err := procfs.NewDefaultFS(); err == nil {
+		if info, err := proc.Meminfo(); err == nil && info.HugepagesizeBytes != nil {
+			return int64(*info.HugepagesizeBytes)
+		}
+	}
+	return 2 << 20
+}
+
 // maxOpenFiles limits the open files that a check looks at.
 const maxOpenFiles = 500
 
-// checkOpenFiles only ever warns, because a process holds files that it will never need again.
+// checkLimit judges only the hard limit of open files, because most servers raise their soft limit by themselves.
+func (c *checker) checkLimit(open uint64) {
+	if c.Definition == nil || !c.Definition.Loaded || c.Definition.MaxOpenFiles.Max == 0 {
+		return
+	}
+	limit, full := c.Definition.MaxOpenFiles, c.FullOpenFiles
+	f := failure{Place: Place{Setting: limit.Setting}, changed: true, advice: "raise " + limit.Setting,
+		cause: fmt.Sprintf("%s allows only %d open files, and the server needs more", c.Definition.By, limit.Max)}
+	switch {
+	case limit.Max < max(open, c.OpenFiles):
+		f.fatal, f.detail = limit.Max < c.OpenFiles, fmt.Sprintf("It has %d open now.", open)
+	case limit.Max < full.Needs && limit.Max < hardLimitOf(c.PID):
+		f.cause += fmt.Sprintf(" for its present %s", full.Setting)
+	default:
+		return
+	}
+	c.fail(f)
+}
+
+// hardLimitOf returns how many files a process may open now, or 0.
+func hardLimitOf(pid int) uint64 {
+	var limit unix.Rlimit
+	_ = unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &limit) // after an error it is 0
+	return limit.Max
+}
+
+// checkOpenFiles only warns of files, because a process holds some that it will never need again.
 func (c *checker) checkOpenFiles() {
 	files, open := machine.OpenFiles(c.PID, maxOpenFiles)
 	if open == 0 {
 		return
 	}
 	c.checked("open files")
-	// Only the hard limit counts, because most servers raise their soft limit by themselves.
-	if u := c.Definition; u != nil && u.Loaded && u.MaxOpenFiles.Max > 0 && u.MaxOpenFiles.Max < max(uint64(open), c.OpenFiles) {
-		c.fail(failure{Place: Place{Setting: u.MaxOpenFiles.Setting}, changed: true, advice: "raise " + u.MaxOpenFiles.Setting,
-			cause:  fmt.Sprintf("%s allows only %d open files, and the server needs more", u.By, u.MaxOpenFiles.Max),
-			detail: fmt.Sprintf("It has %d open now.", open)})
-	}
+	c.checkLimit(uint64(open))
 	if !c.inside.Exact || c.startsAsRoot() {
 		return
 	}

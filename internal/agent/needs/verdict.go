@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"net"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -21,6 +22,8 @@ type Options struct {
 	OwnRestart bool
 	// ManualStart and VolatileData accept a server that is started by hand, and data that a reboot removes.
 	ManualStart, VolatileData bool
+	// Served returns the certificates that the server presents at one of its own addresses, or nil. It may be nil itself.
+	Served func(context.Context, *net.TCPAddr) []*x509.Certificate
 }
 
 // Verdict is what a failed need means.

@@ -145,8 +145,10 @@ type Sandbox struct {
 	Hidden, ReadOnly, Writable []string
 	// Bound has the mounts that show through a hidden directory. No writable path does.
 	Bound []string
-	// Advice says how to make a path writable, and HiddenAdvice how to show one.
-	Advice, HiddenAdvice string
+	// NoCode has the paths from which no code may run, and Code the exceptions.
+	NoCode, Code []string
+	// Advice says how to make a path writable, HiddenAdvice how to show one, and CodeAdvice how to allow its code.
+	Advice, HiddenAdvice, CodeAdvice string
 }
 
 // Resource is a limit of a resource. A Max of 0 means no limit.
@@ -171,6 +173,8 @@ type Boot interface {
 	// End returns when the boot had finished, on the monotonic clock. It returns 0 while the machine is booting.
 	End(ctx context.Context) (time.Duration, error)
 	Mount(ctx context.Context, point string) (Mount, error)
+	// MayOvertake reports whether the boot starts both services, and does not make the first wait for the second.
+	MayOvertake(ctx context.Context, service, other string) bool
 	// Starts reports whether the boot may run a matching command, in a service that does not run now.
 	Starts(ctx context.Context, matches func(Command) bool) bool
 }

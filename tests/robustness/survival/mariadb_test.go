@@ -3,6 +3,7 @@
 package survival
 
 var mariadbTrials = group{"mariadb", mariadb, []trial{
+	{name: "a certificate without its chain", setUp: mariaTLS + "; chain mysql", twin: "chain mysql", fault: loseChain, names: "intermediate", state: "trusted 3306 -starttls mysql"},
 	{name: "an unknown option", twin: "cnf loose-nothing=1 skip-host-cache innodb_file_format=barracuda max_connectio=151 key_buffer=128M", fault: "cnf connection_limit=500", names: "neither the server"},
 	{name: "a mistyped option", twin: "cnf loose-max_conections=1", fault: "cnf max_conections=500", names: "Write max_connections", certain: true},
 	{name: "an invalid value", twin: "cnf binlog_format=mixed", fault: "cnf binlog_format=rows", names: "invalid value for binlog_format"},

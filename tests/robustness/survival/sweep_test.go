@@ -237,7 +237,7 @@ func (m *machine) wantNamed(c trial) {
 	}
 	plan := restart
 	if c.reboots {
-		if plan = m.plan("builtin.reboot"); strings.Contains(restart.text, c.names) {
+		if plan = m.plan("builtin.reboot"); !c.certain && strings.Contains(restart.text, c.names) {
 			m.t.Errorf("want nothing about a reboot in the plan of a restart; got %s", restart.text)
 		}
 	}

@@ -35,6 +35,9 @@ const (
 	// renew installs another pair, and mismatch only the old key again. The wait exceeds the time that a renewal may take.
 	renew    = `cp -p /etc/tls/a.key /srv/old.key; for kind in key crt pem; do cp /etc/tls/b.$kind /etc/tls/a.$kind; done`
 	mismatch = `cp /srv/old.key /etc/tls/a.key; cat /etc/tls/a.{key,crt} >/etc/tls/a.pem; sleep 6`
+	encrypt  = `openssl pkey -in /etc/tls/a.key -aes128 -passout pass:secret >/srv/key; cp /srv/key /etc/tls/a.key; sleep 6`
+	// loseChain installs a renewed certificate without its intermediate.
+	loseChain = `cp /etc/tls/leaf.crt /etc/tls/a.crt`
 	// moveLibrary puts a library into another directory that the linker knows.
 	moveLibrary = `mv /usr/lib/*/liblzf.so* /usr/lib; ldconfig`
 )

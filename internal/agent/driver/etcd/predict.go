@@ -198,7 +198,7 @@ func (o *options) listNeeds(p *needs.Process) needs.List {
 			for _, name := range []string{side.prefix + "cert-file", key, side.prefix + "trusted-ca-file"} {
 				l.Need(o.at(name), path(name), needs.Read)
 			}
-			l.Keys = append(l.Keys, needs.KeyPair{Place: o.at(key), Key: path(key), Certificate: path(side.prefix + "cert-file"), Fatal: true})
+			l.Keys = append(l.Keys, needs.KeyPair{Place: o.at(key), Key: path(key), Certificate: path(side.prefix + "cert-file"), Fatal: true, Plain: true})
 		}
 	}
 	for output := range strings.SplitSeq(o.text("log-outputs"), ",") {

@@ -207,8 +207,9 @@ func (o *startOptions) listNeeds(p *needs.Process, running map[string]runningOpt
 		for _, name := range []string{"net.tls.certificateKeyFile", "net.tls.CAFile", "net.tls.clusterFile", "net.tls.clusterCAFile", "net.tls.CRLFile"} {
 			l.Need(o.at(name), path(name), needs.Read)
 		}
-		for _, name := range []string{"net.tls.certificateKeyFile", "net.tls.clusterFile"} {
-			l.Keys = append(l.Keys, needs.KeyPair{Place: o.at(name), Key: path(name), Certificate: path(name), Fatal: true, Current: true})
+		for _, pair := range [][2]string{{"net.tls.certificateKeyFile", "net.tls.certificateKeyFilePassword"}, {"net.tls.clusterFile", "net.tls.clusterPassword"}} {
+			_, hasPassword := o.values[pair[1]]
+			l.Keys = append(l.Keys, needs.KeyPair{Place: o.at(pair[0]), Key: path(pair[0]), Certificate: path(pair[0]), Fatal: true, Current: true, Plain: !hasPassword})
 		}
 	}
 	port, _ := strconv.Atoi(o.values["net.port"].Text)

@@ -4,7 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/binary"
 	"errors"
+	"io"
+	"net"
 
 	gomysql "github.com/go-sql-driver/mysql"
 
@@ -48,4 +51,23 @@ func (m *mysql) Certificates(ctx context.Context) []driver.Presented {
 		m.unverifiedCert.Store(nil)
 	}
 	return []driver.Presented{{Port: driver.ClientPort, Chain: chain}}
+}
+
+// startTLS asks the server to switch a new connection to TLS. It does so only over loopback, where max_connect_errors does not apply.
+func startTLS(conn net.Conn) error {
+	if at, isTCP := conn.RemoteAddr().(*net.TCPAddr); !isTCP || !at.IP.IsLoopback() {
+		return errors.New("the address is not local")
+	}
+	var header [4]byte
+	if _, err := io.ReadFull(conn, header[:]); err != nil {
+		return err
+	}
+	if _, err := io.CopyN(io.Discard, conn, int64(binary.LittleEndian.Uint16(header[:]))); err != nil { // the greeting
+		return err
+	}
+	const length, sequence, protocol41, ssl, utf8 = 32, 1, 0x200, 0x800, 33
+	request := [4 + length]byte{0: length, 3: sequence, 12: utf8}
+	binary.LittleEndian.PutUint32(request[4:], protocol41|ssl)
+	_, err := conn.Write(request[:])
+	return err
 }

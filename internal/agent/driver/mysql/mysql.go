@@ -27,7 +27,7 @@ var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketN
 	Logins:          []driver.LoginVariables{{Password: "MARIADB_ROOT_PASSWORD", DefaultUser: "root"}, {Password: "MYSQL_ROOT_PASSWORD", DefaultUser: "root"}},
 	Programs:        []string{"mysqld", "mariadbd"},
 	OtherPortsFirst: true,
-	Options:         []string{"shard", "size"}, Moves: true, Rights: rights, IsFull: isFull, Open: open, ReleaseIn: releaseIn,
+	Options:         []string{"shard", "size"}, Moves: true, Rights: rights, IsFull: isFull, StartTLS: startTLS, Open: open, ReleaseIn: releaseIn,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
 		"admin_port", "extra_port", "mysqlx_port", "report_port"}}

@@ -126,7 +126,8 @@ func (n *nextStart) addTLS(l *needs.List, path func(string) string) {
 		}
 	}
 	if _, set := n.options.values["ssl_key"]; set {
-		l.Keys = append(l.Keys, needs.KeyPair{Place: n.at("ssl_key"), Key: path("ssl_key"), Certificate: path("ssl_cert"), Fatal: n.own.isMaria()})
+		l.Keys = append(l.Keys, needs.KeyPair{Place: n.at("ssl_key"), Key: path("ssl_key"), Certificate: path("ssl_cert"), Fatal: n.own.isMaria(),
+			Plain: n.options.values["ssl_passphrase"].value == ""})
 	}
 }
 

@@ -141,7 +141,7 @@ func (s *start) addTLS() {
 	}
 	at, key := s.at("ssl_key_file"), s.path("ssl_key_file")
 	s.Paths = append(s.Paths, needs.Path{Place: at, Path: key, Fatal: true, Mode: needs.Mode{Own: true, Forbidden: 0o077, ForbiddenIfRoot: 0o037}})
-	s.Keys = append(s.Keys, needs.KeyPair{Place: at, Key: key, Certificate: s.path("ssl_cert_file"), Fatal: true})
+	s.Keys = append(s.Keys, needs.KeyPair{Place: at, Key: key, Certificate: s.path("ssl_cert_file"), Fatal: true, Plain: s.value("ssl_passphrase_command") == ""})
 }
 
 // addLibraries looks for each preloaded library as the server does: first by its name, and then with the suffix.

@@ -45,9 +45,11 @@ func placeOf(setting string, at conf.Place) needs.Place {
 	return needs.Place{Setting: setting, File: at.File, Line: at.Line}
 }
 
+// reservedFiles is how many open files the server keeps for itself. It lowers maxclients until they are free.
+const reservedFiles = 32
+
 // commonNeeds returns what a server and a Sentinel both need.
 func commonNeeds(process *needs.Process, files *conf.Files, next conf.Values) needs.List {
-	const reservedFiles = 32
 	l := needs.List{Process: process, Files: files.Sought(), OpenFiles: reservedFiles + 1}
 	at := func(name string) needs.Place { return placeOf(name, next[name].Place) }
 	l.Need(at("logfile"), next.Path("logfile"), needs.Write)
@@ -62,7 +64,8 @@ func commonNeeds(process *needs.Process, files *conf.Files, next conf.Values) ne
 		for _, name := range conf.TLSFiles {
 			l.Need(at(name), next.Path(name), needs.Read)
 		}
-		l.Keys = append(l.Keys, needs.KeyPair{Place: at("tls-key-file"), Key: next.Path("tls-key-file"), Certificate: next.Path("tls-cert-file"), Fatal: true})
+		l.Keys = append(l.Keys, needs.KeyPair{Place: at("tls-key-file"), Key: next.Path("tls-key-file"), Certificate: next.Path("tls-cert-file"), Fatal: true,
+			Plain: next["tls-key-file-pass"].Text == ""})
 	}
 	for _, name := range []string{"port", "tls-port"} {
 		port := int(number(next[name].Text))
@@ -80,6 +83,7 @@ func commonNeeds(process *needs.Process, files *conf.Files, next conf.Values) ne
 // addDataNeeds adds the files that the server keeps in dir. judgeData judges a change of their place, so only a loss counts here.
 func (p *prediction) addDataNeeds(l *needs.List, next conf.Values, as role) {
 	dir, at, d := next["dir"].Text, placeOf("dir", next["dir"].Place), dataOf(p.own)
+	l.FullOpenFiles = needs.Limit{Setting: "maxclients", Needs: uint64(min(number(p.now["maxclients"].Text), number(next["maxclients"].Text))) + reservedFiles}
 	appends, clustered := next["appendonly"].Text == "yes", next["cluster-enabled"].Text == "yes"
 	if !appends && !clustered && next["save"].Text == "" {
 		l.Need(at, dir, needs.Read)

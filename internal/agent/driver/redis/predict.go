@@ -205,7 +205,6 @@ func (p *prediction) dropAdjusted(untouched bool, maxOpenFiles uint64) {
 	if p.next["daemonize"].Text == "yes" && p.next["pidfile"].Text == "" { // a daemon chooses a file itself
 		delete(p.next, "pidfile")
 	}
-	const reservedFiles = 32 // the server lowers maxclients until it may open enough files
 	if p.now["maxclients"].Text == fmt.Sprint(maxOpenFiles-reservedFiles) && number(p.next["maxclients"].Text) > number(p.now["maxclients"].Text) &&
 		(untouched || !p.next["maxclients"].Set) {
 		delete(p.next, "maxclients")

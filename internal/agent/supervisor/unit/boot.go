@@ -65,3 +65,26 @@ func (b Boot) Starts(ctx context.Context, matches func(supervisor.Command) bool)
 		return err != nil || slices.ContainsFunc(s.Start, matches) && b.mayStart(ctx, name)
 	})
 }
+
+// MayOvertake implements supervisor.Boot. It follows After through other units, such as network-online.target.
+func (b Boot) MayOvertake(ctx context.Context, service, other string) bool {
+	const maxUnits = 100
+	if starts, err := b.Systemd.StartsAtBoot(ctx, other); err != nil || !starts {
+		return false
+	}
+	awaited := []string{service}
+	for i := 0; i < len(awaited); i++ {
+		all, err := b.Systemd.Properties(ctx, awaited[i])
+		after := units.Property[[]string](all, "After")
+		if err != nil || i == maxUnits || slices.Contains(after, other) {
+			return false
+		}
+		for _, name := range after {
+			// No unit that adds an address comes before the basic system.
+			if !slices.Contains(awaited, name) && name != "basic.target" && name != "sysinit.target" && (strings.HasSuffix(name, ".service") || strings.HasSuffix(name, ".target")) {
+				awaited = append(awaited, name)
+			}
+		}
+	}
+	return true
+}

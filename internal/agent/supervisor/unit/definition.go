@@ -37,6 +37,7 @@ func (s *Supervisor) Define(ctx context.Context, service *Service) *supervisor.D
 		Watch: append(slices.Clip(files), localUnits+"/multi-user.target.wants", "/run/systemd/generator")}
 	d.Sandbox.Advice = "open the path in a drop-in, for example with ReadWritePaths, and run systemctl daemon-reload"
 	d.Sandbox.HiddenAdvice = "choose another path, or show this one with ProtectHome=no or InaccessiblePaths= in a drop-in, and run systemctl daemon-reload"
+	d.Sandbox.CodeAdvice = "add its directory to ExecPaths in a drop-in, and run systemctl daemon-reload"
 	for _, path := range files {
 		d.Changed = later(d.Changed, system.Changed(path))
 	}
@@ -74,8 +75,8 @@ func (s *Supervisor) missingUnits(ctx context.Context, service *Service) (faults
 			if other.Masked {
 				state = "masked"
 			}
-			faults = append(faults, supervisor.Fault{Setting: "Requires", When: supervisor.AtNextStart, Advice: "restore that unit, or remove the requirement",
-				Cause: fmt.Sprintf("%s requires %s, which is %s", s, name, state)})
+			faults = append(faults, supervisor.Fault{Setting: "Requires", When: supervisor.AtNextStart, Certain: true,
+				Advice: "restore that unit, or remove the requirement", Cause: fmt.Sprintf("%s requires %s, which is %s", s, name, state)})
 		}
 	}
 	return faults

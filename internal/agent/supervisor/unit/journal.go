@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,7 +42,7 @@ func sinceFlag(t time.Time) string {
 func (s *Supervisor) Log(ctx context.Context, since time.Time) (supervisor.Log, error) {
 	var printed firstBytes
 	// Together with --since, some versions of journalctl print the first entries instead of the last, unless they read backwards.
-	command := exec.CommandContext(ctx, "journalctl", "--quiet", "--all", "--output=json", "--output-fields=MESSAGE", "--unit="+s.Name, sinceFlag(since),
+	command := exec.CommandContext(ctx, "journalctl", "--quiet", "--all", "--output=json", "--output-fields=MESSAGE,UNIT,JOB_TYPE", "--unit="+s.Name, sinceFlag(since),
 		"--reverse", "--lines="+strconv.Itoa(maxJournalEntries))
 	command.Stdout = &printed
 	err := s.Run(command)
@@ -65,6 +66,8 @@ func journalEntry(object []byte) (message string, at int64, ok bool) {
 	var entry struct {
 		Message json.RawMessage `json:"MESSAGE"`
 		At      int64           `json:"__REALTIME_TIMESTAMP,string"`
+		Unit    string          `json:"UNIT"`
+		Job     string          `json:"JOB_TYPE"`
 	}
 	if json.Unmarshal(object, &entry) != nil || entry.Message == nil {
 		return "", 0, false
@@ -73,8 +76,14 @@ func journalEntry(object []byte) (message string, at int64, ok bool) {
 	if json.Unmarshal(entry.Message, &message) != nil && json.Unmarshal(entry.Message, &raw) == nil {
 		message = string(raw)
 	}
+	// Most builds of systemd print only the unit's description. Debian's puts its name first.
+	if verb := jobVerb.FindString(message); entry.Job != "" && verb != "" && !strings.HasPrefix(message[len(verb):], entry.Unit) {
+		message = verb + entry.Unit + " - " + message[len(verb):]
+	}
 	return message, entry.At, true
 }
+
+var jobVerb = regexp.MustCompile(`^(Starting|Started|Stopping|Stopped|Failed to start) `)
 
 // firstBytes is a writer that keeps the first maxJournalRead bytes.
 type firstBytes []byte

@@ -132,7 +132,8 @@ func readSandbox(all map[string]any) supervisor.Sandbox {
 		}
 		return found
 	}
-	s := supervisor.Sandbox{Hidden: paths("InaccessiblePaths"), ReadOnly: paths("ReadOnlyPaths"), Writable: paths("ReadWritePaths")}
+	s := supervisor.Sandbox{Hidden: paths("InaccessiblePaths"), ReadOnly: paths("ReadOnlyPaths"), Writable: paths("ReadWritePaths"),
+		NoCode: paths("NoExecPaths"), Code: paths("ExecPaths")}
 	var bound []string
 	for _, bind := range slices.Concat(units.Property[[][]any](all, "BindPaths"), units.Property[[][]any](all, "BindReadOnlyPaths")) {
 		bound = append(bound, units.Field[string](bind, 1))

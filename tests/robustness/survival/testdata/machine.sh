@@ -51,6 +51,24 @@ cert() {
   chown "$2" "/etc/tls/$1".*
 }
 
+# issue makes /etc/tls/NAME.key and .crt, signed by the pair ISSUER. The other arguments go to openssl.
+issue() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 900 -CA "/etc/tls/$2.crt" -CAkey "/etc/tls/$2.key" \
+    -keyout "/etc/tls/$1.key" -out "/etc/tls/$1.crt" "${@:3}" 2>/dev/null
+}
+
+# chain makes the pair a for a user, with the intermediate "middle" in its file. Clients trust only "root".
+chain() {
+  [ -e /etc/tls/root.crt ] || { cert root root && issue middle root -subj /CN=middle; }
+  issue a middle -subj /CN=db -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE
+  cp /etc/tls/a.crt /etc/tls/leaf.crt
+  cat /etc/tls/middle.crt >>/etc/tls/a.crt
+  chown "$1" /etc/tls/a.*
+}
+
+# trusted prints whether a client accepts the server at a port. The other arguments go to openssl.
+trusted() { openssl s_client -connect "127.0.0.1:$1" -CAfile /etc/tls/root.crt "${@:2}" </dev/null 2>/dev/null | grep -m1 'Verify return code' || true; }
+
 # expire gives /etc/tls/NAME.pem a certificate that has expired.
 expire() { (cat "/etc/tls/$1.key" && openssl x509 -in "/etc/tls/$1.crt" -signkey "/etc/tls/$1.key" -days -1) >"/etc/tls/$1.pem"; }
 
