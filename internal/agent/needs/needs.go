@@ -7,6 +7,7 @@ package needs
 import (
 	"fmt"
 	"io/fs"
+	"strings"
 
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
@@ -191,6 +192,14 @@ func UnknownOption(at Place, name string, known []string, cause string) Fault {
 // Need adds a path without which the server dies.
 func (l *List) Need(at Place, path string, access Access) {
 	l.Paths = append(l.Paths, Path{Place: at, Path: path, Access: access, Fatal: true})
+}
+
+// NeedPEM adds a fault if a file that the server loads in PEM format has no such content. List the file as a path too.
+func (l *List) NeedPEM(at Place, path string) {
+	if text, _, err := l.View.ReadFile(path); err == nil && !strings.Contains(string(text), "-----BEGIN ") {
+		l.Faults = append(l.Faults, Fault{Place: at, Fatal: true, Proven: l.Edited(path), Cause: "the file in " + at.String() + " is empty, or not in PEM format",
+			Advice: "restore that file", Detail: "The file is " + path + "."})
+	}
 }
 
 // Want adds a path without which the server may start, but not as it should.

@@ -52,13 +52,25 @@ type line struct {
 	Number               int    `json:"sourceline"`
 }
 
-// rule is a row of pg_hba_file_rules. Type is empty if the line is faulty. The column "error" proves nothing, because it also has
-// mere warnings.
-type rule struct {
-	Type     string
-	Database []string
-	File     string `json:"file_name"` // from PostgreSQL 16
-	Number   int    `json:"line_number"`
+// useQuery reads a use. The session for it has the usual search_path of the driver.
+const useQuery = `SELECT json_build_object('Prepared', (SELECT count(*) FROM pg_prepared_xacts), 'Origins', (SELECT count(*) FROM pg_replication_origin),
+ 'Written', CASE WHEN NOT standby THEN pg_current_wal_flush_lsn() - '0/0' END,
+ 'Timeline', CASE WHEN NOT standby THEN ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int END,
+ 'Tablespaces', (SELECT json_agg(oid::bigint) FROM pg_tablespace),
+ 'Logins', (SELECT json_agg(l) FROM (SELECT DISTINCT usename AS user, datname AS database, host(client_addr) AS from FROM pg_stat_activity
+   WHERE usename IS NOT NULL AND client_port IS NOT NULL AND (backend_type = 'walsender' OR datname IS NOT NULL) LIMIT 1000) l),
+ 'Users', ARRAY(SELECT rolname FROM pg_roles WHERE rolcanlogin ORDER BY rolsuper OR rolreplication, oid LIMIT 100),
+ 'Databases', ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY datname = 'postgres', oid LIMIT 100))
+FROM pg_is_in_recovery() standby`
+
+// use is what the server's data and clients use.
+type use struct {
+	Prepared, Origins int64
+	Written           int64 // the end of a primary's WAL
+	Timeline          uint32
+	Tablespaces       []int64
+	Logins            []login // those that are known to work
+	Users, Databases  []string
 }
 
 // Server holds a server's answers about its settings and its files.
@@ -67,6 +79,7 @@ type Server struct {
 	lines    []line
 	rules    []rule
 	slots    []SavedSlot
+	use      use
 	started  time.Time
 	reloaded time.Time
 	edited   map[string]time.Time // when each file was last written, if that was after the server's start
@@ -74,9 +87,9 @@ type Server struct {
 	paths    []string             // see files()
 	view     *machine.View        // of the server's process; nil if the agent does not see that
 	failed   bool                 // true if the query of a view has failed
-	// noLines and noRules say why a view was not read.
-	noLines, noRules string
-	rulesUnreadable  bool // true if the server itself cannot open pg_hba.conf
+	// noLines, noRules and noUse say why a view was not read.
+	noLines, noRules, noUse string
+	rulesUnreadable         bool // true if the server itself cannot open pg_hba.conf
 }
 
 // Running returns the value that a setting has now. The value may be secret.
@@ -93,8 +106,16 @@ func (c *Client) Inspect(ctx context.Context, postmaster int) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	answer, err := c.Run(ctx, useQuery)
+	if timedOut(err) {
+		return nil, unread("its catalogs", err)
+	}
+	if err != nil || json.Unmarshal(answer, &s.use) != nil { // somebody may have revoked the right to read a catalog
+		s.use, s.noUse = use{}, cmp.Or(whyUnread("a catalog", err), "the agent does not understand the server's catalogs")
+	}
 	if view, err := machine.ViewOf(postmaster); err == nil {
 		s.view, s.edited = &view, editedSince(view, s.lines, s.started)
+		c.knockAll(ctx, s, postmaster)
 	}
 	s.paths = s.files()
 	return s, nil

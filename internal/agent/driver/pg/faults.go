@@ -65,6 +65,7 @@ func (p *Prediction) readLines() (complete bool) {
 		case s == nil:
 			p.fault(l, "", "a setting that the server rejects", false)
 		case s.rejects(l):
+			p.rejected[name] = l
 			p.fault(l, s.Name, "an invalid value for "+s.Name, !p.rewritten(l) && !s.ofSession() && !mayStartAnyway(name))
 		}
 	}
@@ -81,23 +82,8 @@ func (p *Prediction) fault(l line, setting, what string, certain bool) {
 	p.Harm(record.HarmFileError, setting, strings.ToUpper(clause[:1])+clause[1:]+".", "Correct the file. After a reload, the server's log has the details.")
 }
 
-// judgeConflicts finds the valid values that exclude each other, and the values that only a start can test.
-func (p *Prediction) judgeConflicts() {
-	conflict := func(name, others string) {
-		p.Harm(record.HarmFileError, name, fmt.Sprintf("PostgreSQL does not start with %s %s while %s.", name, p.next[name], others), "Correct "+p.Place(name)+".")
-	}
-	if archives := cmp.Or(p.next["archive_mode"], "off") != "off"; p.next["wal_level"] == "minimal" && (archives || p.next.number("max_wal_senders") > 0) {
-		conflict("wal_level", "max_wal_senders is above 0 or archive_mode is on")
-	}
-	for _, stage := range []string{"log_parser_stats", "log_planner_stats", "log_executor_stats"} {
-		if p.next["log_statement_stats"] == "on" && p.next[stage] == "on" {
-			conflict(stage, "log_statement_stats is on")
-		}
-	}
-	reserved := p.next.number("superuser_reserved_connections") + p.next.number("reserved_connections")
-	if most := p.next.number("max_connections"); most > 0 && most <= reserved {
-		conflict("max_connections", fmt.Sprintf("%d connections are reserved", reserved))
-	}
+// noteUntested names the values that only a start can test.
+func (p *Prediction) noteUntested() {
 	if value, changes := p.Next("huge_pages"); changes && value == "on" { // the needs have only a lower bound
 		p.AddNotChecked("only a start shows whether the machine has enough huge pages for huge_pages on")
 	}
@@ -132,19 +118,6 @@ func (p *Prediction) judgeRules() {
 		if at := slices.IndexFunc(s.rules, func(r rule) bool { return r.Type == "" }); at >= 0 {
 			p.fault(line{File: cmp.Or(s.rules[at].File, file), Number: s.rules[at].Number}, "", "an invalid rule", certain)
 		}
-	}
-}
-
-// JudgeSenders adds a harm if the restarted server would reject some of its standbys, because of max_wal_senders or pg_hba.conf.
-func (p *Prediction) JudgeSenders(standbys int) {
-	if value, changes := p.Next("max_wal_senders"); changes && p.next.number("max_wal_senders") < int64(standbys) {
-		p.Harm(record.HarmCannotFollow, "max_wal_senders", fmt.Sprintf("It would start with max_wal_senders %s, which is too low for its standbys.", value),
-			fmt.Sprintf("Set max_wal_senders to at least %d in %s.", standbys, p.Place("max_wal_senders")))
-	}
-	mayAdmit := func(r rule) bool { return r.Type == "" || slices.Contains(r.Database, "replication") }
-	if _, moves := p.Next("hba_file"); standbys > 0 && !moves && len(p.server.rules) > 0 && !slices.ContainsFunc(p.server.rules, mayAdmit) {
-		p.Harm(record.HarmCannotFollow, "", "Its standbys could not connect again, because "+p.server.Running("hba_file")+" has no rule for replication.",
-			"Add a rule that admits the standbys.")
 	}
 }
 

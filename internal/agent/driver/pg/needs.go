@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
@@ -35,11 +36,18 @@ func (p *Prediction) ListNeeds(process *needs.Process, standby bool) needs.List 
 	s.addDebian()
 	s.addData(standby)
 	s.addTLS()
-	s.addLibraries()
-	s.addLocales()
-	if s.value("logging_collector") == "on" {
-		s.Need(s.at("log_directory"), s.path("log_directory"), needs.MakeDirectory)
+	s.addLibraries("shared_preload_libraries", "")
+	s.addLibraries("session_preload_libraries", "")
+	if cmp.Or(s.value("archive_mode"), "off") != "off" {
+		s.addLibraries("archive_library", "the server would not archive its WAL")
 	}
+	if l, rejected := p.rejected["max_stack_depth"]; rejected && !process.DefinitionChanged() { // otherwise the next start may have a larger stack
+		s.Faults = append(s.Faults, needs.Fault{Place: s.at("max_stack_depth"), Fatal: true, Cause: p.place(l) + " has a max_stack_depth that exceeds the server's stack",
+			Advice: "lower it, or raise LimitSTACK"})
+	}
+	s.addLocales()
+	s.addRules()
+	s.addLog()
 	port, _ := strconv.Atoi(s.value("port"))
 	for _, dir := range splitList(s.value("unix_socket_directories")) {
 		if filepath.IsAbs(dir) {
@@ -50,9 +58,7 @@ func (p *Prediction) ListNeeds(process *needs.Process, standby bool) needs.List 
 	for _, host := range splitList(s.value("listen_addresses")) {
 		s.Addresses = append(s.Addresses, needs.Address{Place: s.at("listen_addresses"), PortPlace: s.at("port"), Host: host, Port: port, Fatal: true, OneOfAll: true})
 	}
-	blocks, _ := strconv.ParseInt(s.value("shared_buffers"), 10, 64)
-	blockSize, _ := strconv.ParseInt(p.server.Running("block_size"), 10, 64)
-	s.Memory = needs.Memory{Place: s.at("shared_buffers"), Bytes: blocks * blockSize, Fatal: true, HugePages: s.value("huge_pages") == "on" && s.value("huge_page_size") <= "0"}
+	s.Memory = needs.Memory{Place: s.at("shared_buffers"), Bytes: s.sharedMemory(), Fatal: true, HugePages: s.value("huge_pages") == "on" && s.value("huge_page_size") <= "0"}
 	return s.List
 }
 
@@ -94,59 +100,65 @@ func splitList(text string) (items []string) {
 	return items
 }
 
-func (s *start) addData(standby bool) {
-	at, inUse := s.at("data_directory"), s.server.Running("data_directory")
-	s.Data = append(s.Data, needs.Data{Place: at, Dir: s.data, Marker: "global/pg_control", InUse: inUse, CopiesBack: s.Managed})
-	if s.Managed { // the manager mends the mode, and writes the files that decide the role
-		s.Need(at, s.data, needs.Directory)
-	} else {
-		s.Paths = append(s.Paths, needs.Path{Place: at, Path: s.data, Access: needs.Directory, Fatal: true, Mode: needs.Mode{Own: true, Forbidden: 0o027}})
-	}
-	inData := func(name string, access needs.Access, effect string) {
-		s.Paths = append(s.Paths, needs.Path{Place: needs.Place{Setting: name}, Path: filepath.Join(s.data, name), Access: access, Fatal: effect == "",
-			What: name + " in its data directory", Effect: effect})
-	}
-	inData("PG_VERSION", needs.Read, "")
-	inData("global/pg_control", needs.Update, "")
-	inData("postmaster.opts", needs.Write, "")
-	inData("pg_wal", needs.Directory, "")
-	for _, name := range []string{"pg_notify", "pg_replslot", "pg_twophase"} {
-		inData(name, needs.Read, "")
-	}
-	s.Data = append(s.Data, needs.Data{Place: needs.Place{Setting: "pg_wal"}, Dir: filepath.Join(s.data, "pg_wal"), Part: true, Linked: true})
-	for _, link := range s.View.Glob(filepath.Join(s.data, "pg_tblspc/*")) {
-		s.Data = append(s.Data, needs.Data{Place: needs.Place{Setting: "pg_tblspc"}, Dir: link, Part: true, Linked: true})
-	}
-	if s.Managed {
+// addLog adds the file that the logging collector would open now, unless its name has the time of day.
+func (s *start) addLog() {
+	if s.value("logging_collector") != "on" {
 		return
 	}
-	inData("recovery.conf", needs.Absent, "")
-	if !standby {
-		inData("standby.signal", needs.Absent, "this primary would start as a standby")
-		inData("recovery.signal", needs.Absent, "this primary would start a recovery from an archive")
-	} else if s.View.Missing(filepath.Join(s.data, "recovery.signal")) {
-		inData("standby.signal", needs.Read, "this standby would start as a primary")
+	dir, now := s.path("log_directory"), time.Now()
+	s.Need(s.at("log_directory"), dir, needs.MakeDirectory)
+	name := s.value("log_filename")
+	if zone, err := time.LoadLocation(s.server.Running("log_timezone")); err == nil {
+		now = now.In(zone)
+		name = strings.NewReplacer("%Y", now.Format("2006"), "%m", now.Format("01"), "%d", now.Format("02"), "%a", now.Format("Mon")).Replace(name)
 	}
-	if version, _ := strconv.Atoi(s.server.Running("server_version_num")); version >= 150000 { // an earlier version has the file during a backup
-		inData("backup_label", needs.Absent, "the server would try to restore a backup, and might not start")
+	if dir != "" && name != "" && !strings.Contains(name, "%") && !s.View.Missing(dir) && strings.Contains(s.value("log_destination"), "stderr") {
+		s.Need(s.at("log_filename"), filepath.Join(dir, name), needs.Write)
 	}
 }
+
+// sharedMemory returns a lower bound of the memory that the server allocates at its start. From version 15, a server tells how much it has.
+func (s *start) sharedMemory() int64 {
+	const perBuffer, perLock = 140, 300 // bytes, a little less than the server takes
+	size := func(value func(string) string) int64 {
+		v := values{}
+		for _, name := range []string{"shared_buffers", "wal_buffers", "max_locks_per_transaction", "max_connections", "max_prepared_transactions"} {
+			v[name] = value(name)
+		}
+		return v.number("shared_buffers")*(s.number("block_size")+perBuffer) + v.number("wal_buffers")*s.number("wal_block_size") +
+			v.number("max_locks_per_transaction")*(v.number("max_connections")+v.number("max_prepared_transactions"))*perLock
+	}
+	rest := max((s.number("shared_memory_size")-1)<<20-size(s.server.Running), 0)
+	for name, one := range s.server.settings {
+		value, changes := s.Prediction.Next(name)
+		raised := one.Type == "integer" && s.byFiles.number(name) > s.number(name)
+		if changes && one.Context == "postmaster" && !raised && value != "on" || s.server.noLines != "" {
+			rest = 0
+		}
+	}
+	return size(s.value) + rest
+}
+
+// number returns the running value of a setting.
+func (s *start) number(name string) int64 { return values{name: s.server.Running(name)}.number(name) }
 
 func (s *start) addTLS() {
 	if s.value("ssl") != "on" {
 		return
 	}
-	for _, name := range []string{"ssl_cert_file", "ssl_ca_file", "ssl_crl_file"} {
+	for _, name := range []string{"ssl_cert_file", "ssl_ca_file", "ssl_crl_file", "ssl_dh_params_file"} {
 		s.Need(s.at(name), s.path(name), needs.Read)
 	}
+	s.NeedPEM(s.at("ssl_ca_file"), s.path("ssl_ca_file"))
+	s.NeedPEM(s.at("ssl_dh_params_file"), s.path("ssl_dh_params_file"))
 	at, key := s.at("ssl_key_file"), s.path("ssl_key_file")
 	s.Paths = append(s.Paths, needs.Path{Place: at, Path: key, Fatal: true, Mode: needs.Mode{Own: true, Forbidden: 0o077, ForbiddenIfRoot: 0o037}})
 	s.Keys = append(s.Keys, needs.KeyPair{Place: at, Key: key, Certificate: s.path("ssl_cert_file"), Fatal: true, Plain: s.value("ssl_passphrase_command") == ""})
 }
 
 // addLibraries looks for each preloaded library as the server does: first by its name, and then with the suffix.
-func (s *start) addLibraries() {
-	const setting = "shared_preload_libraries"
+// Without an effect, nobody could log in without the library.
+func (s *start) addLibraries(setting, effect string) {
 	names, own := splitList(s.value(setting)), s.libraryDir()
 	if len(names) > 0 && own == "" {
 		s.AddNotChecked("the agent does not find the directory with the server's libraries")
@@ -177,7 +189,7 @@ func (s *start) addLibraries() {
 		if strings.Contains(name, ",") {
 			advice = "repeat ALTER SYSTEM with each library in quotes of its own, because it has stored the whole list as one name"
 		}
-		s.Paths = append(s.Paths, needs.Path{Place: s.at(setting), Path: chosen, Fatal: true, What: "a library in " + s.at(setting).String(), Advice: advice})
+		s.Paths = append(s.Paths, needs.Path{Place: s.at(setting), Path: chosen, Fatal: effect == "", Effect: effect, What: "a library in " + s.at(setting).String(), Advice: advice})
 	}
 }
 
@@ -196,18 +208,29 @@ func (s *start) libraryDir() string {
 // localeName matches the language and the country, without which a name could be an alias.
 var localeName = regexp.MustCompile(`^[a-z]{2,3}_[A-Z]{2}\b`)
 
-// addLocales finds a locale that has been removed. The running server does not notice that, because it keeps the old archive open.
+// addLocales finds a locale that has never been installed, or has been removed. The running server does not notice a change of the
+// locales, because it keeps the old archive open.
 func (s *start) addLocales() {
 	const dir, archive, indexSize = "/usr/lib/locale", "/usr/lib/locale/locale-archive", 1 << 20
-	if !s.Edited(dir) && !s.Edited(archive) || s.View.Missing(dir) || s.Now.Env["LOCPATH"] != "" {
+	settings := []string{"lc_messages", "lc_monetary", "lc_numeric", "lc_time"}
+	if s.View.Missing(dir) || cmp.Or(s.Now.Env["LOCPATH"], s.List.Next.Env["LOCPATH"]) != "" {
+		return
+	}
+	if !s.Edited(dir) && !s.Edited(archive) {
+		for _, name := range settings {
+			if _, rejected := s.rejected[name]; rejected {
+				s.Faults = append(s.Faults, needs.Fault{Place: s.at(name), Fatal: true, Cause: "the machine lacks the locale in " + s.at(name).String(),
+					Advice: "install that locale, or correct the setting"})
+			}
+		}
 		return
 	}
 	index, err := machine.Read(s.View, archive, func(file *os.File, _ fs.FileInfo) ([]byte, error) { return io.ReadAll(io.LimitReader(file, indexSize)) })
-	for _, name := range []string{"lc_messages", "lc_monetary", "lc_numeric", "lc_time"} {
-		locale := localeName.FindString(s.value(name))
+	for _, name := range settings {
+		locale := localeName.FindString(cmp.Or(s.value(name), s.rejected[name].Value))
 		if locale != "" && (err == nil || machine.IsAbsent(err)) && !bytes.Contains(index, []byte(locale)) && len(s.View.Glob(dir+"/"+locale[:2]+"*")) == 0 {
 			s.Faults = append(s.Faults, needs.Fault{Place: s.at(name), Fatal: true, Proven: true, Cause: "the machine no longer has the locale in " + s.at(name).String(),
-				Advice: "install that locale again", Detail: "The locale is " + s.value(name) + "."})
+				Advice: "install that locale again", Detail: "The locale is " + locale + "."})
 			return
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"strings"
 	"syscall"
 
@@ -23,13 +24,7 @@ func Ping(ctx context.Context, c driver.Config, address string) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	client := pgproto3.NewFrontend(conn, conn)
-	client.SetMaxBodyLen(1 << 16)
-	client.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": User(c), "database": "postgres"}})
-	if err := client.Flush(); err != nil {
-		return err
-	}
-	answer, err := client.Receive()
+	answer, err := greet(conn, User(c), "postgres")
 	if refusal, is := answer.(*pgproto3.ErrorResponse); is && refusal.Code == CannotConnectNow {
 		return pgconn.ErrorResponseToPgError(refusal)
 	}
@@ -37,6 +32,17 @@ func Ping(ctx context.Context, c driver.Config, address string) error {
 		return ctx.Err()
 	}
 	return err
+}
+
+// greet begins a login, and returns the server's first answer.
+func greet(conn net.Conn, user, database string) (pgproto3.BackendMessage, error) {
+	client := pgproto3.NewFrontend(conn, conn)
+	client.SetMaxBodyLen(1 << 16)
+	client.Send(&pgproto3.StartupMessage{ProtocolVersion: pgproto3.ProtocolVersion30, Parameters: map[string]string{"user": user, "database": database}})
+	if err := client.Flush(); err != nil {
+		return nil, err
+	}
+	return client.Receive()
 }
 
 // Outage returns a predicate such as "is down" if the error of a connection proves that the server accepts no connections. Otherwise it

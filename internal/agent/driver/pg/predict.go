@@ -17,12 +17,13 @@ import (
 // Prediction is the result of comparing a server with its files.
 type Prediction struct {
 	driver.Prediction
-	server  *Server
-	manager Manager
-	next    values          // the values after a restart; lacks those that are in doubt
-	byFiles values          // like next, without the values that other servers had
-	lines   map[string]line // the line that decides each setting
-	doubts  []string        // the parts of NotChecked
+	server   *Server
+	manager  Manager
+	next     values          // the values after a restart; lacks those that are in doubt
+	byFiles  values          // like next, without the values that other servers had
+	lines    map[string]line // the line that decides each setting
+	rejected map[string]line // the lines whose values a session rejects
+	doubts   []string        // the parts of NotChecked
 }
 
 // Manager describes a program that writes postgresql.conf and the command line anew at each start, as Patroni does. The zero value
@@ -76,7 +77,7 @@ func (s *Server) Predict(m Manager) *Prediction { return s.PredictAfter(m, nil) 
 
 // PredictAfter is Predict for a server that starts with the values that other servers had after their restarts. See driver.Restart.Seen.
 func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
-	p := &Prediction{server: s, manager: m, next: values{}, lines: map[string]line{}}
+	p := &Prediction{server: s, manager: m, next: values{}, lines: map[string]line{}, rejected: map[string]line{}}
 	p.Files, p.Details = s.paths, map[string]string{}
 	if s.failed {
 		p.Undecided = FileHarms()
@@ -102,6 +103,8 @@ func (s *Server) PredictAfter(m Manager, seen driver.Settings) *Prediction {
 	p.listChanges()
 	p.listLimits()
 	p.judgeConflicts()
+	p.judgeUse()
+	p.noteUntested()
 	p.judgeRules()
 	p.nameOverrides()
 	return p

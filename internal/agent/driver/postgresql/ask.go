@@ -36,6 +36,7 @@ func (p *postgresql) ask(ctx context.Context) (*answers, error) {
 	p.stopping = 0
 	if own.Standby {
 		p.askUpstreams(ctx, a)
+		p.followStream(ctx, a, asked)
 		return a, nil
 	}
 	p.primary = own.Address
@@ -79,6 +80,31 @@ func (p *postgresql) askUpstreams(ctx context.Context, a *answers) {
 	}
 }
 
+// followStream adds what only several status checks of a standby show, and why it does not stream.
+func (p *postgresql) followStream(ctx context.Context, a *answers, now time.Time) {
+	const retryLogin = 10 * time.Second
+	own := a.Own
+	fails := own.Receiver == nil && len(a.Chain) > 0 && !own.Paused && own.Waits != waitsForDelay && own.Waits != "RestoreCommand"
+	stalled := p.stall.Observe(fails, fmt.Sprint(own.Started, own.Flushed, own.Replayed), now)
+	a.GivenUp = stalled >= pg.GivenUpAfter
+	switch {
+	case stalled < driver.StalledAfter:
+		p.loginTried, p.refused = time.Time{}, false
+	case now.Sub(p.loginTried) >= retryLogin:
+		ctx, cancel := driver.PeerContext(ctx)
+		defer cancel()
+		pid, _ := p.config.Listener(p.config.Address) // after an error the PID is 0, which is no process
+		p.loginTried = now
+		_, p.refused = p.tryOwnLogin(ctx, pid, own.Settings["primary_conninfo"], a.Chain[0].Address)
+	}
+	a.LoginRefused = p.refused
+	if own.Receiver != nil && len(a.Chain) > 0 {
+		if kept, _ := a.Chain[0].keptFor(own); kept > 0 {
+			a.Span = p.span.Span(own.System, a.Chain[0].Flushed, kept, now)
+		}
+	}
+}
+
 // chainAbove follows the replication chain upwards from a standby, and returns each server's answer. The primary comes last.
 func (p *postgresql) chainAbove(ctx context.Context, standby *server) (chain []*server, err error) {
 	const longestChain = 5
@@ -107,7 +133,10 @@ func (p *postgresql) measure(ctx context.Context, own, primary *server, asked ti
 			return func(position int64) bool { return now.applied(position, p.config.MaxLag) }, err
 		}})
 	if err != nil {
-		behind = "its lag cannot be measured: " + err.Error()
+		return nil, "its lag cannot be measured: " + err.Error()
+	}
+	if behind != "" && !own.Paused && own.delay() == 0 {
+		behind += pg.WhichLags(primary.Flushed, now.Flushed, now.Replayed)
 	}
 	if lag != nil && own.delay() > 0 && now.Replayed < primary.Flushed {
 		lag.Value += own.delay().Seconds()

@@ -34,6 +34,9 @@ type answers struct {
 	Lag        *agent.Lag   `json:",omitempty"` // nil if the lag is unknown
 	Behind     string       `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
 	OldestWAL  int64        `json:",omitempty"` // the first position that the upstream server keeps; asked only if isWaitingForWAL() is true
+	// GivenUp is true if the standby has long failed to stream, and LoginRefused if its upstream server refuses its login.
+	GivenUp, LoginRefused bool          `json:",omitempty"`
+	Span                  time.Duration `json:",omitempty"` // see pg.SpanMeter
 }
 
 func (a *answers) chainError() *reason.Reason {
@@ -196,6 +199,11 @@ func judgeStandby(c driver.Config, a *answers, f *driver.Facts) {
 			"it has neither a slot nor a restore_command, and %s keeps no extra WAL, so it may need a new base backup after a stop", reason.Named(upstream.Address)).
 			Advise("set wal_keep_size on that server, or create a slot there and name it in primary_slot_name"))
 	}
+	if a.Span > 0 {
+		kept, setting := upstream.keptFor(own)
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMayNotCatchUp, "%s %s, so it may need a new base backup after a stop", reason.Named(upstream.Address),
+			pg.DescribeSpan(kept, a.Span)).On(setting).Advise("raise %s on that server, or give the standby a restore_command", setting))
+	}
 	named := slotOf(own, upstream)
 	f.Mark(record.ObstacleRisk, named.risk())
 	switch {
@@ -214,6 +222,15 @@ func judgeStandby(c driver.Config, a *answers, f *driver.Facts) {
 	case own.Receiver == nil && named.preventsStreaming():
 		f.Degrade(wire.StatusUnhealthy, named.fault())
 		f.Explained = true
+		return
+	case a.LoginRefused:
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonReplicationLogin, "it does not stream, because %s refuses its login", reason.Named(upstream.Address)).
+			Advise(repairLogin))
+		f.Explained = true
+		return
+	case a.GivenUp:
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonReplicationError, "it does not stream from %s, and each of its tries fails", reason.Named(upstream.Address)).
+			Advise("correct the error that its log repeats; if its timeline has forked, run pg_rewind or take a new base backup"))
 		return
 	case own.Receiver == nil:
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from %s", reason.Named(upstream.Address)))

@@ -36,17 +36,51 @@ func (p *postgresql) Predict(ctx context.Context, restart driver.Restart) (drive
 	next.JudgeSlots(slots, next.SlotSettings())
 	if !restart.HandsOver {
 		next.JudgeSenders(len(own.standbys()))
+		judgeStandbys(next, own, restart.Facts)
 	}
+	next.JudgeRole(own.Standby || restart.HandsOver)
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	if own.Standby {
 		primary := p.askPrimary(ctx, own)
 		next.JudgeAsStandby(primary)
 		p.checkSource(ctx, next, own, primary)
+		p.checkOwnLogin(ctx, next, own, restart.Facts.PID)
 	} else if slices.ContainsFunc(next.Limits, func(l record.ReplicaLimit) bool { return l.Before != l.After }) {
 		next.JudgeAsPrimary(p.askStandbys(ctx, own), restart.HandsOver)
 	}
 	return next.Prediction, nil
+}
+
+// judgeStandbys finds the changes that do not fit the standbys of a server that keeps its role.
+func judgeStandbys(next *pg.Prediction, own *server, f driver.Facts) {
+	if len(own.standbys()) > 0 {
+		next.JudgeAgreements(f, driver.Agreement{Kind: record.HarmAgainstMembers, Settings: []string{"port"}, Effect: "its standbys and the agent would not find it",
+			Way: "to move the server, hold it, and change primary_conninfo on its standbys too"})
+	}
+	const setting = "synchronous_standby_names"
+	names, changes := next.Next(setting)
+	commits, _ := next.Next("synchronous_commit")
+	if needed := parseStandbyNames(names).needed; changes && !own.Standby && pg.WaitsForStandbys(commits) && needed > len(own.Senders) && needed > own.synchronous().needed {
+		next.Harm(record.HarmStopsWrites, setting, fmt.Sprintf("Its commits would hang, because the number of standbys that %s demands is %d, and it has %d.",
+			setting, needed, len(own.Senders)), "Correct "+next.Place(setting)+", or connect the standbys first.")
+	}
+}
+
+// checkOwnLogin finds out whether a standby that streams could log in again. If it does not stream, a restart makes nothing worse.
+func (p *postgresql) checkOwnLogin(ctx context.Context, next *pg.Prediction, own *server, pid int) {
+	if own.Receiver == nil || len(next.Harms) > 0 || len(own.upstreams()) != 1 {
+		return
+	}
+	upstream := own.upstreams()[0]
+	conninfo, _ := next.Next("primary_conninfo")
+	tried, refused := p.tryOwnLogin(ctx, pid, cmp.Or(conninfo, own.Settings["primary_conninfo"]), upstream)
+	if tried {
+		next.ReplicationLoginSentTo = []string{upstream}
+	}
+	if refused {
+		next.Harm(record.HarmCannotFollow, "primary_conninfo", "It could not connect again, because "+upstream+" now refuses its login.", record.AsSentence(repairLogin))
+	}
 }
 
 // askPeers describes the servers at these addresses. A server that does not answer has only a name.

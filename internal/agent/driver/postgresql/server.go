@@ -28,6 +28,7 @@ var statusQuery = `SELECT json_build_object(
  'Paused', CASE WHEN standby THEN pg_is_wal_replay_paused() END,
  'Waits', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
  'CommitWaits', EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '0.5s'),
+ 'KeptBytes', kept, 'SlotBytes', slot_kept,
  'Limits', limits, 'KeepsNoWAL', keeps_no_wal, 'Restores', restores, 'ReadOnly', read_only,
  'Receiver', (SELECT to_jsonb(r) - 'conninfo' FROM pg_stat_wal_receiver r WHERE status = 'streaming'),
  'Senders', (SELECT json_agg(json_build_object('PID', pid, 'Name', r.application_name, 'State', r.state, 'Priority', sync_priority,
@@ -47,6 +48,8 @@ FROM pg_is_in_recovery() standby, (SELECT
  json_object_agg(name, setting::int) FILTER (WHERE name = ANY ('{` + strings.Join(pg.LimitNames, ",") + `}')) limits,
  bool_or(name IN ('wal_keep_size', 'wal_keep_segments') AND setting = '0') keeps_no_wal, bool_or(name = 'restore_command' AND setting <> '') restores,
  bool_or(name = 'default_transaction_read_only' AND setting = 'on' AND source IN ('configuration file', 'command line')) read_only,
+ max(setting::bigint) FILTER (WHERE name = 'wal_keep_size') << 20 kept,
+ max(setting::bigint) FILTER (WHERE name = 'max_slot_wal_keep_size' AND setting <> '-1') << 20 slot_kept,
  string_agg(name, ', ' ORDER BY name) FILTER (WHERE pending_restart) pending,
  count(*) FILTER (WHERE source = 'command line' AND name IN ('cluster_name', 'max_prepared_transactions', 'track_commit_timestamp', 'wal_log_hints')) given
  FROM pg_settings) s`
@@ -85,6 +88,9 @@ type server struct {
 	Restores    bool // true if restore_command is set
 	ReadOnly    bool // true if default_transaction_read_only is on for the whole server
 	Limits      map[string]int64
+	// KeptBytes is wal_keep_size. SlotBytes is max_slot_wal_keep_size, or nil without that limit. Version 12 has neither.
+	KeptBytes int64  `json:",omitempty"`
+	SlotBytes *int64 `json:",omitempty"`
 
 	Senders []sender
 	Slots   []slot
@@ -212,6 +218,19 @@ const waitsForDelay = "RecoveryApplyDelay"
 // isWaitingForWAL reports whether a standby has replayed all the WAL that it has, and can get more only by streaming.
 func (s *server) isWaitingForWAL() bool {
 	return !s.Restores && (s.Waits == "RecoveryRetrieveRetryInterval" || s.Waits == "RecoveryWalStream")
+}
+
+// keptFor returns how much WAL the server keeps for a streaming standby while that is down, and the setting that decides it. It returns
+// 0 if there is no such bound, or if the standby has an archive.
+func (s *server) keptFor(standby *server) (bytes int64, setting string) {
+	switch {
+	case standby.Restores:
+	case standby.Receiver.Slot == "":
+		return s.KeptBytes, "wal_keep_size"
+	case s.SlotBytes != nil:
+		return max(*s.SlotBytes, s.KeptBytes, 1<<20), "max_slot_wal_keep_size"
+	}
+	return 0, ""
 }
 
 // history identifies the WAL of a primary by system identifier and timeline.
