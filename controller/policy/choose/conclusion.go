@@ -97,9 +97,10 @@ func omissionReason(cause *record.Error) record.OmissionReason {
 }
 
 // Announced returns the changes that the run has announced for a node, and that none of its restarts has made yet. It omits a setting
-// whose next value was unknown, because that value may equal the old one.
+// whose next value was unknown, because that value may equal the old one. It returns none after a retry, because the repair before that
+// may have undone an edit on purpose.
 func Announced(r *ledger.Records, n *ledger.Node) (changes []record.SettingChange) {
-	if r.Run.Forecast == nil || r.Pass.AfterOutcome() {
+	if r.Run.Forecast == nil || r.Run.Retries > 0 || r.Pass.AfterOutcome() {
 		return nil
 	}
 	for row, c := range r.Run.Forecast.Changes {

@@ -263,6 +263,8 @@ func (a *attempt) restartBy(ctx context.Context, order func(context.Context) err
 	}
 	status, _ := a.server.check(ctx) // if the check fails, the status is UNKNOWN
 	switch {
+	case status.answers() && a.Datastore.kind.Manager: // it reports only that the start has failed, and tries again
+		return a.withLog(ctx, reason.Of(err))
 	case status.answers():
 		return err
 	case a.watch.observe(ctx, &status).nothingRuns():

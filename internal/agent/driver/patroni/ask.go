@@ -16,6 +16,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/driver/pg"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -95,6 +96,20 @@ func (p *patroni) askCluster(ctx context.Context, a *answers) {
 			a.Limits, a.LeaderLimits = peers[0].Limits, peers[1].Limits
 		}
 	}
+	p.followStream(a)
+}
+
+// followStream adds what only several status checks of a replica show. It knows only the settings in /config.
+func (p *patroni) followStream(a *answers) {
+	const loops = 4 // Patroni creates a slot, or begins a rewind, within that many
+	c, own := a.Cluster, a.Own
+	led := !own.isPrimary() && c.checkLeader() == nil
+	fails := led && c.checkFollows(c.self) != nil && !own.Log.Paused && a.Work.Delay == ""
+	loop, _ := strconv.Atoi(fmt.Sprint(c.settings.LoopWait))
+	a.GivenUp = p.stall.Observe(fails, fmt.Sprint(own.Started, own.Log, own.Timeline), c.asked) >= max(pg.GivenUpAfter, time.Duration(loops*loop)*time.Second)
+	if kept, _ := c.settings.keptWAL(); led && kept > 0 && c.streamsTo(c.self) {
+		a.Span = p.span.Span(c.leader.status.System, c.leader.status.Log.Written, kept, c.asked)
+	}
 }
 
 // measureReplicas measures the lag of this replica. It also measures the other replicas that must be healthy before this replica may
@@ -156,6 +171,8 @@ func (p *patroni) measure(ctx context.Context, c *cluster, m *member) (*agent.La
 		return nil, fmt.Errorf("its lag cannot be measured: %w", err)
 	case behind != "" && c.fromArchive(m):
 		return lag, reason.Text(behind).Advise("its WAL comes from the archive, so check archive_command and restore_command")
+	case behind != "" && m == c.self && !now.Log.Paused:
+		return lag, errors.New(behind + pg.WhichLags(leader.Log.Written, max(now.Log.Received, now.Log.Replayed), now.Log.Replayed))
 	case behind != "":
 		return lag, errors.New(behind)
 	}

@@ -272,9 +272,39 @@ func (p *patroni) restart(ctx context.Context, inPlace bool) error {
 		return nil
 	})
 	if err := cmp.Or(busy, result); err != nil {
+		if refused, is := errors.AsType[*refusal](err); is && inPlace && strings.Contains(refused.text, "restart failed") {
+			if leader := p.awaitFailover(ctx); leader != "" {
+				return reason.Errorf("restart by Patroni: %w; Patroni has then failed over to %s", err, reason.Named(leader))
+			}
+		}
 		return fmt.Errorf("restart by Patroni: %w", err)
 	}
 	return nil
+}
+
+// awaitFailover returns the member that takes over after the leader's failed start, or "". Patroni tries one more start first.
+func (p *patroni) awaitFailover(ctx context.Context) (leader string) {
+	const timeout = 30 * time.Second                                 // three of Patroni's usual loops
+	_ = driver.Await(ctx, timeout, func(ctx context.Context) error { // after an error, no failover is known
+		own, err := p.api.ownStatus(ctx)
+		if err != nil || own.servesAsPrimary() {
+			return err
+		}
+		var c cluster
+		if err := p.api.get(ctx, p.api.own+"/cluster", &c); err != nil || len(c.Members) < 2 {
+			return err
+		}
+		at := slices.IndexFunc(c.Members, func(m *member) bool { return m.Role == "leader" })
+		if at < 0 {
+			return errors.New("no member leads")
+		}
+		if theirs, _ := p.api.status(ctx, c.Members[at].URL); !theirs.servesAsPrimary() {
+			return errors.New("the leader does not run")
+		}
+		leader = c.Members[at].Name
+		return nil
+	})
+	return leader
 }
 
 // restartConditions returns the arguments for POST /restart, or nil if Patroni will start the server by itself.

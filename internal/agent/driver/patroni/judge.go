@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent"
@@ -39,8 +40,10 @@ type answers struct {
 	// only the members that fallbacks() returns.
 	OthersBehind []string `json:",omitempty"`
 	// StandInsBehind names the members that could replace this replica as the synchronous standby, but exceed max_lag.
-	StandInsBehind []string `json:",omitempty"`
-	Work           work     `json:",omitzero"`
+	StandInsBehind []string      `json:",omitempty"`
+	Work           work          `json:",omitzero"`
+	GivenUp        bool          `json:",omitempty"` // true if this replica has long failed to follow a sound leader
+	Span           time.Duration `json:",omitempty"` // see pg.SpanMeter
 	// Limits and LeaderLimits are set only while the replay is paused.
 	Limits, LeaderLimits map[string]int64 `json:",omitempty"`
 }
@@ -304,7 +307,14 @@ func judgeReplica(a *answers, f *driver.Facts) {
 	toSelf := c.leader.status.streamTo(c.self.Name)
 	f.Attributes["leader"], f.Attributes["sync"] = c.leader.Name, toSelf.confirmsCommits()
 	f.Shards[0].Lag = a.Lag
-	if err := c.checkFollows(c.self); err != nil {
+	if kept, setting := c.settings.keptWAL(); a.Span > 0 {
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonMayNotCatchUp, "its leader %s, so it may need a new base backup after a stop", pg.DescribeSpan(kept, a.Span)).
+			On(setting).Advise("raise %s with patronictl edit-config", setting))
+	}
+	if err := c.checkFollows(c.self); err != nil && a.GivenUp {
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonReplicationError, "%s, and each of its tries fails", reason.Of(err).Value().Parts().Cause).
+			Advise("correct the error that PostgreSQL's log repeats; if its WAL is gone or its timeline has forked, run patronictl reinit for it"))
+	} else if err != nil {
 		f.Degrade(wire.StatusUnhealthy, reason.Of(err))
 	} else if a.Behind != "" && c.self.status.Log.Paused {
 		f.Status = wire.StatusUnhealthy // pg.Pause.Explain adds the reason

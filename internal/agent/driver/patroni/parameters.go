@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver/pg"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -37,8 +38,9 @@ func isPublicAtStart(name string, version int) bool {
 // postgresqlSettings is the section "postgresql" of /config.
 type postgresqlSettings struct {
 	Parameters map[string]any
-	Rules      []string `json:"pg_hba"`
-	UseSlots   any      `json:"use_slots,omitempty"`
+	Rules      []string       `json:"pg_hba"`
+	Recovery   map[string]any `json:"recovery_conf,omitempty"`
+	UseSlots   any            `json:"use_slots,omitempty"`
 }
 
 // UnmarshalJSON skips the parts that have an unexpected type. Patroni stores any JSON, and a status check must not fail for that.
@@ -85,6 +87,21 @@ func (s settings) slotSettings(version int) pg.SlotSettings {
 		next.Most = n
 	}
 	return next
+}
+
+// keptWAL returns how much WAL the leader keeps for a replica that is down, and the setting that decides it. It returns 0 if there is no
+// such bound, or if the replicas have an archive.
+func (s settings) keptWAL() (bytes int64, setting string) {
+	const usual = 128 << 20 // Patroni's default of wal_keep_size
+	size := func(name string) int64 { return pg.ParseWALSize(fmt.Sprint(s.PostgreSQL.Parameters[name])) }
+	switch kept, bySlot := cmp.Or(size("wal_keep_size"), usual), size("max_slot_wal_keep_size"); {
+	case isSet(s.PostgreSQL.Recovery["restore_command"]) || isSet(s.PostgreSQL.Parameters["restore_command"]) || s.PostgreSQL.Parameters["wal_keep_segments"] != nil:
+	case s.PostgreSQL.UseSlots == false:
+		return kept, "wal_keep_size"
+	case bySlot > 0:
+		return max(kept, bySlot), "max_slot_wal_keep_size"
+	}
+	return 0, ""
 }
 
 // edits tracks the changes of /config that need a restart. Patroni processes a change at its next loop, and does not show whether
@@ -144,6 +161,12 @@ func (s *status) runningLimits(wanted map[string]int64) map[string]int64 {
 		}
 	}
 	return limits
+}
+
+// keepsLimits reports whether a member would start with the limits that it has, whatever /config says. From version 3.2, a Patroni that
+// finds a standby running takes that server's settings over until its next reload, and so reports no pending restart.
+func (s *status) keepsLimits() bool {
+	return !s.Pending && !s.isPrimary() && !release.Older(s.Patroni.Version, "3.2")
 }
 
 // commandLimits returns the limits on the command line of PostgreSQL, or nil if the process belongs to another cluster.

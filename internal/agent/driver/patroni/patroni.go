@@ -56,10 +56,12 @@ type patroni struct {
 	started  string // see noteEdits
 	recalled bool   // true while edits comes from the previous agent
 	writes   writesMemory
-	known    map[string]*known // by member name
-	listens  string            // the address of PostgreSQL; "" until it is known
-	accepted time.Time         // when Patroni last accepted the login
-	noCitus  string            // the start time of the PostgreSQL process, cached once a check has found no Citus in it
+	span     pg.SpanMeter
+	stall    driver.Stall[string] // of a replica that does not follow
+	known    map[string]*known    // by member name
+	listens  string               // the address of PostgreSQL; "" until it is known
+	accepted time.Time            // when Patroni last accepted the login
+	noCitus  string               // the start time of the PostgreSQL process, cached once a check has found no Citus in it
 }
 
 var (

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
@@ -138,11 +140,17 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()
 	own, wanted := c.self.status, c.settings.limits()
+	keeps := own.keepsLimits() && !p.justEdited.Load()
 	pid, _ := p.config.Listener(p.addressOf(c, c.self)) // after an error pid is 0, which has no files
 	err := p.withSQL(c, c.self, func(client *pg.Client) error {
 		s, err := client.Inspect(ctx, pid)
 		if err == nil {
 			p.lines.Mark(s)
+			for _, name := range pg.LimitNames {
+				if running, err := strconv.ParseInt(s.Running(name), 10, 64); err == nil && keeps {
+					wanted[name] = running
+				}
+			}
 			next = s.PredictAfter(pg.Manager{Name: "Patroni", Limits: wanted, Owned: owned, MayReplaceRules: !c.settings.keepsRules(pg.ReadFile(pid, s.Running("hba_file")))}, seen)
 		}
 		return err
@@ -157,6 +165,9 @@ func (p *patroni) predictOwn(ctx context.Context, c *cluster, seen driver.Settin
 	running := commandLimits(args, own.Patroni.Scope)
 	if running == nil {
 		running = p.reportedLimits(c, c.self)
+	}
+	if keeps {
+		maps.Copy(wanted, running)
 	}
 	next = predictFromAPI(own, running, wanted)
 	next.AddNotChecked(err.Error())
