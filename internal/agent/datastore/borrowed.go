@@ -10,10 +10,12 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // Borrowed is a login that needs no flag, because it comes from the server itself. See driver.Borrowed.
@@ -22,9 +24,13 @@ type Borrowed struct {
 	TLS bool
 
 	server  Found
-	as      machine.View // who connects to the socket
-	defined driver.Login // from the definition of the server's container
+	as      machine.View    // who connects to the socket
+	defined driver.Login    // from the definition of the server's container
+	own     driver.OwnLogin // from the server's files; set once the login has been tried
 }
+
+// Harm returns what it means for the next start that the server has refused this login with an error, or nil.
+func (b *Borrowed) Harm(err error) *record.Harm { return redis.OtherPassword(b.own, err) }
 
 // FromDefinition reports whether the login has a password from the definition of a container.
 func (b *Borrowed) FromDefinition() bool { return b.defined.Password != "" }
@@ -126,7 +132,7 @@ func (b *Borrowed) fill(c *driver.Config, kind driver.Kind) {
 		return login, process.View
 	}
 	login, view := ownLogin(b.server.PID, c.Address)
-	c.Password = login.Password
+	c.Password, b.own = login.Password, login
 	maps.Copy(c.Keys, login.Keys)
 	if sentinel := c.Keys["sentinel.address"]; sentinel != "" && c.Keys["sentinel.password"] == "" {
 		pid, _ := c.Listener(sentinel) // after an error the PID is 0, which is no process

@@ -48,6 +48,9 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 	if err != nil {
 		return Inspection{}, err
 	}
+	if redis.LacksSentinel(status.Facts) { // it has connected since the login
+		return Inspection{}, ErrNoSentinel
+	}
 	if status.answers() {
 		predicted := d.predictInPlace(ctx, &status)
 		found.Restart, found.ReplicationLoginSentTo, found.Details = &predicted.StartReport, predicted.ReplicationLoginSentTo, predicted.Details

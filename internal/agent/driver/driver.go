@@ -310,6 +310,8 @@ type OwnLogin struct {
 	Password         string
 	Certificate, Key string // the paths of the server's own files, for a server that demands a client's certificate
 	Keys             map[string]string
+	// Certain is true if the next start would accept Password, or would need none if that is empty.
+	Certain bool
 }
 
 // LoginVariables names the variables with which an image sets up a login. The same name with _FILE names a file with the value.

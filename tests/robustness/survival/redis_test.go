@@ -2,6 +2,8 @@
 
 package survival
 
+const redisAOF = "redis-cli config set appendonly yes; redis-cli config rewrite; sleep 1"
+
 var redisTrials = group{"redis", redis, []trial{
 	{name: "the log's owner", twin: "cd /var/log/redis; mv redis-server.log old.log; chown root old.log", fault: "chown root:root /var/log/redis/redis-server.log", names: "logfile", certain: true},
 	{name: "the file's mode", twin: "chown root:redis $RF", fault: "chmod 600 $RF", names: "not readable", certain: true},
@@ -12,8 +14,18 @@ var redisTrials = group{"redis", redis, []trial{
 	{name: "a socket's directory", setUp: "install -d -o redis /var/lib/redis/run; add $RF 'unixsocket /var/lib/redis/run/s'", twin: "chmod 700 /var/lib/redis/run",
 		fault: "rm -r /var/lib/redis/run", names: "unixsocket", certain: true},
 	{name: "a library", twin: moveLibrary, fault: "cp /usr/lib/liblzf.so.1 /srv; rm /usr/lib/liblzf.so*", names: "library", certain: true},
-	{name: "the append-only file", setUp: "redis-cli config set appendonly yes; redis-cli config rewrite; sleep 1", twin: "rm /var/lib/redis/dump.rdb",
+	{name: "the append-only file", setUp: redisAOF, twin: "rm /var/lib/redis/dump.rdb",
 		fault: "rm -r /var/lib/redis/appendonlydir", names: "no longer in", certain: true},
+	{name: "a file of the manifest", setUp: redisAOF, twin: "touch /var/lib/redis/appendonlydir/old.aof", fault: "rm /var/lib/redis/appendonlydir/*.incr.aof", names: "BGREWRITEAOF", certain: true},
+	{name: "a renamed command in the append-only file", setUp: redisAOF, twin: `redis-cli -n 1 set a b; redis-cli -n 1 flushdb; add $RF 'rename-command FLUSHALL ""'`,
+		fault: `add $RF 'rename-command FLUSHDB ""'`, names: "FLUSHDB", certain: true},
+	{name: "cluster-enabled beside keys", twin: "add $RF 'cluster-node-timeout 5000'", fault: "add $RF 'cluster-enabled yes'", names: "cluster-enabled", certain: true},
+	{name: "nodes.conf", setUp: "add $RF 'cluster-enabled yes'; systemctl restart redis-server; redis-cli cluster addslots $(seq 0 16383 | grep -vx $(redis-cli cluster keyslot k))",
+		twin: "cp /var/lib/redis/nodes.conf{,.old}", fault: "rm /var/lib/redis/nodes.conf", names: "CLUSTER SAVECONFIG", certain: true},
+	{name: "TLS without a CA", setUp: "cert a redis; add $RF 'tls-cert-file /etc/tls/a.crt' 'tls-key-file /etc/tls/a.key'", twin: "add $RF 'tls-port 6380' 'tls-auth-clients no'",
+		fault: "add $RF 'tls-auth-clients yes'", names: "tls-ca-cert-file", certain: true},
+	{name: "a comment in the aclfile", setUp: "install -o redis -m 600 /dev/null /etc/redis/users; add $RF 'aclfile /etc/redis/users'",
+		twin: "add /etc/redis/users '' 'user app on >pw ~app:* +@read'", fault: "add /etc/redis/users '# for the shop'", names: "no comments", certain: true},
 	{name: "the sandbox", setUp: "install -d -o redis /srv/log; add $RF 'logfile /srv/log/redis.log'; dropin redis-server ReadWritePaths=/srv/log",
 		twin: "rm -r /srv/log; install -d -o redis /srv/log", fault: "rm -r /etc/systemd/system/redis-server.service.d; systemctl daemon-reload", names: "sandbox", certain: true},
 	{name: "a hidden directory", setUp: "install -d -o redis /home/log", twin: "dropin redis-server ReadWritePaths=-/home/log", fault: "add $RF 'logfile /home/log/redis.log'",

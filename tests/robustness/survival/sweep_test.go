@@ -373,7 +373,13 @@ func TestInspectNeedsNoFlagAndLendsRootToNobody(t *testing.T) {
 			"its settings against its files", "hunter"},
 		{"Redis without CONFIG", `sed -i 's/hunter3/""/' $RF; systemctl restart redis-server`, "", 0, "cannot tell", "datastore."},
 		{"a masked unit", "systemctl mask -q redis-server", "", 1, "systemctl unmask", "datastore."},
-		{"a user's server that includes a file of root", `systemctl stop redis-server; install -d -o nobody /srv/own; (umask 077; add /srv/secret 'hunter4 x')
+		{"a password that was changed only at run time", `systemctl stop redis-server; systemctl unmask -q redis-server; sed -i '/^port 0/,$d;/^rename-command/d' $RF
+			systemctl start redis-server; redis-cli -a hunter2 config set requirepass hunter5`, "", 2, "rejects the requirepass", "hunter"},
+		{"Redis behind a script that writes its file", `systemctl stop redis-server; add /srv/start '#!/bin/sh' 'echo requirepass hunter6 >$RUNTIME_DIRECTORY/r.conf' \
+			'exec redis-server $RUNTIME_DIRECTORY/r.conf'; chmod +x /srv/start; add /etc/systemd/system/cache.service '[Service]' User=redis RuntimeDirectory=cache \
+			WorkingDirectory=/var/lib/redis ExecStart=/srv/start '[Install]' WantedBy=multi-user.target; systemctl enable -q --now cache; until redis-cli ping; do sleep 0.1; done`,
+			"", 0, "HEALTHY", "hunter"},
+		{"a user's server that includes a file of root", `systemctl stop cache; install -d -o nobody /srv/own; (umask 077; add /srv/secret 'hunter4 x')
 			add /srv/own/own.conf 'port 7000' 'dir /srv/own' 'daemonize yes'; runuser -u nobody -- redis-server /srv/own/own.conf; add /srv/own/own.conf 'include /srv/secret'
 			until redis-cli -p 7000 ping; do sleep 0.1; done`, "", 2, "is not readable for the server's user", "hunter"},
 	} {

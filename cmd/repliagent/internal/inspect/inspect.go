@@ -65,16 +65,26 @@ func inspectServer(ctx context.Context, dialog *login.Dialog, server *datastore.
 		name = server.Name(ctx)
 	}
 	defer func() { r.Name, r.driver = name, dialog.Block.Driver }()
-	store, err := connect(ctx, dialog, server)
-	if err != nil {
-		return failed(err)
+	found, err := inspectOnce(ctx, dialog, server)
+	if errors.Is(err, datastore.ErrNoSentinel) && dialog.Block.Sentinel == nil { // a Sentinel may have connected just after the login
+		found, err = inspectOnce(ctx, dialog, server)
 	}
-	defer store.Close()
-	found, err := store.Inspect(ctx)
-	if err != nil {
+	switch {
+	case err != nil && dialog.Harm != nil:
+		return refused(*dialog.Harm)
+	case err != nil:
 		return failed(err)
 	}
 	return judge(found, len(dialog.Passwords.ByPath) > 0, time.Now())
+}
+
+func inspectOnce(ctx context.Context, dialog *login.Dialog, server *datastore.Found) (datastore.Inspection, error) {
+	store, err := connect(ctx, dialog, server)
+	if err != nil {
+		return datastore.Inspection{}, err
+	}
+	defer store.Close()
+	return store.Inspect(ctx)
 }
 
 // connect returns a datastore that allows a restart in place, so that the agent's checks of such a restart apply. A server that is

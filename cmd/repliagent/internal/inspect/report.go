@@ -108,6 +108,14 @@ func failed(err error) *Report {
 	return &Report{State: Unknown, Summary: summary, Details: details, Findings: []Finding{}, Choices: servers.choices()}
 }
 
+// refused returns the report of a server that refuses the login in its own files.
+func refused(h record.Harm) *Report {
+	e := record.Explanation{Headline: "a restart would change this server's password", Cause: []string{h.Cause}, Advice: h.Advice}
+	return &Report{State: Critical, Summary: e.Headline,
+		Details:  "  " + strings.Join(append(e.Details(), "To check the rest, give the present password with --password-file."), "\n  "),
+		Findings: []Finding{{Code: record.FindingBadStart, State: Critical, Explanation: e, Data: record.Document{"harm": string(h.Kind), "setting": h.Setting}}}}
+}
+
 // judge makes the report of an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
 func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	n := found.Node

@@ -18,6 +18,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
 	"github.com/replicante-io/playbooks/internal/config"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // maxLogins is how many times the user is prompted for credentials.
@@ -36,6 +37,8 @@ type Dialog struct {
 	BeforePrompt func()
 	// Borrowed adds to the login in Block. It may be nil.
 	Borrowed *datastore.Borrowed
+	// Harm is set if the server has refused the login in its own files, and its next start would therefore do harm.
+	Harm *record.Harm
 	// TakenSentinels are the addresses of the Sentinels that other nodes of this machine use.
 	TakenSentinels []string
 
@@ -100,7 +103,7 @@ func (d *Dialog) Borrow(ctx context.Context, server datastore.Found) (trial data
 		if err == nil {
 			return trial, true
 		}
-		*d.Block, d.Borrowed = before, nil
+		*d.Block, d.Borrowed, d.Harm = before, nil, cmp.Or(d.Harm, login.Harm(err))
 		if login.FromDefinition() {
 			d.stale = err
 		}

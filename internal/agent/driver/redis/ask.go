@@ -40,6 +40,7 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	} else {
 		r.askPrimary(ctx, a)
 	}
+	a.GivenUp = r.link.observe(a, time.Now())
 	switch status := judgeReplication(r.config, a).Status; {
 	case own.Info.is("cluster_enabled"):
 		if status != wire.StatusJoining { // a joining server may not answer CLUSTER commands yet
@@ -105,15 +106,17 @@ func (r *redis) askPrimary(ctx context.Context, a *answers) {
 		a.LoginRejected = !a.Own.Info.is("master_sync_in_progress") && r.currentLogin(ctx, a.Own) == loginRejected
 		return
 	}
-	history := a.Primary.Info.text("master_replid")
+	history, now := a.Primary.Info.text("master_replid"), a.Own
 	a.Lag, a.Behind, err = r.lag.Measure(ctx, r.config.MaxLag, driver.Measurement[int64]{
 		History: history, Position: a.Primary.Info.number("master_repl_offset"), Asked: asked, Grace: r.config.LagGrace,
-		Applied: func(ctx context.Context) (func(int64) bool, error) {
-			now, err := readInfo(ctx, r.own())
+		Applied: func(ctx context.Context) (_ func(int64) bool, err error) {
+			now, err = readInfo(ctx, r.own())
 			return func(offset int64) bool { return now.applied(history, offset) }, err
 		}})
 	if err != nil {
 		a.Behind = "its lag cannot be measured: " + err.Error()
+	} else if a.Behind != "" {
+		a.Behind += whichLags(a.Primary, now)
 	}
 }
 

@@ -239,10 +239,30 @@ func (p *prediction) judgeData(d data, as role) {
 	for _, r := range d.rejections(now, next, as) {
 		p.harm(r.kind, r.setting, "It would start with "+r.what, p.keep(r.setting))
 	}
-	if p.differs("databases") && number(next["databases"].Text) < d.Databases {
-		p.harm(record.HarmFileError, "databases",
-			fmt.Sprintf("It has keys in database %d, and could not load them with databases %s.", d.Databases-1, next["databases"].Text), p.keep("databases"))
+	for _, name := range []string{"databases", "cluster-databases"} {
+		if p.differs(name) && number(next[name].Text) < d.Databases && (name == "databases" || p.own.Info.is("cluster_enabled")) {
+			p.harm(record.HarmFileError, name, fmt.Sprintf("It has keys in database %d, and could not load them with %s %s.", d.Databases-1, name, next[name].Text), p.keep(name))
+		}
 	}
+}
+
+// agreements lists the settings that must agree with this server's data or members. judgeData and judgeIdentity have the other ones.
+func (p *prediction) agreements(watched bool) (all []driver.Agreement) {
+	if p.own.Info.is("cluster_enabled") {
+		return []driver.Agreement{{Kind: record.HarmAgainstMembers, Settings: []string{"tls-cluster"}, Effect: "it could not talk to the other members",
+			Way: "stop all members, and then start them with the new value"}}
+	}
+	if dataOf(p.own).Keys > 0 {
+		all = append(all, driver.Agreement{Kind: record.HarmAgainstData, Settings: []string{"cluster-enabled"},
+			Effect: "it would own no slot, and could not serve its keys", Way: "set up a new Cluster, and copy the keys into it"})
+	}
+	for port, other := range map[string]string{"port": "tls-port", "tls-port": "port"} { // with two ports, the members may use the other one
+		if (watched || len(p.own.replicas()) > 0) && number(p.now[port].Text) != 0 && number(p.now[other].Text) == 0 {
+			all = append(all, driver.Agreement{Kind: record.HarmAgainstMembers, Settings: []string{port}, Effect: "its replicas, Sentinels and agent would not find it",
+				Way: "to move the server, hold it, and give the others its new port"})
+		}
+	}
+	return all
 }
 
 func eviction(s driver.Settings, as role) string {

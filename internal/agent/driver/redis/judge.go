@@ -30,6 +30,7 @@ type answers struct {
 	Lag            *agent.Lag   `json:",omitempty"` // nil if the lag is unknown
 	Behind         string       `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
 	LoginRejected  bool         `json:",omitempty"` // true if the primary rejects the replica's login
+	GivenUp        string       `json:",omitempty"` // see linkWatch
 	CutOff         string       `json:",omitempty"` // the address of a replica further up the chain that is not connected to its own source
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
@@ -153,6 +154,12 @@ func judgeReplica(a *answers, f *driver.Facts) {
 			f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNotReplicating, "it does not stream from its primary"))
 		}
 		f.Mark(driver.Unsafe, why.Consequence("its primary cannot be queried, so it may have writes that no other server has"))
+	case a.GivenUp == neverSyncs:
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonReplicationError, "its full syncs from %s fail again and again", reason.Named(own.upstream())).
+			Advise("read the logs of both servers; the usual cures are a higher client-output-buffer-limit replica or repl-timeout, and free disk space"))
+	case a.GivenUp == neverConnects && !a.LoginRejected:
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonReplicationError, "it is not connected to its primary %s, and each of its tries fails", reason.Named(own.upstream())).
+			Advise("correct the error that its log repeats; check tls-replication, and that its user may run PSYNC and REPLCONF"))
 	case own.Info.is("master_sync_in_progress"):
 		f.Degrade(wire.StatusJoining, reason.New(record.ReasonSyncing, "this replica is doing a full sync from %s", reason.Named(own.upstream())))
 	case !own.streams():

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -57,23 +58,32 @@ func commonNeeds(process *needs.Process, files *conf.Files, next conf.Values) ne
 	l.Need(at("aclfile"), next.Path("aclfile"), needs.Read)
 	files.Each("loadmodule", func(args []string, place conf.Place) {
 		if filepath.IsAbs(args[0]) {
-			l.Need(placeOf("loadmodule", place), args[0], needs.Read)
+			l.Paths = append(l.Paths, needs.Path{Place: placeOf("loadmodule", place), Path: args[0], Fatal: true, Mode: needs.Mode{AnyOf: 0o111}})
 		}
 	})
 	if next.UsesTLS() {
 		for _, name := range conf.TLSFiles {
 			l.Need(at(name), next.Path(name), needs.Read)
 		}
-		l.Keys = append(l.Keys, needs.KeyPair{Place: at("tls-key-file"), Key: next.Path("tls-key-file"), Certificate: next.Path("tls-cert-file"), Fatal: true,
-			Plain: next["tls-key-file-pass"].Text == ""})
+		l.NeedPEM(at("tls-ca-cert-file"), next.Path("tls-ca-cert-file"))
+		l.NeedPEM(at("tls-dh-params-file"), next.Path("tls-dh-params-file"))
+		for _, side := range []string{"tls-", "tls-client-"} {
+			if key := side + "key-file"; next[side+"cert-file"].Text != "" {
+				l.Need(at(key), next.Path(key), needs.Read)
+				l.Keys = append(l.Keys, needs.KeyPair{Place: at(key), Key: next.Path(key), Certificate: next.Path(side + "cert-file"), Fatal: true, Plain: next[key+"-pass"].Text == ""})
+			}
+		}
 	}
-	for _, name := range []string{"port", "tls-port"} {
-		port := int(number(next[name].Text))
+	bus, ofBus := next.BusPort()
+	for _, on := range []struct {
+		port    int
+		setting string
+	}{{int(number(next["port"].Text)), "port"}, {int(number(next["tls-port"].Text)), "tls-port"}, {bus, ofBus}} {
 		for host := range strings.FieldsSeq(next["bind"].Text) {
 			host, optional := strings.CutPrefix(host, "-")
 			host = cmp.Or(map[string]string{"*": "0.0.0.0", "::*": "::"}[host], host)
-			if port != 0 {
-				l.Addresses = append(l.Addresses, needs.Address{Place: at("bind"), PortPlace: at(name), Host: host, Port: port, Fatal: true, Optional: optional})
+			if on.port != 0 && on.port <= math.MaxUint16 {
+				l.Addresses = append(l.Addresses, needs.Address{Place: at("bind"), PortPlace: at(on.setting), Host: host, Port: on.port, Fatal: true, Optional: optional})
 			}
 		}
 	}
@@ -90,11 +100,8 @@ func (p *prediction) addDataNeeds(l *needs.List, next conf.Values, as role) {
 		return
 	}
 	data := needs.Data{Place: at, Dir: dir, CopiesBack: as != asPrimary && !clustered}
-	journal := next.Path("appendfilename")
-	if name := next["appenddirname"].Text; name != "" {
-		journal = filepath.Join(dir, name, next["appendfilename"].Text+".manifest")
-	}
-	stays := d.AOF && appends && !p.differs("dir") && !p.differs("appenddirname") && !p.differs("appendfilename") && p.own.refusesToExit() == nil
+	journal, _ := manifestOf(next)
+	stays := p.keepsJournal(next)
 	if stays && as == asPrimary {
 		data.Marker, _ = filepath.Rel(dir, journal)
 	}
@@ -102,11 +109,41 @@ func (p *prediction) addDataNeeds(l *needs.List, next conf.Values, as role) {
 	l.Paths = append(l.Paths, needs.Path{Place: at, Path: dir, Access: needs.Directory})
 	if stays && !l.View.Missing(journal) {
 		l.Paths = append(l.Paths, needs.Path{Place: at, Path: journal, Access: needs.Read, Fatal: true, What: "its append-only file"})
+		addJournalFiles(l, at, next)
 	} else if dump := next.Path("dbfilename"); !appends && !l.View.Missing(dump) && dump != "" {
 		l.Paths = append(l.Paths, needs.Path{Place: at, Path: dump, Access: needs.Read, Fatal: !d.SavesAtStop, What: "its dump file"}) // a save replaces the file
 	}
 	if clustered {
-		l.Need(placeOf("cluster-config-file", next["cluster-config-file"].Place), next.Path("cluster-config-file"), needs.Write)
+		p.addClusterFile(l, next)
+	}
+}
+
+// addJournalFiles adds the files that the manifest lists. A running server does not notice the loss of any of them.
+func addJournalFiles(l *needs.List, at needs.Place, next conf.Values) {
+	const rewrite = "run BGREWRITEAOF on it now, which writes these files anew"
+	manifest, isList := manifestOf(next)
+	if info, err := l.View.Stat(manifest); isList && err == nil && info.Size() == 0 {
+		l.Faults = append(l.Faults, needs.Fault{Place: at, Fatal: true, Proven: true, Cause: "the manifest of its append-only files is empty", Advice: rewrite})
+	}
+	paths := journalFiles(l.View, next)
+	for i, path := range paths {
+		need := needs.Path{Place: at, Path: path, Fatal: true, What: "one of its append-only files", Advice: rewrite}
+		if i == len(paths)-1 && !strings.Contains(filepath.Base(path), ".base.") {
+			need.Access = needs.Update
+		}
+		l.Paths = append(l.Paths, need)
+	}
+}
+
+// addClusterFile adds the file with a member's identity. Redis writes it only when the Cluster changes, and Valkey also when it stops.
+func (p *prediction) addClusterFile(l *needs.List, next conf.Values) {
+	const name = "cluster-config-file"
+	at, path := placeOf(name, next[name].Place), next.Path(name)
+	l.Need(at, path, needs.Write)
+	stays := path != "" && p.own.Info.is("cluster_enabled") && !p.differs(name) && !p.differs("dir")
+	if info, err := l.View.Stat(path); stays && (machine.IsAbsent(err) || err == nil && info.Size() == 0) {
+		l.Faults = append(l.Faults, needs.Fault{Place: at, Fatal: !p.own.version().Valkey, Proven: true, Detail: "The file is " + path + ".",
+			Cause: "its " + name + " is gone or empty, so it would start as a new member that knows no other", Advice: "run CLUSTER SAVECONFIG on it now"})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis/conf"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // anyVersion reads the settings that all supported releases have, for a server that has not told its version.
@@ -31,7 +33,7 @@ func findFiles(p *needs.Process) *conf.Files {
 		return conf.Read(start)
 	}
 	own, _, _ := machine.Listeners(p.PID) // after an error, no file matches
-	for _, pattern := range append(usualFiles, filepath.Join(p.Now.Dir, "*.conf"), filepath.Join(p.Now.Dir, "../*.conf")) {
+	for _, pattern := range slices.Concat(wrappersFiles(p), usualFiles, []string{filepath.Join(p.Now.Dir, "*.conf"), filepath.Join(p.Now.Dir, "../*.conf")}) {
 		for _, path := range p.View.Glob(pattern) {
 			files := conf.Read(conf.Start{Version: anyVersion, View: p.View, File: path})
 			ports := []string{cmp.Or(files.FirstWord("port"), "6379"), files.FirstWord("tls-port")}
@@ -43,12 +45,37 @@ func findFiles(p *needs.Process) *conf.Files {
 	return &conf.Files{}
 }
 
+var serverWithFile = regexp.MustCompile(`(?m)^[^#\n]*(?:redis|valkey)-(?:server|sentinel)["']?\s+["']?(/[\w./@-]+)["']?(?:\s|$)`)
+
+// wrappersFiles returns where a script that a unit starts may have the server's file: in the script's own words, or in a runtime directory.
+func wrappersFiles(p *needs.Process) (patterns []string) {
+	const maxFiles = 10
+	if p.Definition == nil {
+		return nil
+	}
+	for _, command := range p.Definition.Start {
+		script, _, _ := p.View.ReadFile(command.Program) // a program may be too large
+		for _, found := range serverWithFile.FindAllStringSubmatch(strings.Join(command.Args, " ")+"\n"+string(script), maxFiles) {
+			patterns = append(patterns, found[1])
+		}
+	}
+	for _, dir := range p.Definition.Runtime {
+		patterns = append(patterns, filepath.Join(dir, "*.conf"))
+	}
+	return patterns
+}
+
 // ownLogin implements driver.Kind.OwnLogin.
 func ownLogin(p *needs.Process) driver.OwnLogin {
 	files := findFiles(p)
 	login := driver.OwnLogin{Keys: map[string]string{}}
 	login.Password, _ = files.Last("requirepass")
-	users, _ := files.Users()
+	users, complete := files.Users()
+	// The rules of the user default decide, unless CONFIG REWRITE has only repeated requirepass in them.
+	_, overridden := files.RejectsPassword(login.Password)
+	acl, _ := files.Last("aclfile")
+	login.Certain = p.Defined && p.Container() == nil && complete && len(files.Paths) > 0 &&
+		(users["default"] == nil || acl == "" && !overridden && slices.Contains(users["default"], "on"))
 	for _, rule := range users["default"] { // these rules override requirepass
 		if password, plain := strings.CutPrefix(rule, ">"); plain {
 			login.Password = password
@@ -63,4 +90,18 @@ func ownLogin(p *needs.Process) driver.OwnLogin {
 		login.Certificate, login.Key = values.Path("tls-cert-file"), values.Path("tls-key-file")
 	}
 	return login
+}
+
+// OtherPassword returns the harm of a server that has refused the certain login in its own files with this error, or nil.
+func OtherPassword(own driver.OwnLogin, err error) *record.Harm {
+	const advice = "If CONFIG SET has changed the password, run CONFIG REWRITE, or write it into the file. Otherwise undo the edit of the file. See docs/tasks/rotate.md."
+	switch {
+	case !own.Certain || err == nil || !strings.Contains(err.Error(), "WRONGPASS") && !strings.Contains(err.Error(), "NOAUTH"):
+		return nil
+	case own.Password == "":
+		return &record.Harm{Kind: record.HarmStopsWrites, Setting: "requirepass", Advice: advice,
+			Cause: "It demands a password, and its files have none. After a restart, it would admit anybody, and answer each login with an error."}
+	}
+	return &record.Harm{Kind: record.HarmStopsWrites, Setting: "requirepass", Advice: advice,
+		Cause: "It rejects the requirepass in its own files. After a restart, it would reject all clients that have the present password."}
 }

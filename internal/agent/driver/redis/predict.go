@@ -91,6 +91,7 @@ func (r *redis) Predict(ctx context.Context, restart driver.Restart) (driver.Pre
 	r.judgeRole(p, inPlace)
 	predicted := driver.Prediction{StartReport: p.report, Compared: len(p.next) > 0, Covered: covered, Files: p.files.Sought(), Needs: lists, Details: p.details,
 		Undecided: p.undecided, ReplicationLoginSentTo: sentTo}
+	predicted.JudgeAgreements(restart.Facts, p.agreements(r.sentinel != nil)...)
 	if next, known := p.next[guardsWrites.Setting]; restart.HandsOver && (!known || number(next.Text) > 0) { // unless its files give that duty up
 		predicted.JudgeSuccessors(r.successors(ctx, p.own))
 	}
@@ -132,8 +133,9 @@ func (r *redis) compareFiles(ctx context.Context) (*prediction, error) {
 		p.addNotChecked("the server's program has been replaced, and may have other settings and defaults")
 	}
 	outcome := p.files.Evaluate(conf.Server{Settings: known, Modules: own.modules,
-		Lenient: replaced || unedited && len(p.launch.Options) == 0 && p.launch.File == own.Info.text("config_file")})
+		Replaced: replaced, Lenient: replaced || unedited && len(p.launch.Options) == 0 && p.launch.File == own.Info.text("config_file")})
 	p.adopt(outcome, unedited && own.calls("config", "config|set", "config|resetstat") == 0, machine.MaxOpenFiles(pid))
+	p.judgeJournal(outcome)
 	p.reportOpaque(recall(r.config).Loaded, machine.StartedExactly(pid))
 	return p, nil
 }

@@ -65,6 +65,7 @@ type redis struct {
 	work       workWatch
 	heartbeat  heartbeat             // only Status uses it
 	rivalSince time.Time             // only Status uses it; see detectStray
+	link       linkWatch             // only Status uses it
 	listed     listing               // only Status uses it
 	changes    changeCount           // only Status uses it
 	promoted   map[string]time.Time  // when a former replica last answered as a primary; only Finish uses it

@@ -37,7 +37,9 @@ func judgeSeries(a *answers, f *driver.Facts) {
 		down = own.Info.number("uptime_in_seconds")
 	}
 	if own.Info.text("master_link_status") != "up" && !own.Info.is("master_sync_in_progress") && !a.LoginRejected && down >= reconnect {
-		f.Status, f.Reasons = "", slices.DeleteFunc(slices.Clone(f.Reasons), func(r record.NodeReason) bool { return r.Key == record.ReasonNotReplicating })
+		f.Status, f.Reasons = "", slices.DeleteFunc(slices.Clone(f.Reasons), func(r record.NodeReason) bool {
+			return r.Key == record.ReasonNotReplicating || r.Key == record.ReasonReplicationError
+		})
 		f.Degrade(wire.StatusUnhealthy, reason.Errorf("it is not connected; %w", why).Advise("upgrade it to %s", a.Primary.release().SeriesName()))
 	}
 }
@@ -130,26 +132,47 @@ func (r *redis) CheckSuccessors(ctx context.Context) error {
 	return cmp.Or(driver.Strands(release.MayStrand(own.release(), replicas, release.ByCommand)), err, r.checkAllAfterResharding(ctx, own))
 }
 
-// dumpFormats has the version of the dump's format that some series of Redis write. None reads a later one.
-var dumpFormats = map[string]int{"6.2": 9, "7.0": 10, "7.2": 11, "7.4": 12, "8.0": 12, "8.2": 12}
+// dumpFormats has the version of the dump's format that some series write. None reads a later one, and Valkey reads none of Redis 7.4 or later.
+var dumpFormats = map[string]map[string]int{
+	release.Redis:  {"6.2": 9, "7.0": 10, "7.2": lastSharedFormat, "7.4": 12, "8.0": 12, "8.2": 12, "8.4": 12, "8.6": 13, "8.8": 14},
+	release.Valkey: {"7.2": lastSharedFormat, "8.0": lastSharedFormat, "8.1": lastSharedFormat, "9.0": firstValkeyFormat, "9.1": firstValkeyFormat},
+}
+
+const lastSharedFormat, firstValkeyFormat = 11, 80
 
 // StartsAs implements driver.Upgrader.
-func (r *redis) StartsAs(_ context.Context, f driver.Facts, next release.Release) error {
-	now, writes := release.Reported(Kind.Name, f.Attributes, f.StoreVersion), 0
-	for series, format := range dumpFormats {
-		if !now.Behind(now.At(series)) {
-			writes = max(writes, format)
+func (r *redis) StartsAs(ctx context.Context, f driver.Facts, next release.Release) error {
+	now, format, what := release.Reported(Kind.Name, f.Attributes, f.StoreVersion), 0, "the dump that the server saves when it stops"
+	for series, writes := range dumpFormats[now.Product] {
+		if f.Attributes["persistence"] == "rdb" && !now.Behind(now.At(series)) {
+			format = max(format, writes)
 		}
 	}
-	reads := dumpFormats[next.Series()]
-	if now.Product == release.Redis && next.Product == release.Redis && reads > 0 && reads < writes && f.Attributes["persistence"] == "rdb" {
-		return driver.WontStart(reason.Errorf("%s cannot load the dump that the server saves when it stops", next.SeriesName()))
+	if known := r.known.Load(); known != nil && known.process.PID != 0 {
+		own, err := readSettings(ctx, r.own())
+		if err == nil && own.Settings["rdb-version-check"] == "relaxed" && next.Product == release.Valkey {
+			return nil
+		}
+		if err == nil && own.Info.is("aof_enabled") { // an earlier release may have written its first file
+			if paths := journalFiles(known.view, own.values()); len(paths) > 0 {
+				format, what = formatOf(known.view, paths[0]), "the server's append-only file"
+			}
+		}
+	}
+	foreign := next.Product == release.Valkey && format > lastSharedFormat && format < firstValkeyFormat
+	if reads := dumpFormats[next.Product][next.Series()]; reads > 0 && (reads < format || foreign) {
+		return driver.WontStart(reason.Errorf("%s cannot load %s", next.SeriesName(), what))
 	}
 	return nil
 }
 
 // CheckUpgrade implements driver.Upgrader.
-func (r *redis) CheckUpgrade(_ context.Context, f driver.Facts, _ release.Release) error {
+func (r *redis) CheckUpgrade(_ context.Context, f driver.Facts, next release.Release) error {
+	const mended = "7.2.7" // the first release of Redis 7.2 whose Cluster works beside members of Redis 6
+	early := next.Product == release.Redis && next.Series() == "7.2" && len(release.Numbers(next.Version)) > 2 && release.Older(next.Version, mended)
+	if early && f.Attributes["topology"] == "cluster" && release.Older(f.StoreVersion, "7.0") {
+		return reason.Errorf("%s cannot talk to the members of a Cluster that still run Redis 6", next).Advise("upgrade to %s or later", mended)
+	}
 	if f.PlainReplication {
 		return reason.Text("without Sentinel or Cluster, no replica can take over from the old primary").
 			Advise("%s; begin with the replicas", release.ByHold)

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/replicante-io/playbooks/agent/wire"
@@ -44,10 +45,30 @@ func TestOnlyADumpOfALaterFormatKeepsAnEarlierSeriesFromStarting(t *testing.T) {
 		{"7.4.1", "7.0.15", "none", ""},
 		{"8.0.1", "7.4.1", "rdb", ""},
 		{"7.0.15", "8.8.0", "rdb", ""},
+		{"8.8.0", "7.4.7", "rdb", "Redis 7.4 cannot load the dump"},
+		{"valkey 9.0.1", "valkey 8.1.3", "rdb", "Valkey 8.1 cannot load the dump"},
+		{"valkey 8.1.3", "valkey 7.2.8", "rdb", ""},
+		{"7.4.1", "valkey 9.0.1", "rdb", "Valkey 9.0 cannot load the dump"},
+		{"7.2.4", "valkey 8.0.1", "rdb", ""},
 	} {
 		f := driver.Facts{}
-		f.StoreVersion, f.Attributes = c.runs, map[string]any{"persistence": c.persistence}
-		recorded.Error(t, new(redis).StartsAs(t.Context(), f, release.Release{Product: release.Redis, Version: c.next}), c.want)
+		parse := func(text string) release.Release {
+			version, isValkey := strings.CutPrefix(text, "valkey ")
+			return release.Release{Product: map[bool]string{false: release.Redis, true: release.Valkey}[isValkey], Version: version}
+		}
+		f.StoreVersion, f.Attributes = parse(c.runs).Version, map[string]any{"persistence": c.persistence, "flavor": parse(c.runs).Product}
+		recorded.Error(t, new(redis).StartsAs(t.Context(), f, parse(c.next)), c.want)
+	}
+}
+
+func TestAClusterOfRedis6IsNotUpgradedToAnEarlyRedis72(t *testing.T) {
+	for _, c := range []struct{ runs, next, topology, want string }{
+		{"6.2.14", "7.2.2", "cluster", "upgrade to 7.2.7"}, {"6.2.14", "7.2.7", "cluster", ""}, {"6.2.14", "7.2", "cluster", ""},
+		{"6.2.14", "7.2.2", "sentinel", ""}, {"7.0.15", "7.2.2", "cluster", ""},
+	} {
+		f := driver.Facts{}
+		f.StoreVersion, f.Attributes = c.runs, map[string]any{"topology": c.topology}
+		recorded.Error(t, new(redis).CheckUpgrade(t.Context(), f, release.Release{Product: release.Redis, Version: c.next}), c.want)
 	}
 }
 

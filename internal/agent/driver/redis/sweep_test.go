@@ -252,7 +252,9 @@ func TestFilesAreReadAsTheServerReadsThem(t *testing.T) {
 			s.WriteFile(name, text)
 		}
 		s.WriteFile("users.acl", "")
-		module := loadModule(s.Lab)
+		module, port := loadModule(s.Lab), strconv.Itoa(s.Port())
+		keys := fmt.Sprintf("tls-port %s\ntls-cert-file %s\ntls-key-file %s\n", port, s.TLS.CertFile, s.TLS.KeyFile)
+		secure := keys + "tls-ca-cert-file " + s.TLS.CAFile + "\n"
 		for _, lines := range []string{
 			"HZ 20\r\n\t hz '30'", "hz 0", "hz 9999", "hz 010", "hz +5", "hz 1kb", "hz", "hz 5 # five", " # it's", "hz \"5", "hz \"5\"0", "maxmemroy 1gb", "a.b c",
 			`masterauth "a\x41\n\"b"`, `masterauth 'a\'b\n'`, `masterauth a"b c"`, "maxmemory 100m", "maxmemory 1.5gb", "maxmemory 1tb", "maxmemory 0100MB",
@@ -268,7 +270,12 @@ func TestFilesAreReadAsTheServerReadsThem(t *testing.T) {
 			module + "\n" + module, "user admin on >pw ~* &* +@all",
 			"list-max-ziplist-entries 5", "lua-replicate-commands yes", "io-threads-do-reads yes", "dynamic-hz no", "gopher-enabled no", "key-load-delay 0", "watchdog-period 0",
 			"hash-max-listpack-value 5", "cluster-config-file x", "sentinel monitor a 127.0.0.1 1 1", "cluster-enabled yes\nreplicaof 127.0.0.1 1",
-			"tls-replication yes\ntls-cert-file none\ntls-key-file none",
+			"tls-replication yes\ntls-cert-file none\ntls-key-file none", "tls-replication yes", "tls-port " + port, keys, keys + "tls-auth-clients no",
+			keys + "tls-auth-clients no\ntls-replication yes", secure + "port " + port, secure + "tls-protocols TLSv1.2,TLSv1.3", secure + `tls-protocols "tlsv1.2 TLSv1.3"`,
+			secure + "tls-ciphers TLS_AES_256_GCM_SHA384", secure + "tls-ciphers TLS_AES_256_GCM_SHA384:HIGH", "cluster-enabled yes\nport 60000",
+			"port " + port + "\nbind 127.0.0.1 127.0.0.1", "port " + port + "\nbind 127.0.0.1,127.0.0.2", "port " + port + "\nbind 127.0.0.1 127.0.0.2",
+			"rename-command KEYS a\nrename-command SCAN a", "user a on pw", "user a on +nothing", "user a on +@nothing", "user a allkeys ~b", "user a &* &b", "user a ~b ~* allkeys",
+			"user a ON ~* resetkeys ~a &* resetchannels &b +GET -@admin +config|get", "rename-command KEYS b\nuser a +keys",
 		} {
 			s.reset("")
 			s.write(lines)

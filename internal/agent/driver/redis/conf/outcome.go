@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"cmp"
 	"errors"
 	"path/filepath"
 	"regexp"
@@ -18,6 +17,8 @@ type Server struct {
 	Modules  int // the number of modules that were loaded from files
 	// Lenient is true if the program that starts may accept lines that this package rejects. Such lines are then not fatal.
 	Lenient bool
+	// Replaced is true if that is because the program has been replaced.
+	Replaced bool
 }
 
 // Outcome is the configuration with which a server would start.
@@ -34,9 +35,12 @@ type Outcome struct {
 	Exact    bool
 	Complete bool // true if all lines could be read
 
-	view          machine.View
-	user          *Place // the last user line
-	commentedBind *Place // the bind that takes effect, if it ends in a comment
+	view       machine.View
+	user       *Place   // the last user line
+	badBind    *Problem // of the bind that takes effect
+	aclFile    []Problem
+	newNames   map[string]bool // the names that rename-command has given to commands
+	hasModules bool
 }
 
 // ignored lists directives that some releases accept although CONFIG GET does not know them.
@@ -59,21 +63,21 @@ func (f *Files) Unlisted(response map[string]string) (names []string) {
 // evaluation applies directives one by one.
 type evaluation struct {
 	Outcome
-	files    *Files
-	server   Server
-	table    table
-	users    map[string]bool
-	modules  map[string]bool // the paths of the loaded modules
-	newNames map[string]bool // the names that rename-command has given to commands
-	savedIn  map[string]bool // the files that have had a save directive
-	unknown  []directive
+	files   *Files
+	server  Server
+	table   table
+	users   map[string]bool
+	modules map[string]bool // the paths of the loaded modules
+	savedIn map[string]bool // the files that have had a save directive
+	unknown []directive
 }
 
 // Evaluate returns the configuration with which the server would start from these files.
 func (f *Files) Evaluate(server Server) Outcome {
 	e := evaluation{files: f, server: server, table: tableFor(f.version), users: map[string]bool{}, savedIn: map[string]bool{},
-		modules: map[string]bool{}, newNames: map[string]bool{},
-		Outcome: Outcome{view: f.view, Values: Values{}, Problems: slices.Clone(f.problems), Renamed: map[string]Place{}, Complete: true}}
+		modules: map[string]bool{},
+		Outcome: Outcome{view: f.view, Values: Values{}, Problems: slices.Clone(f.problems), Renamed: map[string]Place{},
+			newNames: map[string]bool{}, Complete: true}}
 	for name := range server.Settings {
 		if s := e.table.find(name); s.kind != "" {
 			e.Values[s.name] = s.reported(s.initial)
@@ -98,6 +102,8 @@ func (f *Files) Evaluate(server Server) Outcome {
 	} else {
 		delete(e.Values, "dir")
 	}
+	e.hasModules = e.Modules+server.Modules > 0
+	e.checkUsers()
 	return e.Outcome
 }
 
@@ -111,7 +117,7 @@ func (e *evaluation) reject(at Place, setting, what string, certain bool) {
 
 // forgetValues accounts for unread lines, which may set anything.
 func (e *evaluation) forgetValues() {
-	e.Values, e.Complete, e.commentedBind = Values{}, false, nil
+	e.Values, e.Complete, e.badBind = Values{}, false, nil
 }
 
 func (e *evaluation) apply(d directive) {
@@ -151,26 +157,21 @@ func (e *evaluation) rename(d directive) {
 	command, name := strings.ToLower(d.args[0]), strings.ToLower(d.args[1])
 	if _, gone := e.Renamed[command]; gone {
 		e.reject(d.Place, d.name, "renames a command for the second time", true)
-	} else if !e.newNames[command] && !isCommand(command) {
+	} else if !e.newNames[command] && !IsCommand(command) {
 		e.reject(d.Place, d.name, "renames an unknown command", e.table.exact && e.Complete)
+	} else if _, free := e.Renamed[name]; e.newNames[name] && !free && name != command {
+		e.reject(d.Place, d.name, "gives a command the same new name as another one", true)
 	}
 	e.Renamed[command], e.newNames[name] = d.Place, name != ""
 	delete(e.Renamed, name)
 }
 
-var passwordHash = regexp.MustCompile(`^#[0-9a-f]{64}$`)
-
 func (e *evaluation) declareUser(d directive) {
 	if e.users[d.args[0]] && e.files.version.Major >= 7 {
 		e.reject(d.Place, d.name, "declares a user for the second time", true)
 	}
-	if slices.ContainsFunc(d.args[1:], func(rule string) bool { return isComment(rule) && !passwordHash.MatchString(rule) }) {
-		e.reject(d.Place, d.name, "has a comment or an invalid password hash in an ACL rule; "+ownLine, true)
-	}
 	e.users[d.args[0]], e.user = true, &d.Place
 }
-
-const ownLine = "a comment needs a line of its own"
 
 func (e *evaluation) set(d directive) {
 	s, old := e.table.find(d.name), e.files.version.Major < 7
@@ -189,9 +190,11 @@ func (e *evaluation) set(d directive) {
 		e.reject(d.Place, s.name, "comes from CONFIG REWRITE, and overrides "+s.name+" in "+previous.File+"; move that line above the include", false)
 	}
 	if s.name == "bind" {
-		e.commentedBind = nil
+		e.badBind = nil
 		if slices.ContainsFunc(d.args, isComment) {
-			e.commentedBind = &d.Place
+			e.badBind = &Problem{Place: d.Place, Setting: "bind", What: "has a comment among the addresses of bind; a comment needs a line of its own", Fatal: true}
+		} else if slices.ContainsFunc(d.args, func(arg string) bool { return strings.Contains(arg, ",") && arg[0] != '-' }) {
+			e.badBind = &Problem{Place: d.Place, Setting: "bind", What: "has a comma among the addresses of bind; only spaces may separate them", Fatal: true}
 		}
 	}
 	delete(e.Values, s.name)
@@ -220,44 +223,10 @@ func (e *evaluation) restartsSave(d directive) bool {
 	return first || d.afterInclude
 }
 
-// UsesTLS reports whether a starting server reads the TLSFiles.
-func (v Values) UsesTLS() bool {
-	return v["tls-port"].Set && v["tls-port"].Text != "0" || v["tls-replication"].Text == "yes" || v["tls-cluster"].Text == "yes"
-}
-
-// TLSFiles are the settings that name the files for TLS.
-var TLSFiles = []string{"tls-cert-file", "tls-key-file", "tls-ca-cert-file", "tls-client-cert-file", "tls-dh-params-file"}
-
-// Conflicts returns the problems of values that are valid by themselves, such as the name of a missing file. Unlike Problems, a
-// later directive can correct them, so the caller must know the whole command line.
-func (o Outcome) Conflicts() (problems []Problem) {
-	v := o.Values
-	add := func(name, what string) {
-		problems = append(problems, Problem{Place: v[name].Place, Setting: name, What: what, Fatal: true})
-	}
-	if v["cluster-enabled"].Text == "yes" && v["replicaof"].Text != "" {
-		add("replicaof", "has replicaof, which Redis Cluster does not allow")
-	}
-	if o.user != nil && v["aclfile"].Text != "" {
-		problems = append(problems, Problem{Place: *o.user, Setting: "user", Fatal: true,
-			What: "declares a user, which is not allowed together with aclfile; move that line into the aclfile"})
-	}
-	if listens := cmp.Or(v["port"].Text, "0") != "0" || cmp.Or(v["tls-port"].Text, "0") != "0"; listens && o.commentedBind != nil {
-		problems = append(problems, Problem{Place: *o.commentedBind, Setting: "bind", What: "has a comment among the addresses of bind; " + ownLine, Fatal: true})
-	}
-	if v["logfile"].Text != "" && o.view.Missing(filepath.Dir(v.Path("logfile"))) {
-		add("logfile", "puts logfile into a directory that does not exist")
-	}
-	needed := []string{"aclfile"}
-	if v.UsesTLS() {
-		needed = append(needed, TLSFiles...)
-	}
-	for _, name := range needed {
-		if o.view.Missing(v.Path(name)) {
-			add(name, "sets "+name+" to a file that does not exist")
-		}
-	}
-	return problems
+// Lacks reports whether the server would certainly not know a command, whose name is in lower case.
+func (o Outcome) Lacks(command string) bool {
+	_, renamed := o.Renamed[command]
+	return o.Complete && (renamed || o.Exact && !o.hasModules && !IsCommand(command) && !o.newNames[command])
 }
 
 // Path returns the path that a setting names, or "". The path is relative if dir is unknown.

@@ -18,8 +18,8 @@ var settingsText string
 //go:embed commands.txt
 var commandsText string
 
-// isCommand reports whether any known release has a command with this name, which must be in lower case.
-func isCommand(name string) bool {
+// IsCommand reports whether any known release has a command with this name, which must be in lower case.
+func IsCommand(name string) bool {
 	_, names, _ := strings.Cut(commandsText, "\n")
 	return slices.Contains(strings.Fields(names), name)
 }
