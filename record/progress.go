@@ -107,7 +107,7 @@ const RoutineFor = 30 * time.Second
 // be nil.
 func (w *Wait) Routine(now time.Time) bool {
 	switch {
-	case w == nil || w.NeedsPerson():
+	case w == nil || w.NeedsPerson() || KeySplit.In(w.Data):
 		return false
 	case w.For == WaitGate, w.For == WaitStep, w.For == WaitEffect, w.FollowsHandOver(), w.PreparesNeighbour():
 		return now.Sub(w.Since) < RoutineFor

@@ -15,6 +15,19 @@ var needPerson = map[ReasonKey]bool{
 // NeedsPerson reports whether only a person can end the reason's cause. It depends on the key alone, and is false for an unknown key.
 func (r NodeReason) NeedsPerson() bool { return needPerson[r.Key] }
 
+// afterStart has the keys of the states that a sound server passes through after its start.
+var afterStart = map[ReasonKey]bool{
+	ReasonServerDown: true, ReasonNoAnswer: true, ReasonStarting: true, ReasonStopping: true, ReasonNotJoined: true, ReasonSyncing: true,
+	ReasonLag: true, ReasonNotReplicating: true, ReasonNotListed: true, ReasonRoleConflict: true, ReasonNoLeader: true, ReasonRoleMoving: true,
+	ReasonUnassigned: true, ReasonManagerLost: true, ReasonSentinelDown: true, ReasonUnfinished: true, ReasonWarmingUp: true,
+	ReasonStopOrdered: true, ReasonAgentUnreachable: true, ReasonReplicationStopped: true, ReasonNoQuorum: true, ReasonTooFewReplicas: true,
+	ReasonReadOnly: true, ReasonPrimaryLost: true, ReasonSentinelQuorum: true,
+	ReasonProbe: true, ReasonOlderAgent: true, ReasonOlderAgentMessage: true, // their causes are unknown
+}
+
+// FollowsStart reports whether a sound server may have the reason for a moment after its start.
+func (r NodeReason) FollowsStart() bool { return r.Logged == "" && afterStart[r.Key] }
+
 // The server itself.
 const (
 	ReasonServerDown     ReasonKey = "server_down"     // The server does not run.

@@ -31,6 +31,9 @@ var (
 	KeyOverdue    = plainKey[bool]("overdue")     // the wait has lasted long enough to notify a person
 	KeyUnsettled  = plainKey[bool]("unsettled")   // the split may still be a hand-over
 
+	// KeySplit has a split that lasts while the run waits for something else. See Split.Data.
+	KeySplit = plainKey[map[string]any]("split")
+
 	KeyStatus = textKey[Status]("status") // the status of the awaited node
 	KeySilent = textKey[string]("silent") // a node that has stopped reporting during a split
 	KeyTie    = plainKey[bool]("tie")     // no side of the split is clearly the stray one

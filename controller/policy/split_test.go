@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/replicante-io/playbooks/controller/policy"
+	"github.com/replicante-io/playbooks/internal/text"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -50,6 +51,22 @@ func TestARunWaitsUntilASplitIsRepaired(t *testing.T) {
 			w.endsAs(record.RunDone, "the primary is node-2")
 		})
 	}
+}
+
+func TestARunShowsASplitWhateverElseItWaitsFor(t *testing.T) {
+	w := copyOf(t, "restart")
+	w.moveUntil(func() bool { return w.orders["node-2"].Action.Step == "restart" })
+	w.move()
+	w.set("node-2", breaks)
+	w.split().members(true)
+	shown := func() bool { return w.run.Waiting != nil && record.KeySplit.In(w.run.Waiting.Data) }
+	w.moveUntil(shown)
+	if got := text.ForWait(w.run.Waiting).Message; !strings.Contains(got, "node-2") || !strings.Contains(got, "is split") {
+		t.Errorf("want the awaited node and the split; got %s", got)
+	}
+	w.set("node-3", rejoins)
+	w.members(true)
+	w.moveUntil(func() bool { return !shown() })
 }
 
 func TestASplitFreesTheBatchForTheRepair(t *testing.T) {

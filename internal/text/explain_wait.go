@@ -1,6 +1,7 @@
 package text
 
 import (
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/record"
@@ -95,6 +96,16 @@ func explainSteadily(w *record.Wait, now time.Time) draft {
 }
 
 func explainWaitWith(w *record.Wait, v values, now time.Time) draft {
+	d := explainWaitItself(w, v, now)
+	if split := v.object("split"); split != nil {
+		if shown := explainSplit(split); !slices.Contains(d.Cause, shown.Cause[0]) { // a health check may have named it
+			return d.causedBy(shown)
+		}
+	}
+	return d
+}
+
+func explainWaitItself(w *record.Wait, v values, now time.Time) draft {
 	explain := waitExplainers[w.For]
 	v["Routine"], v["JustReleased"] = w.Routine(now), justReleased(w, now)
 	switch {

@@ -92,6 +92,26 @@ func keepSplitShown(v *View, next *record.Wait) *record.Wait {
 	return &shown
 }
 
+// withSplit adds a split to a wait for anything else. The wait may be nil.
+func withSplit(v *View, w *record.Wait) *record.Wait {
+	if w == nil || w.Cause() == record.CauseSplit || v.Simulated {
+		return w
+	}
+	at := slices.IndexFunc(v.Splits(), func(s record.Split) bool { return s.Settled })
+	shown := *w
+	shown.Data = record.Document{}
+	maps.Copy(shown.Data, w.Data)
+	switch {
+	case at >= 0 && !v.Ended():
+		record.KeySplit.Set(shown.Data, splitData(v.Records, &v.Splits()[at]))
+	case record.KeySplit.In(w.Data):
+		record.KeySplit.Delete(shown.Data)
+	default:
+		return w
+	}
+	return &shown
+}
+
 // SilentSides returns the nodes that count in a split only by their last report.
 func SilentSides(v *View) (ids []string) {
 	for _, split := range v.Splits() {

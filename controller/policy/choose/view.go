@@ -333,7 +333,8 @@ func WithStatus(data map[string]any, fact *record.Node) map[string]any {
 				record.Document(data).WithNodeReason("status_reason", why)
 			}
 		}
-		if fact.Upkeep != nil && fact.Upkeep.Explained && fact.Status != record.StatusUnreachable {
+		unusual := slices.ContainsFunc(fact.StatusReasons(), func(r record.NodeReason) bool { return !r.FollowsStart() })
+		if fact.Status != record.StatusUnreachable && (fact.Upkeep != nil && fact.Upkeep.Explained || unusual && fact.Status != record.StatusHealthy) {
 			data["explained"] = true
 		}
 	}

@@ -22,7 +22,7 @@ type Queue struct {
 // Waiting returns the wait that the run shows to operators, or nil if the run is making progress.
 func Waiting(v *View, queue Queue) *record.Wait {
 	next, old := keepSplitShown(v, withDisconnected(v, mostImportantWait(v, queue))), v.Run.Waiting
-	next = withBlockedRun(v, withBlockingHold(v.Records, next))
+	next = withSplit(v, withBlockedRun(v, withBlockingHold(v.Records, next)))
 	if next == nil || old == nil || next.For != old.For || next.Stage != old.Stage || next.Node != old.Node {
 		return withPerson(v, next)
 	}

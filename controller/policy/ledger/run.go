@@ -243,7 +243,7 @@ func (l *runWriter) SetRunWait(next *record.Wait) {
 	}
 	old, next = worthAnEvent(old), worthAnEvent(next)
 	if old.Same(next) && (old == nil || record.KeyOverdue.Get(old.Data) == record.KeyOverdue.Get(next.Data) && old.IsSplit() == next.IsSplit() &&
-		old.NeedsPerson() == next.NeedsPerson()) ||
+		old.NeedsPerson() == next.NeedsPerson() && record.KeySplit.In(old.Data) == record.KeySplit.In(next.Data)) ||
 		next == nil && l.Ended() && old.For != record.WaitUnsettled {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
@@ -33,6 +34,8 @@ type Inspection struct {
 	Unsupervised bool
 	// Checked names the checks that have run. NotChecked has the gaps beside those of Restart.
 	Checked, NotChecked []string
+	// Grave has the CauseIDs of the faults that no restart shows, and that would certainly cost the data or the machine.
+	Grave []string
 	// Details has sentences that add to the harms and reasons, by their CauseID. They name paths, and so must stay on the node.
 	Details map[string]string
 }
@@ -54,6 +57,11 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 	if status.answers() {
 		predicted := d.predictInPlace(ctx, &status)
 		found.Restart, found.ReplicationLoginSentTo, found.Details = &predicted.StartReport, predicted.ReplicationLoginSentTo, predicted.Details
+		for _, f := range predicted.machine.Findings {
+			if f.Verdict == needs.LosesAtCreation || f.Verdict == needs.LosesAtBoot || f.Verdict == needs.StopsBoot {
+				found.Grave = append(found.Grave, reasonOf(f).Value().CauseID())
+			}
+		}
 		found.Unprivileged = !machine.MayInspect(status.PID)
 		found.Unsupervised = predicted.machine.Unsupervised || machine.IsContainerProxy(status.PID)
 		found.NotChecked = append(found.NotChecked, predicted.machine.NotCheckedAtBoot...)

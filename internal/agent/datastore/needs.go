@@ -65,7 +65,7 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 			p.Details[p.Harms[slices.IndexFunc(p.Harms, sameSetting)].CauseID()] = f.Detail
 		case f.Verdict == needs.Refuses:
 			a.harms = append(a.harms, harmOf(record.HarmUnmetNeed, f, p.Details))
-		case len(a.caveats) < maxNeedCaveats || f.Verdict == needs.StaysDown || f.Verdict == needs.LosesAtBoot || f.Verdict == needs.LosesAtCreation:
+		case len(a.caveats) < maxNeedCaveats || slices.Contains([]needs.Verdict{needs.StaysDown, needs.StopsBoot, needs.LosesAtBoot, needs.LosesAtCreation}, f.Verdict):
 			a.caveats, p.Details[why.Value().CauseID()] = append(a.caveats, d.caveatOf(f, why)), f.Detail
 		}
 	}
@@ -100,7 +100,7 @@ func harmOf(kind record.HarmKind, f needs.Finding, details map[string]string) re
 func reasonOf(f needs.Finding) *reason.Reason {
 	key, subject := record.ReasonUnmetNeed, f.Cause
 	switch f.Verdict {
-	case needs.StaysDown, needs.MayFailAtBoot:
+	case needs.StaysDown, needs.StopsBoot, needs.MayFailAtBoot:
 		key = record.ReasonNoStartAtBoot
 	case needs.LosesAtBoot, needs.DataGoneAtBoot:
 		key = record.ReasonDataGoneAtBoot
@@ -126,7 +126,7 @@ func (d *Datastore) caveatOf(f needs.Finding, why *reason.Reason) record.NodeRea
 		return driver.Obstacle(record.ObstacleRisk, why, record.StopActions...)
 	case verdict == needs.LosesAtBoot:
 		return driver.Obstacle(record.ObstacleDataLoss, why, record.ActionReboot)
-	case verdict == needs.StaysDown && d.machineCheck.rebootsBySupervisor():
+	case (verdict == needs.StaysDown || verdict == needs.StopsBoot) && d.machineCheck.rebootsBySupervisor():
 		return driver.Obstacle(record.ObstacleUnsupported, why, record.ActionReboot)
 	}
 	return driver.Obstacle(record.ObstacleBadBoot, why, record.ActionReboot)

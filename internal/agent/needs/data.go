@@ -67,6 +67,9 @@ func (c *checker) missData(d Data, moved bool) {
 	marker := filepath.Join(d.Dir, d.Marker)
 	f := failure{Place: d.Place, path: d.Dir, detail: marker + " is missing."}
 	switch {
+	case d.Prepare != "":
+		f.cause, f.advice = d.noun()+" lacks its "+d.Marker, "put its data back, or "+d.Prepare
+		f.changed, f.fatal, f.mendable = changedSince(c.inside, marker, c.Started) || c.usesDetachedMount(), true, true
 	case moved:
 		f.cause, f.advice = "it would start with another "+d.String()+", where its data is not", "correct the setting, or move the data there while the server is stopped"
 		f.detail += " The server now uses " + d.InUse + "."

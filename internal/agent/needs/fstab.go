@@ -89,7 +89,7 @@ func (b *boot) checkFstab() {
 		if unit, err := b.options.Boot.Mount(b.ctx, point); err != nil || unit.OwnFile {
 			continue
 		}
-		verdict, would := StaysDown, "would"
+		verdict, would := StopsBoot, "would"
 		if b.isMountPoint(point) && !fstabIsEdited() || hasLockedVolume(missing) && strings.HasPrefix(line.path(), "/dev/") { // the line may have worked so
 			verdict, would = MayFailAtBoot, "might"
 		}

@@ -154,6 +154,8 @@ type Data struct {
 	CopiesBack bool
 	// Part is true if the server has other directories too, and may survive the loss of this one.
 	Part bool
+	// Prepare is set for a Part without whose Marker the server does not start. It is a clause that says how to make that.
+	Prepare string
 	// Linked is true for a directory inside another Data, which counts only if it is a symbolic link or a mount of its own.
 	Linked bool
 }

@@ -36,6 +36,7 @@ const (
 	Warns                    // The start might fail, or go wrong.
 
 	StaysDown      // Nothing would start the process at boot.
+	StopsBoot      // The boot would end in emergency mode.
 	MayFailAtBoot  // The start at boot might fail.
 	LosesAtBoot    // After a reboot, the server would lack data that it does not copy back.
 	DataGoneAtBoot // The data would be missing after a reboot, but the server copies it back, or may do without it.

@@ -23,6 +23,6 @@ var etcdTrials = group{"etcd", etcd, []trial{
 	{name: "an address that the machine lacks", twin: "vip add; vip del", fault: "add $EF ETCD_LISTEN_PEER_URLS=http://10.99.0.5:2380", names: "10.99.0.5", certain: true},
 	{name: "a name to listen on", twin: "add $EF ETCD_LISTEN_PEER_URLS=http://localhost:2380", fault: "add $EF ETCD_LISTEN_PEER_URLS=http://$(hostname):2380",
 		names: "only on IP addresses", certain: true},
-	{name: "data under /tmp", twin: "cp -a /var/lib/etcd/default /tmp/backup", names: "memory file system", reboots: true, refusesReboot: true,
+	{name: "data under /tmp", twin: "cp -a /var/lib/etcd/default /tmp/backup", names: "memory file system", grave: true, reboots: true, refusesReboot: true,
 		fault: "systemctl stop etcd; mv /var/lib/etcd/default /tmp/data; add $EF ETCD_DATA_DIR=/tmp/data; systemctl start etcd"},
 }}

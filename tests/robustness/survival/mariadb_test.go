@@ -29,5 +29,5 @@ var mariadbTrials = group{"mariadb", mariadb, []trial{
 	{name: "a command after the start", twin: "dropin mariadb ExecStartPost=-/srv/none", fault: "rm /etc/mysql/debian-start", names: "ExecStartPost", certain: true},
 	{name: "a command before the start", setUp: "cp /bin/true /srv/fetch; dropin mariadb ExecStartPre=/srv/fetch", twin: "cp /bin/echo /srv/fetch", fault: "rm /srv/fetch",
 		names: "ExecStartPre", certain: true},
-	{name: "a volume from mount", twin: "mkdir /srv/a /srv/b; mount --bind /srv/a /srv/b", fault: "systemctl stop mariadb; disk /var/lib/mysql; systemctl start mariadb", names: "mounted by hand", reboots: true, refusesReboot: true},
+	{name: "a volume from mount", twin: "mkdir /srv/a /srv/b; mount --bind /srv/a /srv/b", fault: "systemctl stop mariadb; disk /var/lib/mysql; systemctl start mariadb", names: "mounted by hand", grave: true, reboots: true, refusesReboot: true},
 }}

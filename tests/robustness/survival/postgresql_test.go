@@ -58,8 +58,8 @@ var postgresqlTrials = group{"postgresql", postgresql, []trial{
 	{name: "a list of libraries in one pair of quotes", setUp: `add $PC "shared_preload_libraries='pg_stat_statements, auto_explain'"`,
 		twin:  `pg "alter system set shared_preload_libraries='pg_stat_statements', 'auto_explain'"`,
 		fault: `pg "alter system set shared_preload_libraries='pg_stat_statements,auto_explain'"`, names: "as one name", certain: true},
-	{name: "a stale volume in fstab", names: "emergency mode", reboots: true, refusesReboot: true, fault: "add /etc/fstab '/srv/backup.img /mnt/backup ext4 loop 0 0'",
+	{name: "a stale volume in fstab", names: "emergency mode", grave: true, reboots: true, refusesReboot: true, fault: "add /etc/fstab '/srv/backup.img /mnt/backup ext4 loop 0 0'",
 		twin: "add /etc/fstab '/srv/a.img /mnt/a ext4 loop,nofail' '/srv/b.img /mnt/b ext4 loop,noauto' '/srv/c /mnt/c none bind' '/srv/swap none swap sw' 'UUID=0a-1b /mnt/d ext4'"},
 	{name: "a volume leaves fstab", setUp: "systemctl stop postgresql@15-main; disk /var/lib/postgresql", twin: "add /etc/fstab '/srv/disk /var/lib/postgresql none bind'",
-		fault: "sed -i '/disk/s/^/#/' /etc/fstab; systemctl daemon-reload", names: "no longer in /etc/fstab", reboots: true, refusesReboot: true},
+		fault: "sed -i '/disk/s/^/#/' /etc/fstab; systemctl daemon-reload", names: "no longer in /etc/fstab", grave: true, reboots: true, refusesReboot: true},
 }}

@@ -42,7 +42,7 @@ var redisTrials = group{"redis", redis, []trial{
 	{name: "a disabled unit", twin: "systemctl reenable -q redis-server", fault: "systemctl disable -q redis-server", names: "would not start at boot", reboots: true, refusesReboot: true},
 	{name: "an unread drop-in", twin: "dropin redis-server Nice=1 ExecStartPre=-/srv/none Environment=A=b; add /etc/systemd/system/redis-server.service.d/local.conf '# why'", fault: "printf '[Service]\\nUser=nobody\\n' >/etc/systemd/system/redis-server.service.d/user.conf",
 		names: "at the next boot", reboots: true},
-	{name: "data in memory", twin: "mount -t tmpfs tmpfs /mnt", names: "memory file system", reboots: true, refusesReboot: true,
+	{name: "data in memory", twin: "mount -t tmpfs tmpfs /mnt", names: "memory file system", grave: true, reboots: true, refusesReboot: true,
 		fault: "systemctl stop redis-server; cp -a /var/lib/redis /srv; add /etc/fstab 'tmpfs /var/lib/redis tmpfs uid=redis'; mount /var/lib/redis; cp -a /srv/redis/. /var/lib/redis; systemctl start redis-server"},
 	{name: "an address from ip address add", twin: "vip add", fault: "sleep 3; vip add; add $RF 'bind 127.0.0.1 10.99.0.5'; systemctl restart redis-server", names: "added by hand", reboots: true},
 }}

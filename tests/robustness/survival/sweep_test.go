@@ -232,7 +232,7 @@ func (m *machine) wantNamed(c trial) {
 	m.t.Helper()
 	inspection, restart := outputOf(m.try("repliagent inspect")), m.plan("builtin.restart")
 	m.t.Logf("$ repliagent inspect\n%s", inspection.text)
-	if want := map[bool]int{false: 1, true: 2}[c.certain]; inspection.exit != want || !strings.Contains(inspection.text, c.names) {
+	if want := map[bool]int{false: 1, true: 2}[c.certain || c.grave]; inspection.exit != want || !strings.Contains(inspection.text, c.names) {
 		m.t.Errorf("want the exit code %d and %q; got %d", want, c.names, inspection.exit)
 	}
 	plan := restart
@@ -280,7 +280,7 @@ func TestTheManualCountsTheTrials(t *testing.T) {
 	var all, certain int
 	for _, group := range trials {
 		all += len(group.trials)
-		certain += len(slices.DeleteFunc(slices.Clone(group.trials), func(c trial) bool { return !c.certain }))
+		certain += len(slices.DeleteFunc(slices.Clone(group.trials), func(c trial) bool { return !c.certain && !c.grave }))
 	}
 	page, err := os.ReadFile("../../../docs/inspect.md")
 	must(t, err)

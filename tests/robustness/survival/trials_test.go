@@ -23,6 +23,8 @@ type trial struct {
 	names, state string
 	// certain is true if the restart must be refused.
 	certain, reboots, refusesReboot bool
+	// grave is true if the reboot would cost the data or the machine, which is CRITICAL too.
+	grave bool
 }
 
 const (

@@ -141,7 +141,7 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	for _, f := range condition.JudgeServer(n, now) {
 		codes[f.ID] = f.Code
 		state := Warning
-		if f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy || f.Data["key"] == string(record.ReasonDataNotKept) {
+		if cause, _ := f.Data["cause_id"].(string); f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy || slices.Contains(found.Grave, cause) {
 			state = Critical
 		}
 		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], explain(&f, found.Details, now), f.Data})
@@ -179,10 +179,11 @@ func explain(f *record.ClusterFinding, details map[string]string, now time.Time)
 
 var (
 	// agentKey matches a key of an agent's file, or a flag for such a key that only repliagent join has.
-	agentKey  = regexp.MustCompile(`\b(datastore|replace)\.[a-z_]+|primary: in_place|accept: \[|--(unit|packages|allow|primary|restart-command)\b|repliagent check`)
+	agentKey  = regexp.MustCompile(`\b(datastore|replace)\.[a-z_]+|primary: in_place|accept: \[|--(unit|packages|allow|primary|restart-command)\b|repliagent check|replictl |builtin\.`)
 	clause    = regexp.MustCompile(`.*?(; |\. |\n|$)`)
 	aside     = regexp.MustCompile(` \([^()]*\)`)
-	asCommand = strings.NewReplacer("datastore.options.peers", "--option peers=ADDRESS,…", "the agent ", "this command ", "the driver does", "this command does")
+	asCommand = strings.NewReplacer("datastore.options.peers", "--option peers=ADDRESS,…", "the agent ", "this command ", "the driver does", "this command does",
+		"run builtin.restart with -p "+record.ParamPrimaryFirst+"=true", "restart the primary first")
 )
 
 // withoutKeys names flags in place of the keys of an agent's file. It drops the clauses that advise a key for which there is no flag.

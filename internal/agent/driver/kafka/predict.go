@@ -15,7 +15,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 )
 
-// Predict implements driver.Predictor. It lists what the server's file needs, but compares no settings.
+// Predict implements driver.Predictor. It lists what the server's file needs, and compares only the settings in agreements.
 func (k *kafka) Predict(ctx context.Context, restart driver.Restart) (p driver.Prediction, _ error) {
 	process, err := k.config.Process(ctx, restart.Facts.PID)
 	if err != nil {
@@ -39,6 +39,10 @@ func (k *kafka) Predict(ctx context.Context, restart driver.Restart) (p driver.P
 			}
 		}
 		settings.addNeeds(&l)
+		if process.Edited(file) {
+			l.Faults = append(l.Faults, settings.conflicts()...)
+			k.judgeEdit(ctx, &p, &l, settings, restart.Facts)
+		}
 		p.NoteEdits(process, l.Files)
 	}
 	p.Needs, p.Files = []needs.List{l}, l.Files
@@ -98,12 +102,21 @@ func (all properties) addNeeds(l *needs.List) {
 			}
 		}
 	}
+	resolved := func(d needs.Data) string {
+		path, _ := l.View.Resolve(d.Dir)
+		return cmp.Or(path, d.Dir)
+	}
 	used := lockedDirs(l.PID)
+	dropped := slices.DeleteFunc(slices.Clone(used), func(dir string) bool {
+		return slices.ContainsFunc(l.Data, func(d needs.Data) bool { return resolved(d) == dir })
+	})
 	for i := range l.Data {
 		d := &l.Data[i]
-		d.Part = len(l.Data) > 1 // a broker starts without one of several directories
-		if resolved, _ := l.View.Resolve(d.Dir); len(used) > 0 && !slices.Contains(used, cmp.Or(resolved, d.Dir)) && d.File != "" && l.Edited(d.File) {
-			d.InUse = used[0]
+		if d.Part = len(l.Data) > 1; d.Part {
+			d.Prepare = "run kafka-storage.sh format with --ignore-formatted"
+		}
+		if len(dropped) > 0 && !slices.Contains(used, resolved(*d)) && d.File != "" && l.Edited(d.File) {
+			d.InUse = dropped[0]
 		}
 		l.Want(d.Place, d.Dir, needs.Directory)
 	}

@@ -30,26 +30,36 @@ var (
 	directoryID = regexp.MustCompile(`(?m)^directory\.id=(\S+)`)
 )
 
-// Snapshot implements driver.Snapshotter. A node describes its own settings without asking the active controller.
-func (k *kafka) Snapshot(ctx context.Context) (none driver.Snapshot, err error) {
-	n, err := k.identify(ctx)
-	if err != nil {
-		return none, err
+var errMayNotDescribe = errors.New("the driver's user lacks the permission DescribeConfigs on the cluster")
+
+// describeOwn returns the node's settings. A node describes them without asking the active controller.
+func (k *kafka) describeOwn(ctx context.Context) (n *node, configs []kmsg.DescribeConfigsResponseResourceConfig, err error) {
+	if n, err = k.identify(ctx); err != nil {
+		return n, nil, err
 	}
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(n.ID))}}
 	answer, err := request.RequestWith(ctx, k.own())
 	switch {
 	case err != nil:
-		return none, err
+		return n, nil, err
 	case len(answer.Resources) != 1:
-		return none, errors.New("the DescribeConfigs response lacks this node")
+		return n, nil, errors.New("the DescribeConfigs response lacks this node")
 	case answer.Resources[0].ErrorCode == kerr.ClusterAuthorizationFailed.Code:
-		return driver.Snapshot{NotChecked: "the driver's user lacks the permission DescribeConfigs on the cluster"}, nil
-	case answer.Resources[0].ErrorCode != 0:
-		return none, refusal("DescribeConfigs", answer.Resources[0].ErrorCode)
+		return n, nil, errMayNotDescribe
 	}
-	settings, directories := settingsOf(answer.Resources[0].Configs, n.Broker)
+	return n, answer.Resources[0].Configs, refusal("DescribeConfigs", answer.Resources[0].ErrorCode)
+}
+
+// Snapshot implements driver.Snapshotter.
+func (k *kafka) Snapshot(ctx context.Context) (driver.Snapshot, error) {
+	n, configs, err := k.describeOwn(ctx)
+	if errors.Is(err, errMayNotDescribe) {
+		return driver.Snapshot{NotChecked: err.Error()}, nil
+	} else if err != nil {
+		return driver.Snapshot{}, err
+	}
+	settings, directories := settingsOf(configs, n.Broker)
 	s := driver.Snapshot{Settings: settings, Facts: map[string]string{factDirectories: readDirectoryIDs(n.PID, directories)}}
 	if s.Facts[factDirectories] == "" {
 		s.NotChecked = "the agent finds no directory.id in meta.properties, so it cannot detect an empty start"

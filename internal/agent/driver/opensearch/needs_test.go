@@ -50,3 +50,29 @@ func TestANodeWithAnExpiredTransportCertificateDoesNotComeBack(t *testing.T) {
 	})
 	l.do("GET", "/_cluster/health?wait_for_nodes=1", "")
 }
+
+func TestASettingThatOpenSearchRejectsIsNamed(t *testing.T) {
+	t.Parallel()
+	l := (&lab{Lab: drivertest.NewLab(t), version: two}).start(both, both, both)
+	s, file := l.Servers[1], filepath.Join(l.Dir, "os-2/config/opensearch.yml")
+	l.Command("sed", "-i", "$anode.attr.zones: a\\nthread_pool.write.queue_size: 500", file)
+	l.Command("cp", "-p", file, file+".sound")
+	for _, c := range [][2]string{
+		{"s/^node.roles.*/node.roles: [cluster_manager]/", "the shards on its disk"},
+		{"$adiscovery.type: single-node", "on a single node"},
+		{"$anode.master: true", "beside node.roles"},
+		{"$aindex.number_of_replicas: 1", "in the file of a node"},
+		{"$abootstrap.memory_lok: false", "write bootstrap.memory_lock"},
+	} {
+		l.AwaitSound(s)
+		l.Command("sed", "-i", c[0], file)
+		l.WantDoomed(s, c[1])
+		l.Command("cp", file+".sound", file)
+		l.Must(s.Start())
+	}
+	l.AwaitSound(s)
+	l.Command("sed", "-i", "/^cluster.name/d; $acluster.name: other", file)
+	if printed, code := l.InspectServer(s); code != 2 || !strings.Contains(printed, "would not rejoin") {
+		t.Errorf("want a refusal of another cluster.name; got %d:\n%s", code, printed)
+	}
+}

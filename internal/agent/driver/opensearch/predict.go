@@ -51,7 +51,7 @@ type invalidFile struct{ line int }
 
 func (*invalidFile) Error() string { return "the file is not valid YAML" }
 
-// Predict implements driver.Predictor. It lists what the server's file needs, but compares no settings.
+// Predict implements driver.Predictor. It lists what the server's file needs, and compares only the settings in agreements.
 func (o *opensearch) Predict(ctx context.Context, restart driver.Restart) (p driver.Prediction, _ error) {
 	process, err := o.config.Process(ctx, restart.Facts.PID)
 	if err != nil {
@@ -70,6 +70,10 @@ func (o *opensearch) Predict(ctx context.Context, restart driver.Restart) (p dri
 	}
 	if err == nil {
 		s.addNeeds(&l)
+		if process.Edited(s.file()) {
+			l.Faults = append(l.Faults, s.conflicts()...)
+			o.judgeEdit(ctx, &p, &l, s, restart.Facts)
+		}
 		o.secureTransport.Store(s.secures("transport"))
 	} else {
 		p.NotChecked = "the agent cannot interpret " + s.file()
