@@ -1,12 +1,16 @@
 package driver
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
 	"net"
+	"slices"
 	"time"
+
+	"github.com/replicante-io/playbooks/internal/agent/needs"
 )
 
 // ClientPort names the port at Config.Address.
@@ -55,4 +59,15 @@ func (c Config) ReadChain(ctx context.Context, address string, config *tls.Confi
 		_, _ = io.Copy(io.Discard, conn)
 	}
 	return chain
+}
+
+// Distrusts reports whether a file of authorities has issued no certificate of a chain. It is false for a self-signed certificate, which
+// says nothing about those of the other members.
+func Distrusts(authorities []byte, chain []*x509.Certificate) bool {
+	trusted := needs.ParseCertificates(authorities)
+	return len(trusted) > 0 && len(chain) > 0 && !bytes.Equal(chain[0].RawIssuer, chain[0].RawSubject) && !slices.ContainsFunc(chain, func(c *x509.Certificate) bool {
+		return slices.ContainsFunc(trusted, func(a *x509.Certificate) bool {
+			return a.Equal(c) || a.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) == nil
+		})
+	})
 }

@@ -79,7 +79,7 @@ type ipFacts struct {
 
 // askAddress resolves an address, and compares it with the machine's addresses and with the sockets of the server and of other processes.
 func (c *checker) askAddress(a Address, own, others []netip.AddrPort) (addressFacts, error) {
-	ips, literal, err := resolve(c.ctx, a.Host)
+	ips, literal, err := Resolve(c.ctx, a.Host)
 	if err != nil {
 		return addressFacts{}, err
 	}
@@ -143,8 +143,9 @@ func describeAddress(a Address, fault *addressFault) *failure {
 	return f
 }
 
-// resolve returns the IP addresses of a host, and whether the host is one of them itself.
-func resolve(ctx context.Context, host string) (ips []netip.Addr, literal bool, err error) {
+// Resolve returns the IP addresses of a host, and whether the host is one of them itself. The error is a net.DNSError only if the C library
+// would fail too.
+func Resolve(ctx context.Context, host string) (ips []netip.Addr, literal bool, err error) {
 	if host == "*" || host == "" {
 		return []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}, true, nil
 	}

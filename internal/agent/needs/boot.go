@@ -272,7 +272,7 @@ func (b *boot) checkAddresses() {
 	}
 	judged := map[netip.Addr]bool{}
 	for _, a := range b.Addresses {
-		ips, _, _ := resolve(b.ctx, a.Host) // the check for a restart reports an error
+		ips, _, _ := Resolve(b.ctx, a.Host) // the check for a restart reports an error
 		for _, ip := range ips {
 			if !ip.IsLoopback() && !ip.IsUnspecified() && !judged[ip] {
 				judged[ip] = true

@@ -2,6 +2,7 @@
 package flatyaml
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -16,9 +17,14 @@ type Value struct {
 	Text string
 	File string
 	Line int
+	// Tag is the type that YAML gives the value, such as !!str, !!int or !!seq. It is empty for a value from elsewhere.
+	Tag string
 }
 
 const maxNodes = 100_000 // aliases can make a small file huge
+
+// ErrRepeated is wrapped by the error for a setting that appears twice. The settings are then returned too, each with its last value.
+var ErrRepeated = errors.New("a key is repeated")
 
 // Parse returns the settings in a file. A section may appear twice, but a setting may not. Its errors can quote the file.
 func Parse(file string, text []byte) (map[string]Value, error) {
@@ -34,6 +40,7 @@ func ParseAll(file string, text []byte) (values, empty map[string]Value, _ error
 	}
 	values, empty = map[string]Value{}, map[string]Value{}
 	nodes := 0
+	var repetition error
 	var walk func(name string, key, n *yaml.Node) error
 	walk = func(name string, key, n *yaml.Node) error {
 		nodes++
@@ -61,17 +68,21 @@ func ParseAll(file string, text []byte) (values, empty map[string]Value, _ error
 		switch _, repeated := values[name]; {
 		case n.Tag == "!!null":
 			empty[name] = Value{File: file, Line: key.Line}
-		case name == "" || repeated:
-			return fmt.Errorf("line %d: a key is missing or repeated", key.Line)
+		case name == "":
+			return fmt.Errorf("line %d: a key is missing", key.Line)
+		case repeated && repetition == nil:
+			repetition = fmt.Errorf("line %d: %w", key.Line, ErrRepeated)
+			fallthrough
 		default:
-			values[name] = Value{strings.Join(items, ","), file, key.Line}
+			values[name] = Value{strings.Join(items, ","), file, key.Line, n.ShortTag()}
 		}
 		return nil
 	}
 	if len(document.Content) == 0 {
 		return values, empty, nil
 	}
-	return values, empty, walk("", document.Content[0], document.Content[0])
+	err := walk("", document.Content[0], document.Content[0])
+	return values, empty, cmp.Or(err, repetition)
 }
 
 // Valid reports whether a text has the syntax of YAML.

@@ -8,7 +8,7 @@ import (
 
 func TestSettingsGetDottedNamesAndTheirLines(t *testing.T) {
 	got, err := Parse("f", []byte("net:\n  port: &p '27017'\n  tls:\nnet:\n  bindIp: [a, b]\nother.port: *p\n"))
-	want := map[string]Value{"net.port": {"27017", "f", 2}, "net.bindIp": {"a,b", "f", 5}, "other.port": {"27017", "f", 6}}
+	want := map[string]Value{"net.port": {"27017", "f", 2, "!!str"}, "net.bindIp": {"a,b", "f", 5, "!!seq"}, "other.port": {"27017", "f", 6, "!!str"}}
 	if err != nil || !maps.Equal(got, want) {
 		t.Errorf("want %v; got %v, %v", want, got, err)
 	}
