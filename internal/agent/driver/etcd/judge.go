@@ -149,14 +149,15 @@ func (c *cluster) describe(f *driver.Facts) {
 // judgeReplication checks that this member keeps up with a healthy leader, and that the other voters have a quorum without this
 // member. Call it after judgeWrites, which finds out whether the quorum is lost already.
 func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
-	if _, err := c.leaderStatus(a.Voters); err != nil {
+	leader, err := c.leaderStatus(a.Voters)
+	if err != nil {
 		f.Degrade(wire.StatusUnhealthy, reason.Of(err))
 		f.Mark(driver.Unsafe, reason.Of(err))
 		return
 	}
 	f.Shards[0].Lag = a.OwnLag.Lag
 	if a.OwnLag.Problem != "" {
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLag, "%s", a.OwnLag.Problem))
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonLag, "%s%s", a.OwnLag.Problem, bottleneck(c.own, leader)))
 	}
 	if c.own.IsLearner {
 		return
@@ -175,6 +176,18 @@ func (c *cluster) judgeReplication(a answers, f *driver.Facts) {
 		f.Mark(driver.Unsafe, reason.New(key, "the quorum needs %d of %d voters, and these members are not ready: %s",
 			c.quorum(), c.voters, reason.Join(unfit, ", ")).Lacking(lacks))
 	}
+}
+
+// bottleneck continues the description of a lag with whether receiving or applying is further behind. The leader may be nil.
+func bottleneck(own, leader *pb.StatusResponse) string {
+	unapplied, unreceived := int64(own.RaftIndex-own.RaftAppliedIndex), int64(leader.GetRaftIndex()-own.RaftIndex)
+	switch {
+	case unapplied > max(unreceived, 0):
+		return "; it has received writes that it has yet to apply, so check its disk"
+	case unreceived > 0:
+		return "; it has not received or stored those writes, so check its link to the leader, and its disk"
+	}
+	return ""
 }
 
 // identityError says why the driver has no status of a member.

@@ -2,6 +2,10 @@ package etcd
 
 import (
 	_ "embed"
+	"errors"
+	"net/url"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver/flatyaml"
@@ -29,18 +33,29 @@ func isKnown(flag string) bool {
 	return known || strings.HasPrefix(flag, "experimental-")
 }
 
+func isSwitch(flag string) bool {
+	return defaults[flag] == "true" || defaults[flag] == "false" || flag == "pre-vote"
+}
+
+func isNumber(flag string) bool {
+	return defaults[flag] != "" && strings.Trim(defaults[flag], "0123456789") == "" && flag != "auto-compaction-retention" || flag == "snapshot-count"
+}
+
 // options are the settings of one start, by the names of their flags.
 type options struct {
 	values map[string]option
 	file   string // the argument of --config-file, beside which etcd ignores all other flags and variables
 	// conflict is a variable whose setting has a flag too, which etcd rejects.
 	conflict needs.Place
+	stray    bool         // true if the command line has a word that is neither a flag nor a value, which etcd rejects
 	fault    *needs.Fault // why the file cannot be used
 }
 
 type option struct {
-	text string
-	at   needs.Place // its Setting is spelled as where it is set
+	text   string
+	at     needs.Place // its Setting is spelled as where it is set
+	tag    string      // its type in the file; see flatyaml.Value
+	isFlag bool
 }
 
 // readOptions reads the flags and variables of a start, and the file that they name as it is now.
@@ -48,24 +63,26 @@ func readOptions(p *needs.Process, l needs.Launch) *options {
 	o := &options{values: map[string]option{}}
 	for variable, text := range l.Env {
 		if name, own := strings.CutPrefix(variable, "ETCD_"); own && text != "" && name != "UNSUPPORTED_ARCH" {
-			o.values[strings.ReplaceAll(strings.ToLower(name), "_", "-")] = option{text, l.Origin(variable)}
+			o.values[strings.ReplaceAll(strings.ToLower(name), "_", "-")] = option{text: text, at: l.Origin(variable)}
 		}
 	}
-	for i, arg := range l.Args {
-		flag, text, joined := strings.Cut(arg, "=")
+	for i := 0; i < len(l.Args); i++ {
+		flag, text, joined := strings.Cut(l.Args[i], "=")
 		if !strings.HasPrefix(flag, "-") {
+			o.stray = o.stray || flag != ""
 			continue
 		}
 		name := strings.TrimLeft(flag, "-")
-		if !joined && i+1 < len(l.Args) && !strings.HasPrefix(l.Args[i+1], "-") {
-			text = l.Args[i+1]
+		if !joined && i+1 < len(l.Args) && !isSwitch(name) && (!strings.HasPrefix(l.Args[i+1], "-") || isNumber(name)) {
+			i++
+			text = l.Args[i]
 		} else if !joined {
 			text = "true"
 		}
 		if strings.HasPrefix(o.values[name].at.Setting, "ETCD_") {
 			o.conflict = o.values[name].at
 		}
-		o.values[name] = option{text, needs.Place{Setting: "--" + name}}
+		o.values[name] = option{text: text, at: needs.Place{Setting: "--" + name}, isFlag: true}
 	}
 	o.file = l.Path(o.values["config-file"].text)
 	if o.file != "" {
@@ -85,13 +102,13 @@ func (o *options) readFile(p *needs.Process) {
 		return
 	}
 	values, err := flatyaml.Parse(o.file, text)
-	if err != nil {
+	if err != nil && !errors.Is(err, flatyaml.ErrRepeated) { // etcd takes the last value
 		at := needs.Place{File: o.file, Line: flatyaml.LineOf(err)}
-		o.fault = &needs.Fault{Place: at, Cause: flatyaml.Where(at.File, at.Line) + " is not valid YAML, or repeats a key", Advice: "correct that file"}
+		o.fault = &needs.Fault{Place: at, Cause: flatyaml.Where(at.File, at.Line) + " is not valid YAML", Advice: "correct that file", Fatal: !flatyaml.Valid(text)}
 		return
 	}
 	for name, value := range values {
-		o.values[sections.Replace(name)] = option{value.Text, needs.Place{Setting: name, File: o.file, Line: value.Line}}
+		o.values[sections.Replace(name)] = option{text: value.Text, at: needs.Place{Setting: name, File: o.file, Line: value.Line}, tag: value.Tag}
 	}
 }
 
@@ -108,6 +125,31 @@ func (o *options) at(name string) needs.Place {
 		return set.at
 	}
 	return needs.Place{Setting: name}
+}
+
+// number returns the value of a setting, or its default. A file may have a number such as 8e9.
+func (o *options) number(name string) (_ int64, valid bool) {
+	if whole, err := strconv.ParseInt(o.text(name), 0, 64); err == nil {
+		return whole, true
+	}
+	number, err := strconv.ParseFloat(o.text(name), 64)
+	return int64(number), err == nil
+}
+
+// urls returns those URLs of a setting that have the scheme http or https.
+func (o *options) urls(name string) (urls []*url.URL) {
+	for address := range strings.SplitSeq(o.text(name), ",") {
+		if parsed, err := url.Parse(strings.TrimSpace(address)); err == nil && strings.HasPrefix(parsed.Scheme, "http") {
+			urls = append(urls, parsed)
+		}
+	}
+	return urls
+}
+
+func (o *options) has(name string) bool { return o.values[name].text != "" }
+
+func (o *options) hasTLS(urls string) bool {
+	return slices.ContainsFunc(o.urls(urls), func(u *url.URL) bool { return u.Scheme == "https" })
 }
 
 // dataDir returns the data directory, which may be relative.

@@ -3,10 +3,7 @@ package etcd
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
-	"net"
-	"net/url"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -14,9 +11,9 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/driver/flatyaml"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -26,7 +23,7 @@ type startOptions struct {
 	*options
 }
 
-// Predict implements driver.Predictor. It asks only the machine.
+// Predict implements driver.Predictor. A member does not tell its settings, so they come from the machine.
 func (e *etcd) Predict(ctx context.Context, restart driver.Restart) (p driver.Prediction, _ error) {
 	process, err := e.config.Process(ctx, restart.Facts.PID)
 	if err != nil {
@@ -45,9 +42,13 @@ func (e *etcd) Predict(ctx context.Context, restart driver.Restart) (p driver.Pr
 		p.NotChecked = "the agent cannot interpret " + next.file
 	case now == nil:
 		p.NotChecked = next.file + " has changed since the server started, and etcd does not tell its settings"
-		l.Faults = next.faults(&options{})
 	default:
-		p.Compared, p.Changes, l.Faults = true, next.changes(now), next.faults(now)
+		p.Compared, p.Changes = true, next.changes(now)
+	}
+	if next.fault == nil {
+		l.Faults = append(l.Faults, next.faults(cmp.Or(now, &options{}), programOf(process, restart.Facts.StoreVersion))...)
+		l.Faults = append(l.Faults, next.lostSnapshots(process, restart.Facts.StoreVersion)...)
+		p.Harms = e.judgeAgreements(ctx, process, restart.Facts, now, next)
 	}
 	next.judgeNewCluster(len(restart.Facts.Members), &p, &l)
 	p.Needs, p.Files = []needs.List{l}, l.Files
@@ -111,54 +112,6 @@ func (o *options) changes(now *options) (changes []record.SettingChange) {
 	return changes
 }
 
-// faults returns the new settings that etcd rejects or ignores.
-func (o *options) faults(now *options) (faults []needs.Fault) {
-	for _, name := range slices.Sorted(maps.Keys(o.values)) {
-		set := o.values[name]
-		place := cmp.Or(flatyaml.Where(set.at.File, set.at.Line), "its unit")
-		fault := needs.Fault{Place: set.at, Proven: true, Advice: "correct or remove it"}
-		switch old := now.values[name].text == set.text; {
-		case old:
-			continue
-		case !isKnown(name):
-			fault.Setting, fault.Cause, fault.Detail = "", place+" has an option that etcd does not know", fmt.Sprintf("The option is %.80q.", set.at.Setting)
-		case !fits(name, set.text):
-			fault.Cause = place + " has an invalid value for " + name
-		case strings.HasPrefix(name, "listen-") && strings.HasSuffix(name, "-urls") && slices.ContainsFunc(strings.Split(set.text, ","), namesHost):
-			fault.Cause, fault.Advice, fault.Fatal = place+" has a host name in "+name+", and etcd listens only on IP addresses", "write the IP address there", true
-		default:
-			continue
-		}
-		faults = append(faults, fault)
-	}
-	if o.conflict.Setting != "" && now.conflict.Setting == "" {
-		faults = append(faults, needs.Fault{Place: o.conflict, Proven: true, Cause: "etcd rejects " + o.conflict.String() + ", because a flag sets the same", Advice: "remove one of them"})
-	}
-	return faults
-}
-
-// namesHost reports whether a URL of HTTP has a name other than localhost.
-func namesHost(address string) bool {
-	parsed, err := url.Parse(strings.TrimSpace(address))
-	return err == nil && strings.HasPrefix(parsed.Scheme, "http") && parsed.Hostname() != "" && parsed.Hostname() != "localhost" && !strings.Contains(parsed.Hostname(), ":") &&
-		net.ParseIP(parsed.Hostname()) == nil
-}
-
-// fits reports whether a value has the form of a setting's default.
-func fits(name, text string) bool {
-	_, notNumber := strconv.ParseInt(text, 0, 64)
-	_, notFlag := strconv.ParseBool(text)
-	switch initial := defaults[name]; {
-	case strings.HasSuffix(name, "-urls"):
-		return !slices.ContainsFunc(strings.Split(text, ","), func(address string) bool { return text != "" && !strings.Contains(address, "://") })
-	case initial == "true" || initial == "false":
-		return notFlag == nil || slices.Contains([]string{"yes", "no", "on", "off"}, text) // those are booleans in a file
-	case initial != "" && strings.Trim(initial, "0123456789") == "" && name != "auto-compaction-retention", name == "snapshot-count":
-		return notNumber == nil
-	}
-	return true
-}
-
 func (o *options) listNeeds(p *needs.Process) needs.List {
 	l := needs.List{Process: p}
 	if o.file != "" {
@@ -171,34 +124,54 @@ func (o *options) listNeeds(p *needs.Process) needs.List {
 	path := func(name string) string { return p.Next.Path(o.values[name].text) }
 	const database = "member/snap/db"
 	data := needs.Data{Place: o.at("data-dir"), Dir: p.Next.Path(o.dataDir()), Marker: database}
-	files, _ := machine.OpenFiles(p.PID, 100)
-	for _, file := range files {
-		if dir, found := strings.CutSuffix(file.Path, "/"+database); found && !file.Deleted && !p.View.Missing(file.Path) && o.isNew("data-dir", p) {
-			data.InUse = dir
-		}
-	}
 	log := needs.Data{Place: data.Place, Dir: filepath.Join(data.Dir, "member/wal")}
 	if path("wal-dir") != "" {
 		log = needs.Data{Place: o.at("wal-dir"), Dir: path("wal-dir")}
+	}
+	var segments []string // a member keeps each file of its log open until a snapshot has replaced it
+	files, _ := machine.OpenFiles(p.PID, 100)
+	for _, file := range files {
+		present := !file.Deleted && !p.View.Missing(file.Path)
+		if dir, found := strings.CutSuffix(file.Path, "/"+database); found && present && o.isNew("data-dir", p) {
+			data.InUse = dir
+		}
+		if strings.HasSuffix(file.Path, ".wal") {
+			segments = append(segments, filepath.Base(file.Path))
+			if log.Marker = max(log.Marker, filepath.Base(file.Path)); present && o.isNew("wal-dir", p) && o.values["wal-dir"].text != "" {
+				log.InUse = filepath.Dir(file.Path)
+			}
+		}
 	}
 	l.Data = append(l.Data, data, log)
 	l.Need(data.Place, data.Dir, needs.Directory)
 	l.Paths = append(l.Paths, needs.Path{Place: log.Place, Path: log.Dir, Access: needs.Directory, Fatal: true, What: "the directory of its write-ahead log"},
 		needs.Path{Place: data.Place, Path: filepath.Join(data.Dir, database), Access: needs.Update, Fatal: true, What: "its database file"})
-	for _, side := range []struct{ urls, prefix string }{{"listen-client-urls", ""}, {"listen-peer-urls", "peer-"}} {
-		secure := false
-		for address := range strings.SplitSeq(o.text(side.urls), ",") {
-			if parsed, err := url.Parse(strings.TrimSpace(address)); err == nil && strings.HasPrefix(parsed.Scheme, "http") {
-				port, _ := strconv.Atoi(parsed.Port())
-				l.Addresses = append(l.Addresses, needs.Address{Place: o.at(side.urls), Host: parsed.Hostname(), Port: port, Fatal: true})
-				secure = secure || parsed.Scheme == "https"
-			}
+	l.Paths = append(l.Paths, needs.Path{Place: data.Place, Path: filepath.Join(data.Dir, "member/snap"), Access: needs.Directory, Fatal: true, What: "the directory of its snapshots"})
+	for _, name := range segments {
+		l.Paths = append(l.Paths, needs.Path{Place: log.Place, Path: filepath.Join(log.Dir, name), Access: needs.Update, Fatal: true, What: "a file of its write-ahead log",
+			Advice: "save a snapshot while the member still runs, and then replace the member"})
+	}
+	for _, name := range listeners {
+		for _, u := range o.urls(name) {
+			port, _ := strconv.Atoi(u.Port())
+			l.Addresses = append(l.Addresses, needs.Address{Place: o.at(name), Host: u.Hostname(), Port: port, Fatal: true})
 		}
-		if key := side.prefix + "key-file"; secure {
+	}
+	// A member loads the files for its peers even if it listens without TLS.
+	for _, side := range []struct {
+		prefix string
+		used   bool
+	}{{"", o.hasTLS("listen-client-urls")}, {"peer-", o.hasTLS("listen-peer-urls") || o.has("peer-cert-file") && o.has("peer-key-file")}} {
+		if key := side.prefix + "key-file"; side.used {
 			for _, name := range []string{side.prefix + "cert-file", key, side.prefix + "trusted-ca-file"} {
 				l.Need(o.at(name), path(name), needs.Read)
 			}
 			l.Keys = append(l.Keys, needs.KeyPair{Place: o.at(key), Key: path(key), Certificate: path(side.prefix + "cert-file"), Fatal: true, Plain: true})
+		}
+	}
+	for part := range strings.SplitSeq(o.text("auth-token"), ",") {
+		if name, file, _ := strings.Cut(part, "="); name == "pub-key" || name == "priv-key" {
+			l.Need(o.at("auth-token"), p.Next.Path(file), needs.Read)
 		}
 	}
 	for output := range strings.SplitSeq(o.text("log-outputs"), ",") {
@@ -207,6 +180,21 @@ func (o *options) listNeeds(p *needs.Process) needs.List {
 		}
 	}
 	return l
+}
+
+var listeners = []string{"listen-client-urls", "listen-peer-urls", "listen-metrics-urls"}
+
+// lostSnapshots finds a member that has dropped the beginning of its log, and has no snapshot that replaces it.
+func (o *options) lostSnapshots(p *needs.Process, version string) []needs.Fault {
+	member := filepath.Join(p.Next.Path(o.dataDir()), "member")
+	segments := p.View.Glob(filepath.Join(cmp.Or(p.Next.Path(o.text("wal-dir")), filepath.Join(member, "wal")), "*.wal"))
+	names, err := p.View.Names(filepath.Join(member, "snap"), 1000)
+	if err != nil || len(segments) == 0 || strings.HasSuffix(slices.Min(segments), "-0000000000000000.wal") || release.Compare(version, "3.6") >= 0 ||
+		slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".snap") }) {
+		return nil
+	}
+	return []needs.Fault{{Place: needs.Place{Setting: "member/snap"}, Fatal: true, Proven: true, Cause: "its snapshot files are gone, and its log does not reach back to the beginning",
+		Advice: "keep it running until it has written its next snapshot, or replace the member"}}
 }
 
 // isNew reports whether a setting may have another value than when the process started.

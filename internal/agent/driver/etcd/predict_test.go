@@ -47,7 +47,7 @@ func TestTheNextOptionsAreComparedWithThoseOfTheStart(t *testing.T) {
 		for _, change := range next.changes(now) {
 			got = append(got, change.Name, change.Before+">"+change.After)
 		}
-		for _, fault := range next.faults(now) {
+		for _, fault := range next.faults(now, program{version: "3.4.23"}) {
 			got = append(got, fault.Cause)
 		}
 		if strings.Join(got, " ") != c.want {
