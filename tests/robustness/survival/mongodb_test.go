@@ -4,7 +4,13 @@ package survival
 
 var mongodbTrials = group{"mongodb", mongodb, []trial{
 	{name: "a tab", twin: `add $GF $'# a\tcomment'`, fault: `add $GF operationProfiling: $'\tslowOpThresholdMs: 50'`, names: "tab", certain: true},
-	{name: "an unknown option", twin: "sed -i 's/port: 27017/port: \"27017\"/' $GF", fault: "add $GF '  listen: 127.0.0.1'", names: "does not know"},
+	{name: "an unknown option", twin: "sed -i 's/port: 27017/port: \"27017\"/' $GF", fault: "add $GF '  listen: 127.0.0.1'", names: "does not know", certain: true},
+	{name: "an invalid value", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpAll: yes'", names: "invalid value", certain: true},
+	{name: "options that conflict", twin: "sed -i '/logAppend/a\\  # logRotate: reopen' $GF", fault: "sed -i '/logAppend/d; s/# logRotate/logRotate/' $GF", names: "without systemLog.logAppend", certain: true},
+	{name: "another layout", twin: `sed -i '/dbPath/a\  directoryPerDB: false' $GF`, fault: "sed -i 's/PerDB: false/PerDB: true/' $GF", names: "would not open its data", certain: true},
+	{name: "a deleted table", twin: "rm -f /var/lib/mongodb/{storage.bson,journal/*Preplog*}", fault: "rm /var/lib/mongodb/sizeStorer.wt", names: "sizeStorer.wt", certain: true},
+	{name: "a key file without a key", setUp: "(umask 077; openssl rand -base64 700 >/srv/key); chown mongodb /srv/key; add $GF security: '  keyFile: /srv/key' '  transitionToAuth: true'",
+		twin: "echo '- one+key' >/srv/key", fault: "echo my-secret >/srv/key", names: "no valid key", certain: true},
 	{name: "an empty section", twin: "add $GF replication: '  replSetName:' '#security:'", fault: "sed -i 's/^#security/security/' $GF", names: "with nothing in it", certain: true},
 	{name: "a mistyped option", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpp: 127.0.0.1'", names: "Write net.bindIp", certain: true},
 	{name: "another data directory", twin: "touch $GF", fault: "install -d -o mongodb /srv/new; sed -i 's|/var/lib/mongodb|/srv/new|' $GF", names: "storage.dbPath", certain: true},

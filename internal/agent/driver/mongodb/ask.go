@@ -29,6 +29,7 @@ type answers struct {
 	Voters    map[string]reply `json:",omitempty"` // the other voters, by host
 	ShardSets string           `json:",omitempty"` // set only on a config server
 	Activity  activity         `json:",omitzero"`
+	Oplog     oplog            `json:",omitzero"`
 
 	Concern    concern          `json:",omitzero"`
 	Confirmers map[string]reply `json:",omitempty"` // the other members on which Concern relies, by host
@@ -123,6 +124,9 @@ func (m *mongodb) ask(ctx context.Context) (a answers, err error) {
 	}
 	if (own.Writable || own.Secondary) && a.View.ClusterRole == configServer {
 		a.ShardSets = m.shardSets.read(peers, m.own())
+	}
+	if (own.Writable || own.Secondary) && count(a.View.Config.Members, member.hasData) > 1 {
+		a.Oplog = m.oplog.read(peers, m.own(), own.startID())
 	}
 	var asking sync.WaitGroup // a hung member uses up all the time of askMembers
 	asking.Go(func() { a.Activity = m.askActivity(peers, own, newSet(a.View.Config, own.Me)) })

@@ -51,6 +51,7 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 			f.Degrade(f.Status, cause)
 		}
 		s.judgeConcern(a, &f)
+		f.Mark(record.ObstacleRisk, a.Oplog.tooShort())
 		s.checkValues(cmp.Or(a.Primary.Hello, own), &f)
 		if own.Writable {
 			f.Side = s.side(own, a.View.Status)
@@ -219,7 +220,7 @@ func (s *set) judgeReplication(a answers, maxLag time.Duration, cause record.Rea
 		case a.Activity.Locked[own.Me]:
 			f.Degrade(wire.StatusUnhealthy, driver.WorkReason(record.WorkLock, reason.Errorf("%s; fsyncLock keeps this member from applying writes", measured.Problem)))
 		default:
-			f.Degrade(wire.StatusUnhealthy, reason.New(cmp.Or(cause, record.ReasonLag), "%s", measured.Problem))
+			f.Degrade(wire.StatusUnhealthy, reason.New(cmp.Or(cause, record.ReasonLag), "%s%s", measured.Problem, a.bottleneck()))
 		}
 	}
 	if s.self.votes() {

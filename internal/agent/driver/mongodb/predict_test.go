@@ -36,7 +36,7 @@ func TestTheFileIsComparedWithTheRunningOptions(t *testing.T) {
 		for _, change := range o.changes(running) {
 			got = append(got, change.Name, change.Before+">"+change.After)
 		}
-		for _, fault := range o.unknown(running, nil) {
+		for _, fault := range o.rejected(runningWith(running), build{}) {
 			if got = append(got, fmt.Sprint("unknown on line ", fault.Line)); strings.Contains(fault.Cause, "bindIpp") {
 				t.Errorf("want no text of the file in %q", fault.Cause)
 			}
@@ -53,9 +53,11 @@ func FuzzOptions(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text, arg string) {
 		o := optionsOf(t, text, arg)
 		o.changes(nil)
-		o.unknown(nil, nil)
+		o.rejected(runningWith(nil), build{community: true})
 		if l := o.listNeeds(new(needs.Process), nil, false); o.doubt != "" && len(l.Data) > 0 {
 			t.Errorf("want no needs from a file that is in doubt; got %+v", l.Data)
 		}
 	})
 }
+
+func runningWith(options map[string]runningOption) running { return running{options: options} }

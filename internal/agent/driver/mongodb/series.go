@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -108,6 +109,9 @@ func (m *mongodb) CheckUpgrade(ctx context.Context, f driver.Facts, next release
 		if err := readOptions(process).removedBy(next); err != nil {
 			return err
 		}
+		if kernel := runningKernel(); refusesKernel(next, kernel) && !strings.Contains(process.Next.Env[tunables], sharedSequences) {
+			return reason.Errorf("%s does not start on Linux %s", next.SeriesName(), kernel).Advise("first boot the machine with %s", otherKernel)
+		}
 	}
 	if f.Role == roleArbiter {
 		return nil
@@ -123,9 +127,11 @@ func (m *mongodb) CheckUpgrade(ctx context.Context, f driver.Facts, next release
 	return err
 }
 
+var removedIn7 = []string{"storage.journal.enabled", "net.serviceExecutor", "cloud.monitoring.free.state"}
+
 // removedBy returns an error if the file has an option with which a series does not start.
 func (o *startOptions) removedBy(next release.Release) error {
-	for _, name := range []string{"storage.journal.enabled", "net.serviceExecutor", "cloud.monitoring.free.state"} {
+	for _, name := range removedIn7 {
 		if set := o.values[name]; set.Line > 0 && next.Series() != "" && !next.Behind(at("7.0")) {
 			return reason.Errorf("%s does not start with %s", next.SeriesName(), o.at(name)).Advise("remove that option, and its section if that is then empty")
 		}
