@@ -45,7 +45,7 @@ func isKnown(option string) bool {
 
 // isSection reports whether a name only groups options. The server rejects such a key without a value.
 func isSection(key string) bool {
-	return key != "setParameter" && !isKnown(key) && len(lookUp(func(name string, _ []string) bool { return strings.HasPrefix(name, key+".") })) > 0
+	return !isKnown(key) && len(lookUp(func(name string, _ []string) bool { return strings.HasPrefix(name, key+".") })) > 0
 }
 
 // startOptions are the options of the next start, as far as the file and the command line tell.
@@ -150,7 +150,7 @@ func (o *startOptions) readFile(p *needs.Process) {
 	case err == nil:
 		o.values = values
 		for name, value := range empty {
-			if !isKnown(name) && name != "setParameter" && name != "" {
+			if !isKnown(name) && name != "" {
 				o.values[name] = value
 			}
 		}

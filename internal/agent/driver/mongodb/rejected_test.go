@@ -21,7 +21,7 @@ const withTLS = "net.tls: {certificateKeyFile: $PEM, CAFile: $CA, mode: "
 var edits = []struct{ text, refusal string }{
 	{"net: {ipv6: false}\nnet: {wireObjectCheck: true}", ""},
 	{"security: {authorization: Enabled}", ""},
-	{"setParameter:", ""},
+	{"setParameter:", "with nothing in it"},
 	{"setParameter: {notablescan: 1, cursorTimeoutMillis: '5000'}", ""},
 	{"replication: {replSetName: rs}\nsecurity: {authorization: enabled, keyFile: $KEY}", ""},
 	{"net.compression.compressors: zstd,snappy\noperationProfiling: {mode: off}", ""},
