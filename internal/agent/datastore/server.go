@@ -291,11 +291,15 @@ func (s *server) compareFiles(status *serverStatus) {
 }
 
 // checkJoining is called for a server that does not listen. It changes the status to JOINING if the driver knows that the server is joining.
+// For a server that its cluster has removed, it changes only the reason.
 func (s *server) checkJoining(ctx context.Context, status *serverStatus) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	_ = s.with(func(d driver.Driver) error {
-		if why := d.Joining(ctx); why != nil {
+		if why := d.Joining(ctx); why != nil && why.Value().Key == record.ReasonNotMember {
+			status.Reasons = nil
+			status.Degrade(wire.StatusUnavailable, why)
+		} else if why != nil {
 			status.notListening, status.Status, status.Reasons = true, wire.StatusJoining, nil
 			status.Degrade(wire.StatusJoining, why)
 			status.Remove(driver.Unsafe)

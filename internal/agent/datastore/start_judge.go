@@ -1,11 +1,13 @@
 package datastore
 
 import (
+	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
+	"github.com/replicante-io/playbooks/record"
 )
 
 // observation is what the agent sees of a restarting server at one moment.
@@ -113,6 +115,10 @@ type evidence struct {
 
 // add takes the next observation, and returns the proof that the server is down, or nil.
 func (e *evidence) add(o *observation, now time.Time) *reason.Reason {
+	removed := slices.ContainsFunc(o.status.Reasons, func(r record.NodeReason) bool { return r.Key == record.ReasonNotMember })
+	if removed && o.status.Status == wire.StatusUnavailable && !o.ordering && !o.stopping() {
+		return o.status.WhyStatus()
+	}
 	// A crash loop counts only at the moment of an exit. A later try that stays up is a slow start.
 	if e.isNewExit(o) {
 		e.exits++

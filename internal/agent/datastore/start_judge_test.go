@@ -14,6 +14,7 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
+	"github.com/replicante-io/playbooks/record"
 )
 
 func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
@@ -22,6 +23,8 @@ func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
 	}
 	down, joining, failed := is(wire.StatusUnavailable), is(wire.StatusJoining), is(wire.StatusUnavailable)
 	failed.StartFailed = true
+	removed := is(wire.StatusUnavailable)
+	removed.Degrade(wire.StatusUnavailable, reason.New(record.ReasonNotMember, "it has been removed"))
 	drops, hangs := is(wire.StatusUnknown), is(wire.StatusUnknown)
 	drops.err, hangs.hangs = io.EOF, true
 	unit := func(s supervisor.State) observation {
@@ -39,6 +42,8 @@ func TestOnlyAFailureProvesThatAServerIsDown(t *testing.T) {
 		want  string
 	}{
 		"a supervisor with a delay":       {story{silent}, ""},
+		"a removed member":                {story{{status: removed}}, "has been removed"},
+		"a command that may add it again": {story{{status: removed, ordering: true}}, ""},
 		"a long recovery":                 {story{silent, loading}, ""},
 		"a slow unit":                     {story{unit(supervisor.State{Phase: supervisor.Starting, Busy: true})}, ""},
 		"a unit that waits for another":   {story{unit(supervisor.State{Phase: supervisor.Idle, Busy: true})}, ""},

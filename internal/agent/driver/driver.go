@@ -46,7 +46,8 @@ type Driver interface {
 	// or stop, unless it is a HarmlessError.
 	Finish(ctx context.Context, notes Notes) error
 	// Joining describes what the server is doing while nothing listens at its address, such as copying its data. It returns nil if the
-	// server may be down. Calls of Joining never overlap with each other or with Status.
+	// server may be down, and a reason with the key record.ReasonNotMember if it is down and its cluster has removed it.
+	// Calls of Joining never overlap with each other or with Status.
 	Joining(ctx context.Context) *reason.Reason
 	// Stopping returns what the old server process is waiting for, as a noun phrase such as "the consumer at 10.0.0.7". The result is
 	// nil or empty if it cannot tell. The argument pid is 0 if the process is unknown. The server may no longer accept connections.

@@ -48,6 +48,7 @@ type etcd struct {
 	own       *client
 	peers     driver.Pool[*client]
 	trackers  map[uint64]*driver.LagTracker[uint64] // by member ID; only Status uses them
+	removal   removalWatch                          // only Status and Joining use it
 	snapshots snapshotWatch                         // only Status uses it
 
 	// lastCluster is from the last status check that found this member in the member list.
@@ -71,7 +72,7 @@ func open(c driver.Config) (driver.Driver, error) {
 			return nil, fmt.Errorf("datastore.options.voters must have addresses such as 10.0.0.1:2379, not %q", address)
 		}
 	}
-	e := &etcd{config: c, own: &client{config: c, address: c.Address}}
+	e := &etcd{config: c, own: &client{config: c, address: c.Address}, removal: removalWatch{known: driver.Recall[membership](c)}}
 	e.peers.Open = func(address string) *client { return &client{config: c, address: address} }
 	e.peers.Close = (*client).close
 	e.own.voters = func() (clients []*client) {
@@ -93,7 +94,10 @@ func (e *etcd) Status(ctx context.Context) (driver.Facts, error) {
 	if err != nil {
 		return driver.Facts{}, err
 	}
-	return judge(a), nil
+	f := judge(a)
+	e.removal.note(a)
+	f.Remember(e.removal.known)
+	return f, nil
 }
 
 func (e *etcd) Peers(ctx context.Context) (map[string]error, error) {

@@ -43,7 +43,7 @@ func judge(a answers) (f driver.Facts) {
 		f.Degrade(wire.StatusUnhealthy, reason.New(key, "its lag cannot be measured: %s", a.MembersError).Advise("%s", a.MembersAdvice))
 	case c.self == nil:
 		f.Degrade(wire.StatusNotInCluster, reason.New(record.ReasonNotMember, "this node is not in etcd's member list").
-			Advise("stop it, empty its data directory, run etcdctl member add, and start it with the settings that this command prints"))
+			Advise("%s", addAgain))
 	default:
 		c.describe(&f)
 		f.Aliases = []string{name(c.self)}

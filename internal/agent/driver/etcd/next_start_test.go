@@ -7,10 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
+	"github.com/replicante-io/playbooks/tests/wait"
 )
 
 func TestEtcdRejectsTheSettingsThatTheDriverRefuses(t *testing.T) {
@@ -50,4 +53,23 @@ func TestEtcdRejectsTheSettingsThatTheDriverRefuses(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestAMemberThatIsDownLearnsOfItsRemovalFromTheOthers(t *testing.T) {
+	t.Parallel()
+	l := start(drivertest.NewLab(t), testenv.Program(t, "etcd", "etcd"), 3)
+	d := l.open(l.Servers[2])
+	id := l.await(d, "it is healthy", free).MemberID
+	l.Must(l.Servers[2].Stop())
+	if why := d.Joining(t.Context()); why != nil {
+		t.Errorf("want no reason for a member that is only down; got %v", why)
+	}
+	number, _ := strconv.ParseUint(id, 16, 64)
+	wait.For(t, "the member is removed", func() error { _, err := l.admin.MemberRemove(t.Context(), number); return err })
+	wait.Until(t, "the driver names the removal", func() bool {
+		why := d.Joining(t.Context())
+		return why != nil && why.Value().NeedsPerson()
+	})
+	wait.For(t, "the member is added again", func() error { _, err := l.admin.MemberAdd(t.Context(), l.peerURLs[2:]); return err })
+	wait.Until(t, "the reason is gone", func() bool { return d.Joining(t.Context()) == nil })
 }
