@@ -51,7 +51,10 @@ func judge(a answers, c driver.Config) (f driver.Facts) {
 			f.Degrade(f.Status, cause)
 		}
 		s.judgeConcern(a, &f)
-		f.Mark(record.ObstacleRisk, a.Oplog.tooShort())
+		if why := a.Oplog.tooShort(); why != nil {
+			f.Mark(record.ObstacleRisk, why)
+			f.NeedsOperator(record.ObstacleRisk, why)
+		}
 		s.checkValues(cmp.Or(a.Primary.Hello, own), &f)
 		if own.Writable {
 			f.Side = s.side(own, a.View.Status)

@@ -71,7 +71,7 @@ func (o oplog) tooShort() *reason.Reason {
 		span = "a minute"
 	}
 	return reason.New(record.ReasonMayNotCatchUp, "its oplog is full and spans less than %s, so a member that is down for longer cannot catch up from it", span).
-		On("oplog").Advise("enlarge the oplog of each member with replSetResizeOplog, or wait until there are fewer writes")
+		On("oplog").Advise("Enlarge the oplog of each member with replSetResizeOplog, or wait until there are fewer writes.")
 }
 
 // bottleneck continues the description of a secondary's lag with whether receiving or applying is behind. It is empty if that is unknown.
