@@ -75,7 +75,7 @@ func (s *server) outcome() string {
 	r := s.check()
 	var words []string
 	for _, f := range r.Findings {
-		words = append(words, []string{"refuses", "loses data", "warns", "stays down", "may fail at boot", "loses at boot", "gone at boot"}[f.Verdict])
+		words = append(words, []string{"refuses", "loses data", "warns", "stays down", "stops the boot", "may fail at boot", "loses at boot", "gone at boot"}[f.Verdict])
 		if strings.Contains(f.Cause+f.Advice, s.dir) {
 			s.t.Errorf("want no configured path in what leaves the node; got %+v", f)
 		}

@@ -62,7 +62,7 @@ func TestASettingThatOpenSearchRejectsIsNamed(t *testing.T) {
 		{"$adiscovery.type: single-node", "on a single node"},
 		{"$anode.master: true", "beside node.roles"},
 		{"$aindex.number_of_replicas: 1", "in the file of a node"},
-		{"$abootstrap.memory_lok: false", "write bootstrap.memory_lock"},
+		{"$abootstrap.memory_lok: false", "Write bootstrap.memory_lock"},
 	} {
 		l.AwaitSound(s)
 		l.Command("sed", "-i", c[0], file)
