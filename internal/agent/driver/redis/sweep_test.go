@@ -317,7 +317,7 @@ func TestOpaqueLinesAreNotCheckedOnlyIfTheyHaveChanged(t *testing.T) {
 		check("unedited", "")
 		s.write("hz 20\n" + lines)
 		check("another line is edited", "")
-		for change, want := range map[[2]string]string{{"+get", "+gett"}: "ACL rules", {"user app", "# user app"}: "ACL rules", {"KEYS", "SAVE"}: "renamed commands", {" one", " two"}: "modules"} {
+		for change, want := range map[[2]string]string{{"+get", "+set"}: "ACL rules", {"user app", "# user app"}: "ACL rules", {"KEYS", "SAVE"}: "renamed commands", {" one", " two"}: "modules"} {
 			s.write(strings.Replace(lines, change[0], change[1], 1))
 			check(change[1], want)
 		}
@@ -336,8 +336,11 @@ func TestOpaqueLinesAreNotCheckedOnlyIfTheyHaveChanged(t *testing.T) {
 		check("an unedited aclfile", "")
 		s.WriteFile("users.acl", admin+"user app on +gett\n")
 		_ = s.client.Do(t.Context(), "ACL", "LOAD").Err() // the server rejects the file
-		check("a faulty aclfile", "users.acl")
+		if got := s.predict(); harmNames(got.Harms) != "file_error aclfile" {
+			t.Errorf("want a harm of the faulty aclfile; got %+v", got)
+		}
 		s.WriteFile("users.acl", admin+"user app on +get\n")
+		check("an edited aclfile", "users.acl")
 		s.Must(s.client.Do(t.Context(), "ACL", "LOAD").Err())
 		check("after ACL LOAD", "")
 		s.Must(s.client.Do(t.Context(), "ACL", "SAVE").Err())
