@@ -266,7 +266,25 @@ func (b *boot) isDeclaredDirectory(path string) bool {
 	return declared(path, slices.Concat(tmpfiles, scripts)...) || underRun && declared("RuntimeDirectory="+name, append(scripts, "/usr/lib/systemd/system/*.service", "/lib/systemd/system/*.service")...)
 }
 
+// disablesIPv6 reports whether the lines of sysctl.d take the IPv6 addresses from all interfaces. The last line counts.
+func disablesIPv6(lines []string) (disables bool) {
+	for _, line := range lines {
+		if name, value, _ := strings.Cut(line, "="); strings.Contains(name, "disable_ipv6") {
+			value = strings.TrimSpace(value)
+			disables = value == "1" && (disables || strings.Contains(name, "all"))
+		}
+	}
+	return disables
+}
+
 func (b *boot) checkAddresses() {
+	for _, a := range b.Addresses {
+		if ip, err := netip.ParseAddr(a.Host); err == nil && ip.Is6() && !ip.IsUnspecified() && a.Fatal && !a.Optional && !a.OneOfAll &&
+			machine.HasAddress(b.PID, ip) && kernelSetting("net.ipv6.conf.all.disable_ipv6") == "0" && disablesIPv6(linesOf(kernelSettings...)) {
+			b.report(MayFailAtBoot, failure{Place: a.Place, cause: fmt.Sprintf("%s has the address %s, and a file of sysctl.d disables IPv6", a, ip), advice: "remove one of them"})
+			return
+		}
+	}
 	if machine.AnyRuns("keepalived", "vip-manager") {
 		return
 	}

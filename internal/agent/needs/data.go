@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -107,20 +108,23 @@ func (c *checker) usesDetachedMount() bool {
 
 // checkVolume finds a volume that is nearly full, and a directory that the supervisor empties.
 func (c *checker) checkVolume(d Data) {
-	const (
-		enoughBytes  = 64 << 20
-		enoughInodes = 16
-	)
 	c.checkArea(d)
-	volume, err := c.inside.Volume(d.Dir)
+	c.checkRoom(d.Place, d.noun(), d.Dir, 64<<20)
+}
+
+// checkRoom warns once of each volume that has less than 1 % and less than enoughBytes free.
+func (c *checker) checkRoom(at Place, noun, path string, enoughBytes uint64) {
+	const enoughInodes = 16
+	volume, err := c.inside.Volume(path)
 	free := volume.Bavail
 	if c.inside.User.UID == 0 {
 		free = volume.Bfree
 	}
 	bytes := free * uint64(cmp.Or(volume.Frsize, volume.Bsize))
-	if err == nil && (free < volume.Blocks/100 && bytes < enoughBytes || volume.Files > 0 && volume.Ffree < enoughInodes) {
-		c.fail(failure{Place: d.Place, changed: true, cause: "the volume with " + d.noun() + " is full, or nearly full", advice: "free some space on it",
-			detail: fmt.Sprintf("%s has room for %s and %d files.", d.Dir, size(int64(bytes)), volume.Ffree)})
+	if err == nil && !slices.Contains(c.full, volume.Fsid) && (free < volume.Blocks/100 && bytes < enoughBytes || volume.Files > 0 && volume.Ffree < enoughInodes) {
+		c.full = append(c.full, volume.Fsid)
+		c.fail(failure{Place: at, changed: true, cause: "the volume with " + noun + " is full, or nearly full", advice: "free some space on it",
+			detail: fmt.Sprintf("%s has room for %s and %d files.", path, size(int64(bytes)), volume.Ffree)})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 )
@@ -51,6 +52,12 @@ func (b *boot) checkMounts() {
 	}
 }
 
+// isWritable reports whether a volume is mounted for writing, and has data of the server.
+func (b *boot) isWritable(point string) bool {
+	volume, err := machine.System().Volume(point)
+	return err == nil && volume.Flags&unix.ST_RDONLY == 0 && slices.ContainsFunc(b.Data, func(d Data) bool { return within(b.onMachine(d.Dir), point) })
+}
+
 // mountPoint resolves a path of the machine.
 func (b *boot) mountPoint(path string) string {
 	if !b.container {
@@ -83,6 +90,8 @@ func (b *boot) whyUnmounted(point string) (why, advice string) {
 		case slices.Contains(options, "noauto") && !slices.Contains(options, "x-systemd.automount") && !unit.AtBoot() && !b.namedByScript(point) &&
 			(edited || b.end > 0 && unit.Mounted > b.end):
 			return "has the option noauto in " + fstab, "remove that option"
+		case edited && slices.Contains(options, "ro") && !slices.Contains(options, "rw") && b.isWritable(point):
+			return "has the option ro in " + fstab, "remove that option"
 		case edited && line.isMissing(machine.System().Missing):
 			return "has a line in " + fstab + " whose device does not exist", "correct that line"
 		}

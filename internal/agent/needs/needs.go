@@ -32,10 +32,18 @@ type List struct {
 	Memory    Memory
 	// OpenFiles is the lowest limit of open files with which the server starts, or 0.
 	OpenFiles uint64
+	// Background has no Setting if it is unknown whether the server goes to the background.
+	Background Background
 	// FullOpenFiles is the limit below which the server starts with less than it has now.
 	FullOpenFiles Limit
 	Kernel        []KernelSetting
 	Faults        []Fault
+}
+
+// Background says whether the first process ends, and leaves the server running.
+type Background struct {
+	Place
+	Is bool
 }
 
 // Limit is what a setting needs of a resource.

@@ -139,6 +139,9 @@ func (c *checker) checkPath(p Path) {
 	d := c.deny(p)
 	if d == nil {
 		c.checkUnderNewRules(p)
+		if p.Access != Read && p.Access != execute && p.Access != Absent && !within(c.target(p.Path), c.dataDirs()...) {
+			c.checkRoom(p.Place, p.noun(), p.Path, 1<<20)
+		}
 		return
 	}
 	if c.hangs(p.Place, p.noun(), p.Path, d.err) || c.isMade(d) {

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
 )
@@ -92,7 +94,7 @@ func Check(ctx context.Context, o Options, lists ...List) *Result {
 			r.Unsupervised = r.Unsupervised || l.Companion == ""
 		}
 		for _, check := range []func(){c.checkDefinition, c.checkProgram, c.checkData, c.checkPaths, c.checkKeys, c.checkAddresses, c.checkMemory,
-			c.checkKernelNow, c.checkOpenFiles, c.checkFaults, c.checkBoot} {
+			c.checkKernelNow, c.checkOpenFiles, c.checkConfinement, c.checkFaults, c.checkBoot} {
 			r.Unfinished = r.Unfinished || ctx.Err() != nil
 			if !r.Unfinished {
 				check()
@@ -122,6 +124,7 @@ type checker struct {
 	helpers  []supervisor.Command
 	// blamed has the paths that have a finding already. What lies in them needs no other.
 	blamed []string
+	full   []unix.Fsid
 }
 
 func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {

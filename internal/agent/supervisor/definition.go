@@ -36,6 +36,10 @@ type Definition struct {
 	Areas                   []Area
 	Sandbox                 Sandbox
 	MaxOpenFiles, MaxMemory Resource
+	// MaxAddresses limits the virtual memory of each process.
+	MaxTasks, MaxAddresses, MaxFileSize Resource
+	// Stays says where the supervisor expects the command in Start to stay.
+	Stays Ground
 
 	// Faults are those that the supervisor has found in the definition by itself.
 	Faults []Fault
@@ -45,6 +49,16 @@ type Definition struct {
 	// Container is nil unless the server runs in a container. The commands and Launch are then empty.
 	Container *Container
 }
+
+// Ground is the foreground or the background.
+type Ground int
+
+// Where a command may stay.
+const (
+	Either Ground = iota
+	InForeground
+	InBackground
+)
 
 // Container is the part of a Definition that only a container has.
 type Container struct {
@@ -147,6 +161,9 @@ type Sandbox struct {
 	Bound []string
 	// NoCode has the paths from which no code may run, and Code the exceptions.
 	NoCode, Code []string
+	// NoNetwork is true if the server gets a network of its own. Families has those of AF_INET and AF_INET6 that are forbidden.
+	NoNetwork bool
+	Families  []string
 	// Advice says how to make a path writable, HiddenAdvice how to show one, and CodeAdvice how to allow its code.
 	Advice, HiddenAdvice, CodeAdvice string
 }

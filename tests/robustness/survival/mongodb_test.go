@@ -3,6 +3,8 @@
 package survival
 
 var mongodbTrials = group{"mongodb", mongodb, []trial{
+	{name: "a fork under a unit that expects none", twin: "add $GF processManagement: '  fork: false'", fault: "sed -i 's/fork: false/fork: true/' $GF", names: "to the background", certain: true},
+	{name: "too little virtual memory", twin: "dropin mongod LimitAS=100G", fault: "dropin mongod LimitAS=200M", names: "LimitAS"},
 	{name: "a tab", twin: `add $GF $'# a\tcomment'`, fault: `add $GF operationProfiling: $'\tslowOpThresholdMs: 50'`, names: "tab", certain: true},
 	{name: "an unknown option", twin: "sed -i 's/port: 27017/port: \"27017\"/' $GF", fault: "add $GF '  listen: 127.0.0.1'", names: "does not know", certain: true},
 	{name: "an invalid value", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpAll: yes'", names: "invalid value", certain: true},

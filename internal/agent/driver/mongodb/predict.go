@@ -143,6 +143,9 @@ func (o *startOptions) listNeeds(p *needs.Process, running map[string]runningOpt
 	if o.doubt != "" {
 		return l
 	}
+	if fork := o.values["processManagement.fork"].Text; p.Next.Env["MONGODB_CONFIG_OVERRIDE_NOFORK"] == "" && slices.Contains([]string{"", "true", "false"}, fork) {
+		l.Background = needs.Background{Place: o.at("processManagement.fork"), Is: fork == "true"}
+	}
 	next := o.settings()
 	path := func(name string) string { return p.Next.Path(next[name]) }
 	if dir := cmp.Or(path("storage.dbPath"), usualDir); o.values["storage.engine"].Text != "inMemory" && (dir != usualDir || !o.partial) {

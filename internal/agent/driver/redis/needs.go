@@ -53,6 +53,9 @@ const reservedFiles = 32
 func commonNeeds(process *needs.Process, files *conf.Files, next conf.Values) needs.List {
 	l := needs.List{Process: process, Files: files.Sought(), OpenFiles: reservedFiles + 1}
 	at := func(name string) needs.Place { return placeOf(name, next[name].Place) }
+	if daemon := next["daemonize"].Text; daemon == "no" || daemon == "yes" && next["supervised"].Text == "no" {
+		l.Background = needs.Background{Place: at("daemonize"), Is: daemon == "yes"}
+	}
 	l.Need(at("logfile"), next.Path("logfile"), needs.Write)
 	l.Need(at("unixsocket"), next.Path("unixsocket"), needs.Create)
 	l.Need(at("aclfile"), next.Path("aclfile"), needs.Read)

@@ -28,11 +28,15 @@ func (s *Supervisor) Define(ctx context.Context, service *Service) *supervisor.D
 	system, local := machine.System(), localUnits+"/"+s.Name
 	dropIns := system.Glob(local + ".d/[^.]*.conf")
 	files := slices.Concat(service.Files, []string{local, local + ".d"}, dropIns) // from which systemd would read the unit at the next boot
+	limited := system.ChangedNear(localUnits + ".control")                        // by systemctl set-property
+	limit := func(name string) supervisor.Resource {
+		return supervisor.Resource{Max: service.Limits[name], Setting: name, Changed: limited}
+	}
 	d := &supervisor.Definition{By: s, Name: s.Name, Loaded: service.Loaded, Before: service.Before, Start: service.Start, After: service.After,
 		Launch: service.launch(), Paths: slices.Concat(service.EnvironmentFiles, service.Paths), User: service.User, Groups: service.Groups,
 		DynamicUser: service.DynamicUser, Kept: service.Kept, Runtime: service.Runtime, Sandbox: service.Sandbox,
-		MaxOpenFiles: supervisor.Resource{Max: service.MaxOpenFiles, Setting: "LimitNOFILE"},
-		MaxMemory:    supervisor.Resource{Max: service.MaxMemory, Setting: "MemoryMax", Changed: system.ChangedNear(localUnits + ".control")},
+		MaxOpenFiles: limit("LimitNOFILE"), MaxMemory: limit("MemoryMax"), MaxTasks: limit("TasksMax"), MaxAddresses: limit("LimitAS"),
+		MaxFileSize: limit("LimitFSIZE"), Stays: service.Stays,
 		// systemd replaces the output of its generators at each daemon-reload.
 		Watch: append(slices.Clip(files), localUnits+"/multi-user.target.wants", "/run/systemd/generator")}
 	d.Sandbox.Advice = "open the path in a drop-in, for example with ReadWritePaths, and run systemctl daemon-reload"
@@ -64,13 +68,16 @@ func (s *Supervisor) Define(ctx context.Context, service *Service) *supervisor.D
 
 func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
-// missingUnits finds the services that a service requires, and that systemd cannot load.
+// missingUnits finds the services that a service requires, and that have failed, or that systemd cannot load.
 func (s *Supervisor) missingUnits(ctx context.Context, service *Service) (faults []supervisor.Fault) {
 	for _, name := range service.Requires {
 		if !strings.HasSuffix(name, ".service") {
 			continue
 		}
-		if other, err := s.Systemd.Unit(ctx, name); err == nil && !other.Loaded {
+		if other, err := s.Systemd.Unit(ctx, name); err == nil && other.Loaded && other.Active == "failed" {
+			faults = append(faults, supervisor.Fault{Setting: "Requires", When: supervisor.AtNextStart, Advice: "repair that unit, or remove the requirement",
+				Cause: fmt.Sprintf("%s requires %s, which has failed", s, name)})
+		} else if err == nil && !other.Loaded {
 			state := "missing"
 			if other.Masked {
 				state = "masked"

@@ -3,6 +3,7 @@ package unit
 import (
 	"cmp"
 	"context"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,7 +42,9 @@ type Service struct {
 	Kept, Transient, Runtime []string
 	Sandbox                  supervisor.Sandbox
 
-	MaxOpenFiles, MaxMemory uint64
+	// Limits has the limits of resources by the names of their settings.
+	Limits map[string]uint64
+	Stays  supervisor.Ground
 }
 
 // Read reads the definition of a service. If the service does not exist, Loaded is false.
@@ -69,8 +72,19 @@ func readService(name string, all map[string]any) *Service {
 		Environment: texts("Environment"), Paths: requiredPaths(all), Requires: slices.Concat(texts("Requires"), texts("BindsTo")),
 		User: units.Property[string](all, "User"), Groups: append(texts("SupplementaryGroups"), units.Property[string](all, "Group")),
 		DynamicUser: units.Property[bool](all, "DynamicUser"), Runtime: under("/run", "RuntimeDirectory"),
-		Kept:         slices.Concat(under("/var/lib", "StateDirectory"), under("/var/log", "LogsDirectory"), under("/var/cache", "CacheDirectory")),
-		MaxOpenFiles: units.Property[uint64](all, "LimitNOFILE"), MaxMemory: units.Property[uint64](all, "MemoryMax")}
+		Kept:   slices.Concat(under("/var/lib", "StateDirectory"), under("/var/log", "LogsDirectory"), under("/var/cache", "CacheDirectory")),
+		Limits: map[string]uint64{}}
+	for _, name := range []string{"LimitNOFILE", "MemoryMax", "TasksMax", "LimitAS", "LimitFSIZE"} {
+		if limit := units.Property[uint64](all, name); limit != math.MaxUint64 {
+			s.Limits[name] = limit
+		}
+	}
+	if kind := units.Property[string](all, "Type"); kind == "forking" {
+		s.Stays = supervisor.InBackground
+	} else if kind != "oneshot" && !units.Property[bool](all, "RemainAfterExit") && units.Property[string](all, "ExitType") != "cgroup" &&
+		units.Property[string](all, "KillMode") == "control-group" {
+		s.Stays = supervisor.InForeground
+	}
 	if dir := strings.TrimLeft(units.Property[string](all, "WorkingDirectory"), "!-"); dir != "~" {
 		s.Dir = cmp.Or(dir, "/")
 	}
@@ -133,7 +147,14 @@ func readSandbox(all map[string]any) supervisor.Sandbox {
 		return found
 	}
 	s := supervisor.Sandbox{Hidden: paths("InaccessiblePaths"), ReadOnly: paths("ReadOnlyPaths"), Writable: paths("ReadWritePaths"),
-		NoCode: paths("NoExecPaths"), Code: paths("ExecPaths")}
+		NoCode: paths("NoExecPaths"), Code: paths("ExecPaths"),
+		NoNetwork: units.Property[bool](all, "PrivateNetwork") && len(units.Property[[]string](all, "JoinsNamespaceOf")) == 0}
+	families := units.Property[[]any](all, "RestrictAddressFamilies")
+	for _, family := range []string{"AF_INET", "AF_INET6"} {
+		if allows := units.Field[bool](families, 0); allows != slices.Contains(units.Field[[]string](families, 1), family) {
+			s.Families = append(s.Families, family)
+		}
+	}
 	var bound []string
 	for _, bind := range slices.Concat(units.Property[[][]any](all, "BindPaths"), units.Property[[][]any](all, "BindReadOnlyPaths")) {
 		bound = append(bound, units.Field[string](bind, 1))
