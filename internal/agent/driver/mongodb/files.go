@@ -14,15 +14,13 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 )
 
-// dataFiles lists what a start uses in a directory that has data. It does without the optional files, or makes them anew.
+// dataFiles lists what a start uses in a directory that has data. A file to read may be missing, because the server makes it anew.
 var dataFiles = []struct {
-	name     string
-	access   needs.Access
-	optional bool
+	name   string
+	access needs.Access
 }{
-	{"WiredTiger.lock", needs.Write, false}, {"WiredTiger.wt", needs.Update, false}, {"WiredTigerHS.wt", needs.Update, false},
-	{"_mdb_catalog.wt", needs.Update, false}, {"sizeStorer.wt", needs.Update, false}, {"journal", needs.MakeDirectory, false},
-	{"WiredTiger.turtle", needs.Read, true}, {"storage.bson", needs.Read, true},
+	{"WiredTiger.lock", needs.Write}, {"WiredTiger.wt", needs.Update}, {"WiredTigerHS.wt", needs.Update}, {"_mdb_catalog.wt", needs.Update},
+	{"sizeStorer.wt", needs.Update}, {"journal", needs.MakeDirectory}, {"WiredTiger.turtle", needs.Read}, {"storage.bson", needs.Read},
 }
 
 // listDataFiles adds the files in a data directory, including the tables and the journal that the server has open.
@@ -34,9 +32,13 @@ func listDataFiles(dir string, l *needs.List) {
 	if l.View.Missing(filepath.Join(dir, "WiredTiger")) { // the check of the data reports that
 		return
 	}
+	const maxFiles = 500
+	open, _ := machine.OpenFiles(l.PID, maxFiles)
 	for _, f := range dataFiles {
-		// Each checkpoint replaces the turtle file, which must not look like an edit.
-		if !f.optional || errors.Is(l.View.Access(filepath.Join(dir, f.name), unix.R_OK), unix.EACCES) {
+		switch path := filepath.Join(dir, f.name); {
+		case f.access == needs.Read && !errors.Is(l.View.Access(path, unix.R_OK), unix.EACCES): // the agent would watch it, and each checkpoint writes the turtle file
+		case f.access == needs.Update && l.View.Missing(path) && !slices.ContainsFunc(open, func(o machine.OpenFile) bool { return filepath.Base(o.Path) == f.name }): // this series has none
+		default:
 			need(f.name, f.name, f.access)
 		}
 	}
@@ -44,13 +46,14 @@ func listDataFiles(dir string, l *needs.List) {
 		l.Faults = append(l.Faults, needs.Fault{Place: needs.Place{Setting: "storage.bson"}, Fatal: true, Proven: true,
 			Cause: "storage.bson in its data directory is empty", Advice: "remove that file, which the server then makes anew"})
 	}
-	const maxFiles = 500
-	open, _ := machine.OpenFiles(l.PID, maxFiles)
 	resolved, _ := l.View.Resolve(dir)
 	found := map[string]bool{}
 	for _, file := range open {
 		name, inside := strings.CutPrefix(file.Path, resolved+"/")
-		kind := openFile.FindString(name)
+		kind := ""
+		if parts := openFile.FindStringSubmatch(name); parts != nil {
+			kind = parts[1] + parts[2]
+		}
 		what := map[string]string{"collection": "a collection's file", "index": "an index's file", "WiredTigerLog": "a file of the journal"}[kind]
 		switch {
 		case !inside || what == "" || found[kind]:
@@ -69,7 +72,8 @@ func listDataFiles(dir string, l *needs.List) {
 
 const saveData = "save the data while the server still runs, and then restore it or resync the member"
 
-var openFile = regexp.MustCompile(`\b(collection|index|WiredTigerLog)\b`)
+// openFile matches the files of tables, in any layout, and those of the journal.
+var openFile = regexp.MustCompile(`\b(collection|index)[-/][-\da-f]+\.wt$|(WiredTigerLog)\.\d+$`)
 
 // unusableFiles finds a key file or a file of certificates that has changed, and whose content the server rejects.
 func (o *startOptions) unusableFiles(p *needs.Process, next settings) (faults []needs.Fault) {

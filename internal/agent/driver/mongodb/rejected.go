@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,7 +35,7 @@ func (b build) lacks(option string, entry []string) bool {
 func (o *startOptions) rejected(now running, b build) (faults []needs.Fault) {
 	for _, name := range slices.Sorted(maps.Keys(o.values)) {
 		value := o.values[name]
-		if started, runs := now.options[name]; value.Line == 0 || o.byFlag(name) || strings.Contains(name, "__") ||
+		if started, runs := now.options[name]; value.Line == 0 || o.byFlag(name) || o.partial && expansion.MatchString(name) ||
 			runs && started.text == value.Text && value.Tag != "!!seq" {
 			continue
 		}
@@ -52,6 +53,12 @@ func (o *startOptions) rejected(now running, b build) (faults []needs.Fault) {
 	return faults
 }
 
+// expansion matches the keys with which a file takes a value from a command or a URL.
+var expansion = regexp.MustCompile(`__|(^|\.)(type|trim|digest|digest_key)$`)
+
+// unlisted matches the parameters that getParameter may leave out, although the server has them.
+var unlisted = regexp.MustCompile(`^(tcmalloc|featureFlag|tlsX509ClusterAuthDNOverride$|automationServiceDescriptor$)`)
+
 // runTimeOnly has the parameters that a start rejects.
 var runTimeOnly = []string{"clusterAuthMode", "featureCompatibilityVersion", "sslMode", "tlsMode", "wiredTigerEngineRuntimeConfig"}
 
@@ -66,9 +73,7 @@ func (o *startOptions) rejectedOption(name string, now running, b build) *needs.
 		if slices.Contains(runTimeOnly, parameter) {
 			return &needs.Fault{Place: at, Fatal: true, Cause: where + " sets " + parameter + ", which only a command may set", Advice: "remove that line"}
 		}
-		// The server lists its own parameters, except those for tests and for features that are off.
-		known = now.parameters == nil || now.parameters[parameter] != nil
-		certain = !b.replaced && !o.settings().hasAny(parameterPrefix+"enableTestCommands") && !strings.HasPrefix(parameter, "featureFlag")
+		known = now.parameters == nil || now.parameters[parameter] != nil || unlisted.MatchString(parameter) || o.settings().hasAny(parameterPrefix+"enableTestCommands")
 		entry = map[string][]string{"bool": {"=true|false|1|0"}, "int32": {"=number"}, "int64": {"=number"}, "float64": {"=number"}}[fmt.Sprintf("%T", now.parameters[parameter])]
 	}
 	if !runs && (!known || b.lacks(name, entry)) {

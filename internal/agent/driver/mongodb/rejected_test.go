@@ -27,6 +27,7 @@ var edits = []struct{ text, refusal string }{
 	{"net.compression.compressors: zstd,snappy\noperationProfiling: {mode: off}", ""},
 	{withTLS + "preferTLS}\nsecurity: {clusterAuthMode: x509}", ""},
 	{"net.ssl: {mode: allowSSL, PEMKeyFile: $PEM, CAFile: $CA}", ""},
+	{"setParameter: {automationServiceDescriptor: x}", ""},
 	{"net: {listen: x}", "does not know"},
 	{"auth: true", "does not know"},
 	{"nothing:", "does not know"},
@@ -91,7 +92,8 @@ func TestAnOptionThatAnotherProgramMayHaveRefusesNothing(t *testing.T) {
 			t.Errorf("%+v: want a warning; got %q", b, got)
 		}
 	}
-	for text, b := range map[string]build{"auditLog: {destination: syslog}": {release: at("7.0.34")}, "storage.journal.enabled: true": {release: at("6.0.16"), community: true}} {
+	for text, b := range map[string]build{"auditLog: {destination: syslog}": {release: at("7.0.34")}, "__exec: cat x\ntype: yaml": {release: at("7.0.34"), community: true},
+		"storage.journal.enabled: true": {release: at("6.0.16"), community: true}} {
 		if got := refusalOf(t, text, b); got != "" {
 			t.Errorf("%q: want no fault; got %q", text, got)
 		}
@@ -181,6 +183,7 @@ func TestAChangeAtRunTimeCountsOnlyIfItIsNotSaved(t *testing.T) {
 		{"setParameter.other: 1", settings{"setParameter.other": "true"}, 1, ""},
 		{"", settings{timeout: "5", slow: "250"}, 1, slow + " 250>100 " + timeout + " 5>600000 "},
 		{timeout + ": 7", settings{timeout: "5"}, 1, timeout + " 5>7 "},
+		{"setParameter.logLevel: 1", settings{"setParameter.logLevel": "1", "systemLog.verbosity": "1"}, 1, ""},
 		{"", settings{timeout: "5"}, 0, ""},
 		{"", settings{"setParameter.other": "5"}, 1, "not checked"},
 	} {

@@ -41,6 +41,13 @@ var optionOf = map[string]string{"logLevel": "systemLog.verbosity", "quiet": "sy
 
 const cacheSize = "storage.wiredTiger.engineConfig.cacheSizeGB"
 
+// rivals has the other settings that decide an option's present value.
+var rivals = map[string][]string{
+	"systemLog.verbosity": {"setParameter.logLevel", "setParameter.logComponentVerbosity"}, "systemLog.quiet": {"setParameter.quiet"},
+	"storage.syncPeriodSecs": {"setParameter.syncdelay"}, "storage.journal.commitIntervalMs": {"setParameter.journalCommitInterval"},
+	cacheSize: {"storage.wiredTiger.engineConfig.cacheSizePct", "storage.wiredTiger.engineConfig.configString"},
+}
+
 // defaults has those of the settings that are often changed at run time. The server does not tell a default.
 var defaults = settings{
 	"operationProfiling.slowOpThresholdMs": "100", "operationProfiling.slowOpSampleRate": "1", "systemLog.verbosity": "0", "systemLog.quiet": "false",
@@ -108,7 +115,7 @@ func (r *running) noteLive(status bson.Raw, profile bson.M) {
 		switch value.(type) {
 		case bool, int32, int64, float64:
 			r.live[parameterPrefix+name] = fmt.Sprint(value)
-			if _, twice := r.options[parameterPrefix+name]; optionOf[name] != "" && !twice {
+			if optionOf[name] != "" {
 				r.live[optionOf[name]] = fmt.Sprint(value)
 			}
 		}
@@ -122,8 +129,7 @@ func (r *running) noteLive(status bson.Raw, profile bson.M) {
 		strings.Contains(fmt.Sprint(r.parameters["wiredTigerEngineRuntimeConfig"]), "cache_size") {
 		r.live[cacheSize] = fmt.Sprint(math.Round(float64(bytes)/(1<<30)*100) / 100)
 	}
-	if status != nil && !status.Lookup("oplogTruncation").IsZero() {
-		hours, _ := status.Lookup("oplogTruncation", "oplogMinRetentionHours").DoubleOK() // it is missing if it is 0
+	if hours, has := status.Lookup("oplogTruncation", "oplogMinRetentionHours").DoubleOK(); has {
 		r.live["storage.oplogMinRetentionHours"] = fmt.Sprint(hours)
 	}
 	for field, name := range map[string]string{"slowms": "operationProfiling.slowOpThresholdMs", "sampleRate": "operationProfiling.slowOpSampleRate"} {
@@ -142,7 +148,7 @@ func (r running) applyCommands(o *startOptions, next settings, p *driver.Predict
 		// The server adjusts some values by itself, so a difference alone proves no command.
 		changed := was != "" && !sameValue(live, was) && (!byParameter || r.commands != nil && *r.commands > 0)
 		saved := after != "" && sameValue(live, after)
-		if !changed && !saved {
+		if !changed && !saved || started.hasAny(rivals[name]...) || next.hasAny(rivals[name]...) {
 			continue
 		}
 		if byParameter && (changed || was == "") {
