@@ -67,7 +67,7 @@ the worst, in the order 2, 1, 3, 0.`,
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVar(&o.Driver, "driver", "", "the datastore's `driver` (default: found)")
 	addLoginFlags(cmd.Flags(), &o, "")
-	cmd.Flags().StringSliceVar(&o.Accept, "accept", nil, "`what` is intended, and causes no warning: manual_start, volatile_data, second_primary")
+	cmd.Flags().StringSliceVar(&o.Accept, "accept", nil, "`what` is intended, and causes no warning: manual_start, volatile_data, second_primary, passive_start")
 	cmd.Flags().StringVarP(&format, "output", "o", "text", "the `format` of the report: text or json")
 	return cmd
 }

@@ -38,7 +38,7 @@ type Datastore struct {
 	ShowLog    bool       `key:"show_log" usage:"if the server does not start, adds the log entry that ended it to the error and to the action's output. Logs can contain passwords and data (default: false)"`
 	Primary    Choices    `key:"primary" choices:"hand_over in_place elected" empty:"unset" usage:"what runs do with a primary whose datastore has no hand-over of its own. With hand_over, the agents move the role to a replica. With in_place, the primary stops in its role. With both, it stops in place only if its hand-over is refused. Write these only if there is no automatic failover; in_place also works with repmgr. Write elected if you use the service driver and the other members choose a new primary without losing writes"`
 	HandOver   *HandOver  `key:"hand_over" usage:"how the agents move the primary's role, with primary: hand_over"`
-	Accept     []string   `key:"accept" choices:"manual_start volatile_data second_primary" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no run. Write manual_start if the server is started by hand after a boot, volatile_data if its data may lie in memory or under /tmp, and second_primary if a Redis under Sentinel may start as a primary for a moment (default: none)"`
+	Accept     []string   `key:"accept" choices:"manual_start volatile_data second_primary passive_start" empty:"unset" usage:"what is intended on this node, so that it causes no warning and refuses no run. Write manual_start if the server is started by hand after a boot, volatile_data if its data may lie in memory or under /tmp, second_primary if a Redis under Sentinel may start as a primary for a moment, and passive_start if a MySQL or MariaDB may come back from a crash read-only or without replication (default: none)"`
 	Replace    Replace    `key:"replace" usage:"your own actions to run instead of built-in actions"`
 	BeforeStop string     `key:"before_stop" usage:"the name of an action to run before the datastore stops, for example to take the node out of a load balancer"`
 	AfterStart string     `key:"after_start" usage:"the name of an action to run once the datastore is healthy again. The node is not HEALTHY until this action has succeeded"`
@@ -49,6 +49,7 @@ const (
 	AcceptManualStart   = "manual_start"
 	AcceptVolatileData  = "volatile_data"
 	AcceptSecondPrimary = "second_primary"
+	AcceptPassiveStart  = "passive_start"
 )
 
 // Accepts reports whether datastore.accept has a value.
@@ -163,7 +164,7 @@ func (d *Datastore) check(s *source, a *Agent) {
 		}
 	}
 	for _, word := range d.Accept {
-		if known := []string{AcceptManualStart, AcceptVolatileData, AcceptSecondPrimary}; !slices.Contains(known, word) {
+		if known := []string{AcceptManualStart, AcceptVolatileData, AcceptSecondPrimary, AcceptPassiveStart}; !slices.Contains(known, word) {
 			s.invalid("datastore.accept", "may contain only %s, not %q", strings.Join(known, ", "), word)
 		}
 	}

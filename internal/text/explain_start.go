@@ -115,7 +115,7 @@ func SettingValues(c record.SettingChange) (before, after string) {
 	}
 	switch {
 	case c.AfterUnknown:
-		return shown(c.Before), "(its configured value)"
+		return shown(c.Before), cmp.Or(c.After, "(its configured value)")
 	case c.Hidden && c.Line > 0:
 		return shown(c.Before), fmt.Sprintf("(see %s:%d)", c.File, c.Line)
 	case c.Hidden:

@@ -16,7 +16,8 @@ import (
 // answers holds everything that one status check has read from the servers.
 type answers struct {
 	Own      *server
-	Activity activity `json:",omitzero"`
+	Activity activity      `json:",omitzero"`
+	LogSpan  time.Duration `json:",omitempty"` // how long the other members keep what this server needs after a stop; 0 if that is long enough
 
 	// For a primary:
 	Replicas      []member              `json:",omitempty"` // the connected replicas
@@ -65,7 +66,7 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	case a.Own.isGalera():
 		m.adoptNextAddress(ctx, a.Own)
 		err = m.askGalera(ctx, &a)
-		a.Absent = m.askAbsent(ctx, a.Own)
+		a.Absent, a.LogSpan = m.askAbsent(ctx, a.Own), m.retention.measureCache(a.Own, a.Nodes, now)
 	case a.Own.link() == nil:
 		if a.Replicas, err = a.Own.replicas(ctx); err == nil {
 			a.Former, err = m.askFormerSource(ctx, &a)
@@ -82,6 +83,9 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	a.Missed = m.missed.gap
 	a.Activity = m.activity.read(ctx, a.Own, now)
 	a.Errant = m.errant.read(ctx, &a, now)
+	if len(a.Hops) > 0 {
+		a.LogSpan = m.retention.measureLogs(ctx, a.Sources[0].Server, a.Hops[0].LogEnd, now)
+	}
 	if !a.Activity.Visible && !a.Own.isGalera() && a.Own.link() == nil {
 		a.LogEnd, _ = a.Own.logEnd(ctx) // a primary needs no binary log
 	}

@@ -18,7 +18,8 @@ import (
 // The settings and counters that the driver reads. A server ignores the names that it does not know.
 const (
 	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'group_replication_group_name',
-		'server_uuid', 'server_uid', 'binlog_storage_engine', 'log_slave_updates', 'log_replica_updates', 'wsrep_sst_method', 'wsrep_provider_options',
+		'server_uuid', 'server_uid', 'gtid_mode', 'binlog_expire_logs_seconds', 'max_binlog_total_size', 'binlog_space_limit',
+		'binlog_expire_logs_auto_purge', 'binlog_storage_engine', 'log_slave_updates', 'log_replica_updates', 'wsrep_sst_method', 'wsrep_provider_options',
 		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',
 		'rpl_semi_sync_source_enabled', 'rpl_semi_sync_source_timeout', 'rpl_semi_sync_source_wait_no_replica', 'rpl_semi_sync_source_wait_for_replica_count',
 		'rpl_semi_sync_slave_enabled', 'rpl_semi_sync_replica_enabled', 'sync_binlog', 'innodb_flush_log_at_trx_commit',
@@ -28,7 +29,8 @@ const (
 		'rpl_semi_sync_source_status', 'rpl_semi_sync_source_clients', 'rpl_semi_sync_replica_status',
 		'rpl_semi_sync_master_wait_sessions', 'rpl_semi_sync_master_yes_tx', 'rpl_semi_sync_source_wait_sessions', 'rpl_semi_sync_source_yes_tx',
 		'wsrep_ready', 'wsrep_cluster_status', 'wsrep_cluster_size', 'wsrep_cluster_state_uuid', 'wsrep_local_state_comment', 'wsrep_local_index',
-		'wsrep_incoming_addresses', 'wsrep_last_committed', 'wsrep_local_recv_queue', 'wsrep_flow_control_requested', 'wsrep_flow_control_active'`
+		'wsrep_incoming_addresses', 'wsrep_last_committed', 'wsrep_local_cached_downto',
+		'wsrep_local_recv_queue', 'wsrep_flow_control_requested', 'wsrep_flow_control_active'`
 )
 
 // read reads a server's settings, counters and replication status.

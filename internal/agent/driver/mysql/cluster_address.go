@@ -15,6 +15,8 @@ const (
 	newCluster     = "wsrep_new_cluster"
 )
 
+const providerSetting = "wsrep_provider_options"
+
 // galeraOptions holds the options with which a Galera node would start.
 type galeraOptions struct {
 	address    *option

@@ -22,13 +22,13 @@ const (
 )
 
 var (
-	number = regexp.MustCompile(`(?i)^(-?\d+(?:\.\d*)?)(?:([kmgtpe])b?)?$`)
+	number = regexp.MustCompile(`(?i)^([-+]?(?:\d+(?:\.\d*)?|\.\d+))(?:([kmgtpe])b?)?$`)
 	// rounded matches the variables that the server rounds to a multiple of some block.
 	rounded = regexp.MustCompile(`size|packet|length|stack|_limit$|_buffer$`)
 	// lowered matches the variables that the server lowers to fit its limit of open files, or another variable.
 	lowered = regexp.MustCompile(`^(max_connections|table_open_cache|innodb_open_files|back_log|innodb_(buffer_pool_(instances|chunk_size)|page_cleaners|purge_threads))$`)
 	// chosen matches the variables whose values the server completes or chooses.
-	chosen = regexp.MustCompile(`^(open_files_limit|wsrep_provider_options|innodb_monitor_\w+|expire_logs_days|relay_log_space_limit|` +
+	chosen = regexp.MustCompile(`^(open_files_limit|innodb_monitor_\w+|relay_log_space_limit|` +
 		`session_track_system_variables|innodb_(use_native_aio|numa_interleave|flush_method)|(slave|replica)_(skip_errors|transaction_retry_errors)|wsrep_node_\w+)$`)
 )
 
@@ -46,13 +46,22 @@ func parseNumber(text string) (float64, bool) {
 
 // compare returns how an option relates to the variable's value, and the option's value in the variable's spelling.
 func (v variable) compare(name string, o option) (_ match, spelled string) {
+	if index, err := strconv.Atoi(o.value); err == nil && v.choices != "" && !v.isList && index >= 0 && index <= strings.Count(v.choices, ",") {
+		o.value = strings.Split(v.choices, ",")[index]
+	}
 	text := o.value
 	on, isFlag := o.flagValue()
 	running, isNumber := parseNumber(v.value)
 	wanted, wantsNumber := parseNumber(text)
 	switch {
-	case strings.ContainsAny(text, `"'\`):
+	case text == v.value && !o.bare:
+		return matches, text
+	case o.isQuoted():
 		return inDoubt, text
+	case name == "wsrep_cluster_name":
+		return differs, text
+	case name == providerSetting:
+		return compareProviderOptions(v.value, text), text
 	case v.value == "ON" || v.value == "OFF":
 		if name == "log_bin" && text != "OFF" { // its value is the name of a file
 			on, isFlag = true, true
@@ -73,7 +82,7 @@ func (v variable) compare(name string, o option) (_ match, spelled string) {
 		return compareSets(have, want), text
 	case strings.HasPrefix(have, "/") && strings.HasPrefix(want, "/") && strings.HasPrefix(have, want+"."): // the server has added a suffix
 		return matches, text
-	case isFlag || isNumber || wantsNumber || v.value == "NULL" || want != "" && strings.HasPrefix(have, want): // an index of a choice, no value, or an abbreviation
+	case isFlag && (text != "" || o.bare) || isNumber || wantsNumber || v.value == "NULL" || want != "" && strings.HasPrefix(have, want): // an index of a choice, no value, or an abbreviation
 		return inDoubt, text
 	}
 	return unless(false, name), text
@@ -92,12 +101,15 @@ func unless(equal bool, name string) match {
 func (v variable) compareNumbers(name string, running, wanted float64) match {
 	const smallestBlock, largestBlock = 4096, 1 << 30
 	block := float64(min(int64(running)&-int64(running), largestBlock)) // the largest of which the value is a multiple
+	if v.step > 0 {
+		block = min(block, v.step)
+	}
 	switch gap := math.Abs(running - wanted); {
 	case gap < 1e-6:
 		return matches
 	case wanted < v.least, v.most != 0 && wanted > v.most, lowered.MatchString(name) && wanted > running && (v.adjusted || v.fromFile && v.initial == nil):
 		return inDoubt
-	case name == "innodb_buffer_pool_size" && wanted < running && gap < min(block, running/2), name != "innodb_buffer_pool_size" && rounded.MatchString(name) &&
+	case name == "innodb_buffer_pool_size" && (wanted < running || v.step > 0) && gap < min(block, running/2), name != "innodb_buffer_pool_size" && rounded.MatchString(name) &&
 		running >= 1024 && gap < min(block, max(smallestBlock, running/32)):
 		return inDoubt
 	}
@@ -130,6 +142,17 @@ func compareFlags(have, want string) match {
 	return matches
 }
 
+// compareProviderOptions compares Galera's options, of which an option names only some. Galera respells them, so a difference proves nothing.
+func compareProviderOptions(have, want string) match {
+	running := providerOptions(have)
+	for name, value := range providerOptions(want) {
+		if !strings.EqualFold(running[name], value) && (!isYes(value) || !isYes(running[name])) {
+			return inDoubt
+		}
+	}
+	return matches
+}
+
 // combinations are the members of a set such as sql_mode that stand for several others.
 var combinations = []string{"all", "ansi", "db2", "maxdb", "mssql", "oracle", "postgresql", "traditional", "0", "1"}
 
@@ -140,23 +163,32 @@ func compareSets(have, want string) match {
 	switch wanted := members(want); {
 	case slices.Equal(members(have), wanted):
 		return matches
-	case slices.ContainsFunc(wanted, func(member string) bool { return slices.Contains(combinations, member) }):
+	case slices.ContainsFunc(wanted, func(member string) bool { return slices.Contains(combinations, member) }) &&
+		!slices.ContainsFunc(wanted, func(member string) bool { return len(member) > len("all") && !slices.Contains(members(have), member) }): // a combination lists itself
 		return inDoubt
 	}
 	return differs
 }
 
-// rejects reports whether the server is known not to start with a value. Only MariaDB tells the types of its variables.
-func (v variable) rejects(text string) bool {
-	if text == "" || strings.ContainsAny(text, `"'\`) {
+// wholeNumber matches what a server accepts for an integer. It ignores what follows a unit.
+var wholeNumber = regexp.MustCompile(`(?i)^[-+]?\d*([kmgtpe].*)?$`)
+
+// rejects reports whether the server is known not to accept an option. The value OFF may stand for the prefix "skip".
+func (v variable) rejects(o option) bool {
+	_, isNumber := parseNumber(o.value)
+	switch {
+	case o.bare:
+		return v.needsValue && v.numeric
+	case o.value == "" || o.value == "OFF" || o.isQuoted():
 		return false
+	case v.numeric:
+		return !wholeNumber.MatchString(o.value)
 	}
-	_, isNumber := parseNumber(text)
-	if v.numeric {
-		return !isNumber && text != "OFF"
-	}
-	return v.choices != "" && !isNumber && slices.ContainsFunc(strings.Split(spelling(text), ","), func(word string) bool {
+	return v.choices != "" && !isNumber && slices.ContainsFunc(strings.Split(strings.ToLower(o.value), ","), func(word string) bool {
 		word, _, _ = strings.Cut(word, "=")
-		return !slices.Contains([]string{"all", "default", "on", "off", "true", "false"}, word) && !strings.Contains(","+spelling(v.choices), ","+word)
+		if strings.Contains(o.value, "=") {
+			word = strings.TrimSpace(word)
+		}
+		return !slices.Contains([]string{"all", "default", "on", "off", "true", "false"}, word) && !strings.Contains(","+strings.ToLower(v.choices), ","+strings.TrimRight(word, " "))
 	})
 }

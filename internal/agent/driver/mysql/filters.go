@@ -69,7 +69,7 @@ func (all variables) filtersFrom(origins ...origin) map[string]string {
 func (n *nextStart) dropsFilter(name string) bool {
 	v, options := n.variables[name], n.options
 	if n.own.link() == nil || options.err != nil || n.readOnly.unknown != nil || v.origin != fromSQL && (v.origin != fromUnknown || options.anyEdited) ||
-		slices.ContainsFunc(options.unknown, func(o namedOption) bool { return strings.HasSuffix(o.name, "."+name) }) { // a filter of a named connection
+		slices.ContainsFunc(options.unlisted, func(o namedOption) bool { return strings.HasSuffix(o.name, "."+name) }) { // a filter of a named connection
 		return false
 	}
 	o, set := options.values[name]
@@ -84,15 +84,7 @@ func (n *nextStart) dropsFilter(name string) bool {
 // judgeFilters adds a harm for each filter that a restart drops. Replication would apply what the filter keeps out, such as a DELETE of
 // rows that only this replica has. If the server does not start its replication itself, the driver leaves it stopped.
 func (n *nextStart) judgeFilters(report *record.StartReport) {
-	waits := false
-	for _, name := range []string{"skip_slave_start", "skip_replica_start"} {
-		o, set := n.options.values[name]
-		if value, saved := n.persisted[name]; saved {
-			o, set = option{value: value}, true
-		}
-		on, _ := o.flagValue()
-		waits = waits || set && on
-	}
+	waits := n.skipsReplication() != ""
 	for _, name := range filterNames {
 		harm := record.Harm{Kind: record.HarmLosesData, Setting: name,
 			Cause:  "Its replication would start without the filter " + name + " that was set by command, and its data would change accordingly.",

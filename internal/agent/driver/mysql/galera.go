@@ -23,8 +23,9 @@ const (
 	noAddress  = "AUTO"
 )
 
-// judgeGalera judges a Galera node. Every node accepts writes, so a node has no role and nothing to hand over.
-func judgeGalera(a answers, o options, f *driver.Facts) {
+// judgeGalera judges a Galera node. Every node accepts writes, so a node has no role and nothing to hand over. The argument
+// "disconnected" is how long the node has been out of its group.
+func judgeGalera(a answers, o options, disconnected time.Duration, f *driver.Facts) {
 	own := a.Own
 	members, listed := own.componentSize(), own.listedNodes()
 	size := own.galeraSize(o.size)
@@ -50,6 +51,9 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 
 	lagging := a.Activity.explainLag // gives a lag the key of its cause
 	switch state := own.Variables["wsrep_local_state_comment"]; {
+	case state == "Inconsistent" || disconnected > giveUpAfter:
+		judgeDeparted(a, state == "Inconsistent", f)
+		return
 	case !own.inPrimaryComponent():
 		f.Degrade(wire.StatusUnhealthy, outsideComponent(a.Nodes, "it is not in the primary component"))
 		f.Mark(driver.Unsafe, outsideComponent(a.Nodes, "it is not in the primary component, so it may find no cluster to rejoin after a restart"))
@@ -91,7 +95,21 @@ func judgeGalera(a answers, o options, f *driver.Facts) {
 	}
 	f.Shards[0].Lag = a.NodeLag.Lag
 	if lag := a.NodeLag.problem(); lag != nil {
-		f.Degrade(wire.StatusUnhealthy, lagging(lag))
+		stuck := map[bool]string{true: notApplied, false: notReceived}[own.number("wsrep_local_recv_queue") > 0]
+		f.Degrade(wire.StatusUnhealthy, lagging(reason.Errorf("%w; %s", lag, stuck)))
+	}
+}
+
+// judgeDeparted judges a node that has left its group for good. Unlike a node that is cut off, it does not try to return.
+func judgeDeparted(a answers, inconsistent bool, f *driver.Facts) {
+	why := reason.New(record.ReasonNotMember, "it has left its Galera cluster, and does not try to join it again").Advise("find the cause in its log, and restart it")
+	if inconsistent {
+		why = reason.New(record.ReasonNotMember, "it has left its Galera cluster, because its data differs from that of the other nodes").
+			Advise("restart it; it then replaces its data with a copy from another node")
+	}
+	f.Degrade(wire.StatusUnhealthy, why)
+	if len(a.Nodes) == 0 || lostQuorum(a.Nodes) {
+		f.Mark(driver.Unsafe, outsideComponent(a.Nodes, "it is not in the primary component, so it may find no cluster to rejoin after a restart"))
 	}
 }
 

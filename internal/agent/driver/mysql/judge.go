@@ -19,6 +19,8 @@ const (
 	longestChain = 4
 	// replicaMemoryTTL is how long the driver expects a disconnected replica to return. A source lists only its connected replicas.
 	replicaMemoryTTL = time.Hour
+	// giveUpAfter is how long a server may fail in one way before the driver takes that for lasting.
+	giveUpAfter = 30 * time.Second
 )
 
 // options are the parts of the configuration that affect the facts.
@@ -34,6 +36,7 @@ type history struct {
 	source      driver.Source
 	siblings    siblings
 	writes      writesHistory
+	failing     driver.Stall[string] // how long the server has failed to connect to the other members in the same way
 }
 
 // judge turns the answers of one status check into facts, and updates the history.
@@ -54,7 +57,7 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 	f.Durable = own.isGalera() || own.number("sync_binlog") == 1 && own.number("innodb_flush_log_at_trx_commit") == 1
 	switch {
 	case own.isGalera():
-		judgeGalera(a, o, &f)
+		judgeGalera(a, o, h.failing.Observe(own.Variables["wsrep_cluster_status"] == "Disconnected", own.startID(), now), &f)
 	case own.link() == nil:
 		judgePrimary(a, h, now, &f)
 	default:
@@ -62,6 +65,7 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 		a.Missed.judge(a, &f)
 	}
 	f.Shards[0].Role = f.Role
+	f.Mark(record.ObstacleRisk, shortLog(a), record.StopActions...)
 	a.Activity.judge(&f)
 	judgeWrites(a, &h.writes, h.hasLed(a), now, &f)
 	judgeSide(a, &f)
@@ -119,7 +123,9 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	f.Role = roleSecondary
 	f.Attributes["primary"], f.Attributes["delay"] = own.sourceAddress(), own.link().number("sql_delay")
 	f.Attributes["semi_sync"] = own.is("rpl_semi_sync_replica_status")
-	judgeLink(a, f)
+	link := own.link()
+	retries := link["replica_io_running"] == "Connecting" && link.number("last_io_errno") != 0 && len(a.Sources) > 0 && a.Sources[0].err() == nil
+	judgeLink(a, h.failing.Observe(retries, own.startID()+" "+link["last_io_errno"], now), f)
 	judgeErrant(a, f)
 	if own.number("replica_open_temp_tables") > 0 {
 		f.Mark(driver.Unsafe, reason.New(record.ReasonMayNotCatchUp, "its replication has temporary tables open, which a restart would drop").On("temporary tables"))
@@ -161,8 +167,9 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 	judgeRelay(a, chain, f)
 }
 
-// judgeLink judges the server's own replication threads. A fault gets a key that needs a person only if nothing else will end it.
-func judgeLink(a answers, f *driver.Facts) {
+// judgeLink judges the server's own replication threads. A fault gets a key that needs a person only if nothing else will end it. The
+// argument "failing" is how long the receiver has had one error although its source answers.
+func judgeLink(a answers, failing time.Duration, f *driver.Facts) {
 	link := a.Own.link()
 	fault := linkFault(link)
 	if fault == nil {
@@ -178,6 +185,10 @@ func judgeLink(a answers, f *driver.Facts) {
 		fault = reason.New(record.ReasonPrimaryLost, "%w", fault).About(reason.Down(a.Own.sourceAddress()))
 	case failedToConnect(link) && a.Sources[0].err() == nil && a.Sources[0].Server.number("uptime") > 60: // too late for startReceivers
 		fault = reason.New(record.ReasonReplicationError, "%w", fault)
+	case failing > max(giveUpAfter, time.Duration(link.number("connect_retry")+2)*time.Second): // so it has tried again
+		number := link["last_io_errno"]
+		fault = reason.New(record.ReasonReplicationError, "it fails again and again to connect to its source, with error %s, although the source answers", number).On(number).
+			Advise("%s", cmp.Or(cures[link.number("last_io_errno")], "see SHOW REPLICA STATUS, and check the source's address, the firewall and the TLS settings of the replication"))
 	}
 	f.Degrade(wire.StatusUnhealthy, fault)
 }
@@ -224,6 +235,20 @@ func stopped(link fields, thread string) bool {
 	return link["replica_"+thread+"_running"] == "No" && link.number("last_"+thread+"_errno") == 0
 }
 
+const (
+	cureLog = "the source cannot send its binary log from the replica's position; SHOW REPLICA STATUS says why. If the source has purged that log, " +
+		"load a new copy from the primary; otherwise remove the cause, and run START REPLICA"
+	cureRelayLog = "its relay logs are missing, damaged or have another name now, as after a change of the host's name; set relay_log to their old name and restart it, " +
+		"or note its position, run RESET REPLICA, and set its source again"
+	cureFatal = "see SHOW REPLICA STATUS; if it has the same server_id or server_uuid as its source, give it its own, and run START REPLICA"
+)
+
+// cures has the advice for the errors of replication that have a usual cause. MySQL has renumbered those above 13000.
+var cures = map[int64]string{1236: cureLog, 13114: cureLog, 1593: cureFatal, 13117: cureFatal,
+	1201: cureRelayLog, 1594: cureRelayLog, 1872: cureRelayLog, 13121: cureRelayLog, 13124: cureRelayLog,
+	2005: "correct the source's name in the replica's settings, or make that name resolve",
+	2026: "check the certificates of both servers, and the TLS settings of the replication"}
+
 // linkFault returns why replication is not running, or nil if it is running.
 // It reports only the error number, because the error text can quote rows and statements.
 func linkFault(link fields) *reason.Reason {
@@ -234,7 +259,8 @@ func linkFault(link fields) *reason.Reason {
 	case stopped(link, "io") || stopped(link, "sql"):
 		return reason.New(record.ReasonReplicationStopped, "its replication is stopped")
 	case !link.is("replica_sql_running"):
-		return reason.New(record.ReasonReplicationError, "its replication has failed with error %s", link["last_sql_errno"]).On(link["last_sql_errno"]).Advise(repair)
+		return reason.New(record.ReasonReplicationError, "its replication has failed with error %s", link["last_sql_errno"]).On(link["last_sql_errno"]).
+			Advise("%s", cmp.Or(cures[link.number("last_sql_errno")], repair))
 	case link.is("replica_io_running"):
 		return nil
 	case failedToConnect(link):
@@ -243,7 +269,7 @@ func linkFault(link fields) *reason.Reason {
 	case login != nil:
 		return reason.New(record.ReasonReplicationLogin, afterError+"; %w", number, login).On(number).Advise(see)
 	case link["replica_io_running"] == "No":
-		return reason.New(record.ReasonReplicationError, afterError, number).On(number).Advise(repair)
+		return reason.New(record.ReasonReplicationError, afterError, number).On(number).Advise("%s", cmp.Or(cures[link.number("last_io_errno")], repair))
 	case link.number("last_io_errno") != 0:
 		return reason.New(record.ReasonNotReplicating, afterError, number).Advise(see)
 	}
@@ -324,6 +350,21 @@ func (h hop) judge(link fields, maxLag time.Duration) (lag *time.Duration, probl
 	}
 	return new(max(*lag, age)), problem
 }
+
+// problem adds to a lag which of the replica's two threads has more left to do.
+func (h hop) problem() *reason.Reason {
+	why := h.measuredLag.problem()
+	if why == nil || h.Link == nil {
+		return why
+	}
+	applied, received := replicaPosition(h.Link, false), replicaPosition(h.Link, true)
+	if h.Link.number("sql_delay") > 0 || applied.gapTo(received, h.LogEnd.InEngine) < received.gapTo(h.LogEnd, h.LogEnd.InEngine) {
+		return reason.Errorf("%w; "+notReceived, why)
+	}
+	return reason.Errorf("%w; "+notApplied, why)
+}
+
+const notReceived, notApplied = "receiving the writes is slow or stuck", "it has received writes, and applying them is slow or stuck"
 
 // problem returns nil if the lag is within max_lag.
 func (m measuredLag) problem() *reason.Reason {

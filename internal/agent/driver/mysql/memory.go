@@ -47,7 +47,8 @@ func (m *mysql) recall(earlier memory) {
 	m.missed.gap = earlier.Missed
 	m.component = component{earlier.OwnEntry, earlier.Peers}
 	m.activity = activityReader{startID: earlier.StartID, refused: map[string]time.Time{}, lastDump: earlier.Dump, dumpSeen: time.Now()}
-	m.history = history{earlier.Replicas.Time(), earlier.Follows, siblings{earlier.Source, map[string]sibling{}}, writesHistory{primary: earlier.Primary}}
+	m.history = history{hadReplicas: earlier.Replicas.Time(), source: earlier.Follows, siblings: siblings{earlier.Source, map[string]sibling{}},
+		writes: writesHistory{primary: earlier.Primary}}
 	for id, s := range earlier.Siblings {
 		m.history.siblings.byID[id] = sibling{s.Member, s.Received.Time(), s.Acknowledged.Time()}
 	}

@@ -81,6 +81,7 @@ type mysql struct {
 	activity      activityReader
 	errant        errantWatch
 	missed        gapWatch
+	retention     retention
 	history       history
 }
 
@@ -134,6 +135,7 @@ func (m *mysql) Status(ctx context.Context) (driver.Facts, error) {
 	f := judge(a, m.options(), &m.history, now)
 	known := m.relatives.Load().with(a, m.size)
 	m.relatives.Store(&known)
+	f.Revision = a.Own.revision()
 	f.Remember(m.memory(now))
 	return f, nil
 }

@@ -20,7 +20,7 @@ var wrappers = []needs.Wrapper{
 }
 
 // readAtStart matches the further options that name a file with keys or a directory of the program, also those of plugins.
-var readAtStart = regexp.MustCompile(`^(file_key_management_file(name|key)|\w+_(key_path|keytab_path|vault_ca|config)|basedir|plugin_dir|lc_messages_dir|ssl_(capath|crl))$`)
+var readAtStart = regexp.MustCompile(`^(file_key_management_file(name|key)|\w+_(key_path|keytab_path|vault_ca|config)|basedir|plugin_dir|lc_messages_dir|ssl_capath)$`)
 
 // listNeeds returns what the next start needs. If the options are unknown, only the data counts.
 func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List {
@@ -38,10 +38,7 @@ func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List
 			l.Paths = append(l.Paths, needs.Path{Place: n.at(name), Path: other, Access: needs.Directory, Fatal: name == "innodb_log_group_home_dir"})
 		}
 	}
-	if first, _, found := strings.Cut(n.text("innodb_data_file_path"), ":"); found && n.variables["innodb_read_only"].value != "ON" {
-		l.Paths = append(l.Paths, needs.Path{Place: n.at("innodb_data_file_path"), Access: needs.Update, Fatal: true, What: "InnoDB's system tablespace",
-			Path: needs.Launch{Dir: cmp.Or(path("innodb_data_home_dir"), data.Dir)}.Path(first)})
-	}
+	n.addDataFiles(&l, data.Dir)
 	if temporary, _, _ := strings.Cut(n.text("tmpdir"), ":"); temporary != "" {
 		l.Need(n.at("tmpdir"), temporary, needs.Directory)
 	}
@@ -55,9 +52,6 @@ func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List
 	}
 	if private := n.text("secure_file_priv"); filepath.IsAbs(private) && l.View.Missing(private) {
 		l.Need(n.at("secure_file_priv"), private, needs.Read)
-	}
-	if provider := n.text("wsrep_provider"); n.own.isGalera() && filepath.IsAbs(provider) {
-		l.Want(n.at("wsrep_provider"), provider, needs.Read)
 	}
 	n.addTLS(&l, path)
 	n.addLogs(&l, data.Dir)
@@ -75,7 +69,7 @@ func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List
 		named := strings.TrimPrefix(n.text(name), "FILE:")
 		listed := slices.ContainsFunc(l.Paths, func(p needs.Path) bool { return p.Setting == name })
 		if filepath.IsAbs(named) && !listed && readAtStart.MatchString(name) {
-			l.Want(n.at(name), named, needs.Read)
+			l.Paths = append(l.Paths, needs.Path{Place: n.at(name), Path: named, Fatal: strings.HasPrefix(name, "file_key_management_") && n.needsKeys()})
 		}
 	}
 	port, _ := strconv.Atoi(n.text("port"))
@@ -96,7 +90,7 @@ func (n *nextStart) text(name string) string {
 	switch v := n.variables[name]; {
 	case n.persisted[name] != "":
 		return n.persisted[name]
-	case n.options.err != nil, set && strings.ContainsAny(o.value, `"'\`):
+	case n.options.err != nil, set && o.isQuoted():
 		return ""
 	case set:
 		return o.value
@@ -120,9 +114,9 @@ func (n *nextStart) addTLS(l *needs.List, path func(string) string) {
 	if off, set := n.options.values["ssl"]; set && off.value != "" && !n.isSet("ssl") {
 		return
 	}
-	for _, name := range []string{"ssl_ca", "ssl_cert", "ssl_key"} {
+	for _, name := range []string{"ssl_ca", "ssl_cert", "ssl_key", "ssl_crl"} {
 		if _, set := n.options.values[name]; set {
-			l.Paths = append(l.Paths, needs.Path{Place: n.at(name), Path: path(name), Fatal: n.own.isMaria() && name != "ssl_ca"})
+			l.Paths = append(l.Paths, needs.Path{Place: n.at(name), Path: path(name), Fatal: n.own.isMaria() && (name == "ssl_cert" || name == "ssl_key" || n.own.atLeast(10, 11))})
 		}
 	}
 	if _, set := n.options.values["ssl_key"]; set {
@@ -131,22 +125,15 @@ func (n *nextStart) addTLS(l *needs.List, path func(string) string) {
 	}
 }
 
-// addLogs adds the directories of the binary and the relay log, and the last binary log that the server's own index lists.
+// addLogs adds the directories of the binary and the relay log.
 func (n *nextStart) addLogs(l *needs.List, dir string) {
 	inData := needs.Launch{Dir: dir}.Path
 	for _, name := range []string{"log_bin", "relay_log"} {
-		if o := n.options.values[name]; strings.Contains(o.value, "/") && n.text(name) != "" && (name == "log_bin" || n.own.link() != nil || n.handsOver) {
+		if o := n.options.values[name]; strings.Contains(o.value, "/") && n.text(name) != "" && (name == "log_bin" && !n.startsOff(name) || name == "relay_log" && n.own.link() != nil || name == "relay_log" && n.handsOver) {
 			l.Paths = append(l.Paths, needs.Path{Place: n.at(name), Path: inData(o.value), Access: needs.Create, Fatal: name == "log_bin"})
 		}
 	}
-	index := n.variables["log_bin_index"].value
-	if o, set := n.options.values["log_bin"]; n.variables["log_bin"].value != "ON" || !filepath.IsAbs(index) || o.value == "OFF" || n.own.isMaria() && !set {
-		return
-	}
-	l.Paths = append(l.Paths, needs.Path{Place: n.at("log_bin"), Path: index, Access: needs.Write, Fatal: true, What: "the index of its binary logs"})
-	text, _, _ := l.View.ReadFile(index) // the need above reports an error
-	if listed := strings.Fields(string(text)); len(listed) > 0 {
-		l.Paths = append(l.Paths, needs.Path{Place: n.at("log_bin"), Path: needs.Launch{Dir: n.variables["datadir"].value}.Path(listed[len(listed)-1]),
-			What: "the last binary log that its index lists", Advice: "run FLUSH BINARY LOGS, and then PURGE BINARY LOGS TO the new log"})
+	if o := n.options.values["log_bin_index"]; strings.Contains(o.value, "/") && n.text("log_bin_index") != "" && n.startsOn("log_bin") {
+		l.Need(n.at("log_bin_index"), inData(o.value), needs.Create)
 	}
 }

@@ -126,7 +126,11 @@ type option struct {
 	file  string // empty for the command line
 	line  int
 	loose bool // true if the server ignores the option unless it knows it
+	bare  bool // true if it is written without a value
 }
+
+// isQuoted reports whether the value has quotes or escapes inside, which the agent does not interpret.
+func (o option) isQuoted() bool { return strings.ContainsAny(o.value, `"'\`) }
 
 func (o option) place() string {
 	if o.file == "" {
@@ -181,7 +185,7 @@ func readOptions(p process, groups []string, setter optionSetter) error {
 		if !hasValue && i+1 < len(p.args) && !strings.HasPrefix(p.args[i+1], "-") {
 			value = p.args[i+1]
 		}
-		if err := r.set(name, option{value: value}); err != nil {
+		if err := r.set(name, option{value: value, bare: !hasValue && value == ""}); err != nil {
 			return err
 		}
 	}
@@ -235,13 +239,13 @@ func (r *optionReader) parse(path, content string, depth int) (err error) {
 		case text[0] == '[' && strings.Contains(text, "]"):
 			group = strings.ToLower(strings.TrimRight(text[1:strings.Index(text, "]")], " \t"))
 		case text[0] == '[':
-			err = &rejectedLine{at, "has a group without its closing bracket"}
+			err = &rejectedLine{at, "has a group without its closing bracket", depth > 0}
 		case group == "":
-			err = &rejectedLine{at, "has an option before the first group"}
+			err = &rejectedLine{at, "has an option before the first group", depth > 0}
 		case slices.Contains(r.groups, group):
 			text, _, _ = strings.Cut(text, "#") // if this cuts a quoted value, the setter rejects the remaining quote
-			name, value, _ := strings.Cut(text, "=")
-			err = r.set(strings.TrimSpace(name), option{value: unquote(strings.TrimSpace(value)), file: at.file, line: at.line})
+			name, value, hasValue := strings.Cut(text, "=")
+			err = r.set(strings.TrimSpace(name), option{value: unquote(strings.TrimSpace(value)), file: at.file, line: at.line, bare: !hasValue})
 		}
 		if err != nil {
 			return err
@@ -273,7 +277,7 @@ func (r *optionReader) include(line string, at option, depth int) error {
 	names, err := r.process.view.Names(path, maxFolderNames)
 	r.files++
 	if machine.IsAbsent(err) {
-		return &rejectedLine{at, "includes a folder that does not exist"}
+		return &rejectedLine{at, "includes a folder that does not exist", depth > 0}
 	} else if err != nil || r.files > maxOptionFiles || len(names) == maxFolderNames {
 		return errors.New("the agent cannot read the folder that " + at.place() + " includes")
 	}
@@ -296,10 +300,11 @@ func (r *optionReader) set(name string, o option) error {
 	return r.setter(name, o)
 }
 
-// rejectedLine is the error of a line with which the server does not start.
+// rejectedLine is the error of a line with which the server does not start. In an included file, the server only skips the rest of that file.
 type rejectedLine struct {
 	option
-	what string
+	what     string
+	included bool
 }
 
 func (e *rejectedLine) Error() string { return e.place() + " " + e.what }

@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"context"
 	_ "embed"
 	"errors"
 	"maps"
@@ -38,9 +37,11 @@ var otherNames = map[string]string{"default_time_zone": "time_zone", "transactio
 type startOptions struct {
 	process process
 	// values has the last option for each variable, by the variable's name, and the other known options by their own names.
-	values  map[string]option
-	unknown []namedOption
-	known   []string // the names of all options that the server has
+	values   map[string]option
+	all      []namedOption // the known options in their order, also those that a later one overrides
+	unknown  []namedOption
+	unlisted []namedOption // accepted, although the server lists no variable for them
+	known    []string      // the names of all options that the server has
 	// libraries are the arguments of plugin_load and plugin_load_add.
 	libraries []option
 	closed    []string // the files that the server would skip, because its user may not read them
@@ -53,16 +54,24 @@ type namedOption struct {
 	option
 }
 
-// readAllOptions needs the names of the loaded plugins, each of which is an option too.
-func readAllOptions(p process, own *server, all variables, plugins []string) *startOptions {
+// readAllOptions needs the loaded plugins, because the name of each is an option too.
+func readAllOptions(p process, own *server, all variables, plugins plugins) *startOptions {
 	o := &startOptions{values: map[string]option{}}
 	p.skipped = func(path string) { o.closed = append(o.closed, path) }
-	o.process, o.known = p, slices.Concat(slices.Sorted(maps.Keys(all)), otherOptions(own.isMaria()), plugins, filterNames)
+	o.process, o.known = p, slices.Concat(slices.Sorted(maps.Keys(all)), otherOptions(own.isMaria()), plugins.names(), filterNames)
 	o.err = readOptions(p, p.optionGroups(own.isMaria(), driver.Release(own.version())), func(written string, value option) error {
 		name, value := resolveName(strings.ToLower(written), value, all, o.known, own.isMaria())
+		if name != "" {
+			o.all = append(o.all, namedOption{name, value})
+		}
 		switch earlier, repeated := o.values[name]; {
 		case name == "":
-			if !value.loose && !slices.ContainsFunc(otherPrefixes, func(prefix string) bool { return strings.HasPrefix(written, prefix) }) {
+			// The server accepts the options of a disabled plugin, and MariaDB those of a named connection or key cache.
+			_, instanceOf, _ := strings.Cut(written, ".")
+			accepted := slices.Contains(o.known, instanceOf) || slices.ContainsFunc(plugins.loaded, func(p plugin) bool { return p.disabled && p.owns(written) })
+			if accepted {
+				o.unlisted = append(o.unlisted, namedOption{written, value})
+			} else if !value.loose && !slices.ContainsFunc(otherPrefixes, func(prefix string) bool { return strings.HasPrefix(written, prefix) }) {
 				o.unknown = append(o.unknown, namedOption{written, value})
 			}
 			return nil
@@ -74,6 +83,9 @@ func readAllOptions(p process, own *server, all variables, plugins []string) *st
 			value.value = earlier.value + "," + value.value
 		}
 		o.values[name] = value
+		if other, same := synonym(name, value); own.isMaria() && slices.Contains(o.known, other) {
+			o.values[other] = same
+		}
 		return nil
 	})
 	return o
@@ -90,7 +102,7 @@ func (o *startOptions) uncompared(all variables) string {
 	for _, library := range o.libraries {
 		lines = append(lines, library.value)
 	}
-	for _, other := range o.unknown {
+	for _, other := range slices.Concat(o.unknown, o.unlisted) {
 		lines = append(lines, other.name+"="+other.value)
 	}
 	slices.Sort(lines)
@@ -124,40 +136,17 @@ func resolveName(name string, o option, all variables, known []string, maria boo
 	return "", o
 }
 
-// readPlugins returns the names of the loaded plugins, and of the files from which they come. That needs no privilege.
-func (s *server) readPlugins(ctx context.Context) (names []string, err error) {
-	rows, err := s.query(ctx, s.withoutWait("SELECT plugin_name, plugin_library FROM information_schema.plugins"))
-	for _, row := range rows {
-		names = append(names, strings.ReplaceAll(strings.ToLower(row["plugin_name"]), "-", "_"), row["plugin_library"])
-	}
-	return names, err
-}
-
-// libraryNames returns the files that an option such as plugin_load_add names.
-func (o option) libraryNames() (names []string) {
-	for plugin := range strings.SplitSeq(o.value, ";") {
-		if name := strings.TrimSpace(plugin[strings.IndexByte(plugin, '=')+1:]); name != "" {
-			names = append(names, strings.TrimSuffix(name, ".so")+".so")
-		}
-	}
-	return names
-}
-
-// loadsNewPlugin reports whether the next start loads a plugin whose options the running server cannot know.
-func (o *startOptions) loadsNewPlugin(plugins []string) bool {
-	return slices.ContainsFunc(o.libraries, func(library option) bool {
-		return o.process.edited(library) && slices.ContainsFunc(library.libraryNames(), func(name string) bool { return !slices.Contains(plugins, name) })
-	})
-}
-
 func (o option) at(setting string) needs.Place {
 	return needs.Place{Setting: setting, File: o.file, Line: o.line}
 }
 
 // faults returns the options that the server would reject or miss. An option that the running server has accepted is no fault.
-func (o *startOptions) faults(all variables, plugins []string) (faults []needs.Fault, notChecked string) {
+func (n *nextStart) faults() (faults []needs.Fault, notChecked string) {
+	o := n.options
 	if line, rejected := errors.AsType[*rejectedLine](o.err); rejected && o.process.edited(line.option) {
-		return []needs.Fault{{Place: line.at(""), Proven: true, Cause: line.Error(), Advice: "correct that line"}}, ""
+		return []needs.Fault{{Place: line.at(""), Proven: true, Fatal: !line.included, Cause: line.Error(), Advice: "correct that line"}}, ""
+	} else if rejected && !line.included && strings.HasPrefix(line.what, "includes") { // the folder has gone since the start
+		return []needs.Fault{{Place: line.at(""), Proven: true, Fatal: true, Cause: line.Error(), Advice: "create that folder, or remove that line"}}, ""
 	} else if o.err != nil {
 		return nil, ""
 	}
@@ -169,19 +158,24 @@ func (o *startOptions) faults(all variables, plugins []string) (faults []needs.F
 	}
 	for _, unknown := range o.unknown {
 		switch {
-		case !o.process.edited(unknown.option):
-		case o.loadsNewPlugin(plugins):
+		case !o.process.edited(unknown.option) && !n.plugins.uninstalled:
+		case n.loadsNewPlugin():
 			notChecked = "the agent does not know the options of a plugin that is not loaded yet"
 		default:
 			fault := needs.UnknownOption(unknown.at(""), unknown.name, o.known, unknown.place()+" has an option that neither the server nor a loaded plugin knows")
-			fault.Proven = true
+			fault.Proven, fault.Fatal = true, fault.Fatal || n.programLacks(unknown.name)
 			faults = append(faults, fault)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(o.values)) {
-		if value := o.values[name]; o.process.edited(value) && all[name].rejects(value.value) {
-			faults = append(faults, needs.Fault{Place: value.at(name), Proven: true, Cause: value.place() + " has an invalid value for " + name, Advice: "correct that line"})
+	for _, value := range o.all {
+		if o.process.edited(value.option) && !value.loose && n.variables[value.name].rejects(value.option) {
+			// The server starts without a plugin that rejects its options.
+			optional := slices.ContainsFunc(n.plugins.loaded, func(p plugin) bool { return p.owns(value.name) && !slices.Contains(essentialPlugins, p.name) })
+			faults = append(faults, needs.Fault{Place: value.at(value.name), Proven: true, Fatal: !optional && !n.otherProgram,
+				Cause: value.place() + " has an invalid value for " + value.name, Advice: "correct that line"})
 		}
 	}
-	return faults, notChecked
+	return append(faults, n.keyFileFaults()...), notChecked
 }
+
+var essentialPlugins = []string{"innodb", "aria", "myisam", "binlog", "wsrep"}

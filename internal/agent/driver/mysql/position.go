@@ -51,6 +51,19 @@ func (p position) reaches(other position) bool {
 	return true
 }
 
+// gapTo returns a rough measure of how far a later position is ahead, in bytes or in transactions.
+func (p position) gapTo(later position, byGTIDs bool) (gap int64) {
+	const usualFile = 1 << 30
+	if !byGTIDs {
+		return (later.File-p.File)*usualFile + later.Offset - p.Offset
+	}
+	own := p.sequences()
+	for domain, sequence := range later.sequences() {
+		gap += int64(sequence - min(own[domain], sequence))
+	}
+	return gap
+}
+
 // sequences maps each replication domain to its last sequence number.
 func (p position) sequences() map[string]uint64 {
 	last := map[string]uint64{}

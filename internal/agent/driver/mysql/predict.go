@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	gomysql "github.com/go-sql-driver/mysql"
 
@@ -20,14 +21,24 @@ import (
 
 // nextStart holds what the driver knows about a server's next start.
 type nextStart struct {
-	own       *server
-	variables variables
-	persisted map[string]string
-	galera    galeraOptions // empty unless the server is a Galera node
-	galeraErr error         // why the Galera options are unknown
-	readOnly  readOnlyOptions
-	options   *startOptions
-	handsOver bool
+	own        *server
+	variables  variables
+	persisted  map[string]string
+	galera     galeraOptions // empty unless the server is a Galera node
+	galeraErr  error         // why the Galera options are unknown
+	readOnly   readOnlyOptions
+	options    *startOptions
+	plugins    plugins
+	replicas   []member // those that are connected
+	neighbours func() neighbours
+	handsOver  bool
+
+	// The next fields are empty if the agent does not find the server's process.
+	process      *needs.Process
+	openFiles    []machine.OpenFile
+	otherProgram bool    // true if the program has been replaced, so that it may accept other options
+	programTexts *string // see programLacks
+
 	// fencesItself is true if a hand-over is the driver's own, which makes the server start read-only.
 	fencesItself bool
 	respells     bool // set by judge() if an edited option may or may not change its variable
@@ -54,16 +65,19 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 	if dir := next.variables["datadir"].value; dir != "" && !next.own.isMaria() {
 		files = append(files, filepath.Join(dir, "mysqld-auto.cnf"))
 	}
-	plugins, err := next.own.readPlugins(ctx)
-	if err != nil {
+	if next.plugins, err = next.own.readPlugins(ctx, next.variables); err != nil {
 		return none, err
 	}
+	if !next.own.isGalera() {
+		next.replicas, _ = next.own.replicas(ctx) // the status check reports an error
+	}
+	next.neighbours = sync.OnceValue(func() neighbours { return m.askNeighbours(ctx, next.own, next.replicas) })
 	found, p, err := m.findProcess(ctx, restart.Facts.PID)
 	next.options = (&startOptions{err: err})
 	if err == nil {
 		visiting := p
 		visiting.visit = func(pattern string) { files = append(files, pattern) }
-		next.options = readAllOptions(visiting, next.own, next.variables, plugins)
+		next.options = readAllOptions(visiting, next.own, next.variables, next.plugins)
 		next.options.anyEdited = slices.ContainsFunc(files, func(pattern string) bool {
 			return !found.View.Missing(strings.TrimSuffix(pattern, "*.cnf")) && found.Edited(pattern)
 		})
@@ -78,16 +92,37 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 	default:
 		next.readOnly = readReadOnlyOptions(p, next.own)
 	}
+	next.observe(found)
+	unreadable := next.savedFileHarms()
 	predicted := driver.Prediction{StartReport: next.judge(), Compared: next.options.err == nil, Covered: next.covered(), Files: files}
 	predicted.Unsure, predicted.Uncompared = next.respells, next.options.uncompared(next.variables)
-	if found != nil {
-		l := next.listNeeds(found, files)
-		var doubt string
-		l.Faults, doubt = next.options.faults(next.variables, plugins)
-		predicted.Needs = []needs.List{l}
-		predicted.AddNotChecked(doubt)
+	next.judgeAgreements(&predicted, restart.Facts)
+	next.judgeWritesAfterStart(&predicted)
+	if found == nil {
+		return predicted, nil
 	}
-	return predicted, nil
+	next.markLostPlugins(ctx)
+	harms, lost := next.judgeLostPlugins(ctx)
+	predicted.Harms = slices.Concat(predicted.Harms, unreadable, harms)
+	if len(harms) == 0 { // otherwise the plugin is the cause
+		predicted.Harms = append(predicted.Harms, next.rejectedSettings(ctx)...)
+	}
+	l := next.listNeeds(found, files)
+	faults, doubt := next.faults()
+	l.Faults = slices.Concat(faults, l.Faults, lost, next.unattendedFaults(restart.Facts, m.config.Accept))
+	next.judgeBinaryLogs(&predicted, &l, restart.Facts)
+	next.judgeRelayLogs(ctx, &predicted, &l, restart.Facts)
+	predicted.Needs = []needs.List{l}
+	predicted.AddNotChecked(doubt)
+	return predicted, ctx.Err()
+}
+
+// observe notes what the server's process shows. The argument may be nil.
+func (n *nextStart) observe(process *needs.Process) {
+	if n.process = process; process != nil {
+		n.openFiles, _ = machine.OpenFiles(process.PID, maxOpenFiles)
+		_, n.otherProgram = machine.Program(process.PID)
+	}
 }
 
 // predictNeeds lists only the needs of a server that does not tell where its values come from. That query needs a temporary table, so it
@@ -106,7 +141,8 @@ func (m *mysql) predictNeeds(ctx context.Context, next *nextStart, pid int) (p d
 		next.variables[strings.ToLower(row["variable_name"])] = variable{value: row["value"]}
 	}
 	options.visit = func(pattern string) { p.Files = append(p.Files, pattern) }
-	next.options = readAllOptions(options, next.own, next.variables, nil)
+	next.options = readAllOptions(options, next.own, next.variables, plugins{})
+	next.observe(found)
 	p.NotChecked, p.Undecided = "the server does not tell where its values come from", []record.HarmKind{record.HarmOwnCluster, record.HarmWritableReplica}
 	p.Needs = []needs.List{next.listNeeds(found, p.Files)}
 	return p, nil
@@ -152,14 +188,18 @@ func (n *nextStart) judge() record.StartReport {
 		case byOption == differs:
 			o := n.options.values[name]
 			report.Changes = append(report.Changes, driver.Diff(now, driver.Settings{name: n.variables.export(name, spelled).At(o.file, o.line)})...)
-		case byOption == inDoubt && source == fromStart:
+		case byOption == inDoubt && (source == fromStart || !chosen.MatchString(name) && name != providerSetting && !slices.Contains(filterNames, name)):
 			respelled = append(respelled, name)
 		case source == fromUnknown && !n.dropsFilter(name):
 			report.NotChecked = agent.JoinReasons(report.NotChecked, "the restart drops the filter "+name+" unless an option file sets it")
 		case source == fromAnyScope:
 			unclear = append(unclear, name)
 		default: // a value from SET GLOBAL, or one that an edit or RESET PERSIST has removed
-			report.Changes = append(report.Changes, record.SettingChange{Name: name, Before: now[name].Text, Hidden: now[name].Hash != "", AfterUnknown: true})
+			change := record.SettingChange{Name: name, Before: now[name].Text, Hidden: now[name].Hash != "", AfterUnknown: true}
+			if n.getsDefault(name) {
+				change.After = record.SettingDefault
+			}
+			report.Changes = append(report.Changes, change)
 		}
 	}
 	n.respells = len(respelled) > 0
@@ -197,7 +237,9 @@ func (n *nextStart) valueOf(name string) (value driver.Value, known bool) {
 		return n.variables.export(name, address.value).At(address.file, address.line), true
 	}
 	text, known := n.persisted[name]
-	if now := n.variables[name].value; enumerations.MatchString(name) && strings.EqualFold(text, now) {
+	if now := n.variables[name].value; known && strings.EqualFold(text, now) && enumerations.MatchString(name) {
+		text = now
+	} else if result, _ := n.variables[name].compare(name, option{value: text}); known && n.variables[name].public && result == matches {
 		text = now
 	}
 	return n.variables.export(name, text), known

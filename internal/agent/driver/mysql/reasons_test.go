@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,5 +54,42 @@ func TestReasonsHaveTheKeyOfTheirCauseAndNameTheirMembers(t *testing.T) {
 			recorded.Values(t, f.Obstacles, row.obstacles)
 			recorded.Values(t, []record.NodeReason{f.NoWrites}, row.writes)
 		})
+	}
+}
+
+func TestAFailureNeedsAPersonOnceItRepeats(t *testing.T) {
+	connecting := changes{setLink("replica_io_running", "Connecting"), setLink("last_io_errno", "2026"), setLink("connect_retry", "10")}
+	gone := func(state string) changes {
+		return changes{setOwn("wsrep_cluster_status", "Disconnected"), setOwn("wsrep_local_state_comment", state)}
+	}
+	for _, c := range []struct {
+		name, recording string
+		changes         changes
+		first, later    bool
+	}{
+		{"one error again and again", "mysql/replica", connecting, false, true},
+		{"it has not tried again", "mysql/replica", append(slices.Clip(connecting), setLink("connect_retry", "60")), false, false},
+		{"its source is down", "mysql/primary-down", nil, false, false},
+		{"voted out", "galera/synced", gone("Inconsistent"), true, true},
+		{"disconnected", "galera/synced", gone("Initialized"), false, true},
+		{"cut off", "galera/cut-off", nil, false, false},
+	} {
+		var h history
+		needsPerson := func(after time.Duration) bool {
+			return slices.ContainsFunc(judge(load(t, ".", c.recording, c.changes...), testOptions, &h, testTime.Add(after)).Reasons, record.NodeReason.NeedsPerson)
+		}
+		if first, later := needsPerson(0), needsPerson(40*time.Second); first != c.first || later != c.later {
+			t.Errorf("%s: want %t and then %t; got %t and %t", c.name, c.first, c.later, first, later)
+		}
+	}
+}
+
+func TestALagSaysWhichThreadIsBehind(t *testing.T) {
+	for received, want := range map[string]string{"100": notReceived, "120": notReceived, "900": notApplied} {
+		h := hop{measuredLag: measuredLag{Behind: "behind"}, LogEnd: position{File: 1, Offset: 900},
+			Link: fields{"source_log_file": "bin.1", "relay_source_log_file": "bin.1", "exec_source_log_pos": "100", "read_source_log_pos": received}}
+		if got := h.problem().Error(); !strings.Contains(got, want) {
+			t.Errorf("with %s received: want %q; got %s", received, want, got)
+		}
 	}
 }

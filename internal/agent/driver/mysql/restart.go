@@ -3,8 +3,11 @@ package mysql
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
+
+	gomysql "github.com/go-sql-driver/mysql"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
@@ -153,7 +156,10 @@ func (was savedState) startReplication(ctx context.Context, own *server, notes d
 	if err := own.controlThreads(ctx, "STOP", stop); err != nil {
 		return fmt.Errorf("make its replication semi-synchronous again: %w", err)
 	}
-	if err := own.controlThreads(ctx, "START", start); err != nil {
+	err := own.controlThreads(ctx, "START", start)
+	if refusal, refused := errors.AsType[*gomysql.MySQLError](err); refused && cures[int64(refusal.Number)] != "" {
+		return reason.New(record.ReasonReplicationError, "its replication does not start: %w", err).On("start").Advise("%s", cures[int64(refusal.Number)])
+	} else if err != nil {
 		return fmt.Errorf("start its replication again: %w", err)
 	}
 	return nil

@@ -26,7 +26,10 @@ type variable struct {
 	initial     *string // the default
 	numeric     bool
 	least, most float64
-	choices     string // separated by commas
+	step        float64 // the largest block to which the server rounds, if that is known
+	choices     string  // separated by commas, in the order of their numbers
+	isList      bool    // true if a value can have several of the choices
+	needsValue  bool    // true if its option is invalid without a value
 }
 
 // origin says where the current value of a variable comes from.
@@ -47,11 +50,11 @@ var (
 	// notSettings matches the variables that hold the server's state, describe its program, or trigger an operation.
 	notSettings = regexp.MustCompile(`^(gtid_(executed|purged|owned|binlog_state|\w+_pos)|wsrep_start_position|sql_\w+_skip_counter|` +
 		`system_time_zone|version(_\w+)?|(innodb|wsrep_patch)_version|build_id|innodb_\w+_(now|abort)|innodb_monitor_reset(_all)?)$`)
-	// enumerations matches the enumerations and addresses that a server reports as strings. MySQL reports all enumerations that way.
+	// enumerations matches the enumerations, addresses and other public values that a server reports as strings. MySQL reports all enumerations that way.
 	enumerations = regexp.MustCompile(`^(binlog_(format|checksum|error_action|row_image|row_metadata)|(character_set|collation)_\w+|` +
 		`default_(tmp_)?storage_engine|enforce_gtid_consistency|event_scheduler|gtid_mode|innodb_(flush_method|doublewrite|change_buffering)|` +
 		`log_(output|timestamps)|(replica|slave)_(exec_mode|parallel_type)|rpl_semi_sync_\w+_wait_point|sql_mode|time_zone|tls_version|` +
-		`transaction_isolation|bind_address)$`)
+		`transaction_isolation|bind_address|wsrep_cluster_name|innodb_(temp_)?data_file_path)$`)
 	publicTypes = regexp.MustCompile(`^((UNSIGNED )?(BIG)?INT( UNSIGNED)?|DOUBLE|BOOLEAN|ENUM|SET)$`)
 	// plainAddress matches a Galera address without options, which may be free text.
 	plainAddress = regexp.MustCompile(`^gcomm://([\w.:\[\]-]|, ?)*$`)
@@ -86,6 +89,7 @@ func (s *server) readVariables(ctx context.Context) (variables, error) {
 		read = s.readMariaVariables
 	}
 	all, err := read(ctx)
+	all.complete(s)
 	if err != nil || s.link() == nil {
 		return all, err
 	}
@@ -100,7 +104,7 @@ func (s *server) readVariables(ctx context.Context) (variables, error) {
 
 func (s *server) readMariaVariables(ctx context.Context) (variables, error) {
 	rows, err := s.query(ctx, s.withoutWait("SELECT variable_name, global_value, global_value_origin, variable_type, "+
-		"default_value, default_value IS NULL AS no_default, numeric_min_value, numeric_max_value, enum_value_list "+
+		"default_value, default_value IS NULL AS no_default, numeric_min_value, numeric_max_value, enum_value_list, command_line_argument "+
 		"FROM information_schema.system_variables WHERE variable_scope <> 'SESSION ONLY'"))
 	all := variables{}
 	for _, row := range rows {
@@ -112,8 +116,9 @@ func (s *server) readMariaVariables(ctx context.Context) (variables, error) {
 		v.least, _ = parseNumber(row["numeric_min_value"])
 		v.most, _ = parseNumber(row["numeric_max_value"])
 		if row["variable_type"] != "BOOLEAN" {
-			v.choices = row["enum_value_list"]
+			v.choices, v.isList = row["enum_value_list"], row["variable_type"] != "ENUM"
 		}
+		v.needsValue = row["command_line_argument"] == "REQUIRED"
 		if row["no_default"] == "0" {
 			v.initial = new(row["default_value"])
 		}
@@ -122,12 +127,11 @@ func (s *server) readMariaVariables(ctx context.Context) (variables, error) {
 	if err != nil || !s.isGalera() {
 		return all, err
 	}
-	const long = "wsrep_provider_options" // the table truncates this value
-	v := all[long]
-	if rows, err = s.query(ctx, s.withoutWait("SELECT @@global."+long+" AS value")); len(rows) > 0 {
+	v := all[providerSetting] // the table truncates this value
+	if rows, err = s.query(ctx, s.withoutWait("SELECT @@global."+providerSetting+" AS value")); len(rows) > 0 {
 		v.value = rows[0]["value"]
 	}
-	all[long] = v
+	all[providerSetting] = v
 	return all, err
 }
 
@@ -180,6 +184,7 @@ func (s *server) readTypes(ctx context.Context, all variables) error {
 		for i := range min(len(columns), len(names)) {
 			v := all[names[i]]
 			v.public = publicTypes.MatchString(columns[i].DatabaseTypeName())
+			v.numeric = strings.Contains(columns[i].DatabaseTypeName(), "INT") && integer.MatchString(v.value)
 			all[names[i]] = v
 		}
 		return err
