@@ -2,6 +2,31 @@
 
 package survival
 
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+)
+
+// mongo returns a script that runs a command in the database admin, and prints the response in BSON. The machines have no client.
+func mongo(command string) string {
+	var document bson.Raw
+	if err := bson.UnmarshalExtJSON([]byte(`{`+command+`, "$db": "admin"}`), false, &document); err != nil {
+		panic(err)
+	}
+	const header, opMsg = 21, 2013 // the header ends with the flags, and with the kind of the only section
+	message := make([]byte, header)
+	binary.LittleEndian.PutUint32(message, uint32(header+len(document)))
+	binary.LittleEndian.PutUint32(message[12:], opMsg)
+	return fmt.Sprintf(`(exec 3<>/dev/tcp/127.0.0.1/27017; base64 -d <<<%s >&3; size=$(head -c 4 <&3 | od -An -tu4); head -c $((size - 4)) <&3 | tail -c +%d)`,
+		base64.StdEncoding.EncodeToString(append(message, document...)), header-3)
+}
+
+// awaitPrimary prints a word if the server becomes the primary.
+var awaitPrimary = "for try in {1..30}; do if " + mongo(`"hello": 1`) + " | grep -aq electionId; then echo primary; break; fi; sleep 0.5; done"
+
 var mongodbTrials = group{"mongodb", mongodb, []trial{
 	{name: "a fork under a unit that expects none", twin: "add $GF processManagement: '  fork: false'", fault: "sed -i 's/fork: false/fork: true/' $GF", names: "to the background", certain: true},
 	{name: "too little virtual memory", twin: "dropin mongod LimitAS=100G", fault: "dropin mongod LimitAS=200M", names: "LimitAS"},
@@ -13,6 +38,14 @@ var mongodbTrials = group{"mongodb", mongodb, []trial{
 	{name: "a deleted table", twin: "rm -f /var/lib/mongodb/{storage.bson,journal/*Preplog*}", fault: "rm /var/lib/mongodb/sizeStorer.wt", names: "sizeStorer.wt", certain: true},
 	{name: "a key file without a key", setUp: "(umask 077; openssl rand -base64 700 >/srv/key); chown mongodb /srv/key; add $GF security: '  keyFile: /srv/key' '  transitionToAuth: true'",
 		twin: "echo '- one+key' >/srv/key", fault: "echo my-secret >/srv/key", names: "no valid key", certain: true},
+	{name: "a parameter set at run time", names: "cursorTimeoutMillis", state: mongo(`"getParameter": 1, "cursorTimeoutMillis": 1`) + " | base64",
+		twin: mongo(`"setParameter": 1, "cursorTimeoutMillis": 300000`) + "; " + mongo(`"profile": 0, "slowms": 250`) +
+			"; add $GF setParameter: '  cursorTimeoutMillis: 300000' operationProfiling: '  slowOpThresholdMs: 250'",
+		fault: mongo(`"setParameter": 1, "cursorTimeoutMillis": 5000`) + "; touch $GF"},
+	{name: "the member's own name", names: "does not resolve", state: awaitPrimary, certain: true,
+		setUp: "add /etc/hosts '127.0.0.1 db-old'; add $GF replication: '  replSetName: rs' '  oplogSizeMB: 10'; systemctl restart mongod; until mongo_data; do sleep 0.5; done; " +
+			mongo(`"replSetInitiate": {"_id": "rs", "members": [{"_id": 0, "host": "db-old:27017"}]}`) + "; " + awaitPrimary,
+		twin: "add /etc/hosts '127.0.0.1 db-new'; " + awaitPrimary, fault: awaitPrimary + "; sed -i /db-old/d /etc/hosts"},
 	{name: "an empty section", twin: "add $GF replication: '  replSetName:' '#security:'", fault: "sed -i 's/^#security/security/' $GF", names: "with nothing in it", certain: true},
 	{name: "a mistyped option", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpp: 127.0.0.1'", names: "Write net.bindIp", certain: true},
 	{name: "another data directory", twin: "touch $GF", fault: "install -d -o mongodb /srv/new; sed -i 's|/var/lib/mongodb|/srv/new|' $GF", names: "storage.dbPath", certain: true},

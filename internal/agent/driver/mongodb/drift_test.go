@@ -37,7 +37,7 @@ func TestARestartOfMongoDBHoldsNoSurprise(t *testing.T) {
 	edited := drivertest.EditedFile(func(l *drivertest.Lab) drivertest.Copies { return replicated(l, nil, nil, nil) },
 		".conf", "operationProfiling: {slowOpThresholdMs: 250}", "operationProfiling.slowOpThresholdMs")
 	edited.Changes = map[string]string{"operationProfiling.slowOpThresholdMs": "250"}
-	drivertest.RunDrifts(t, edited, drivertest.Drift{Name: "untouched", PartlyChecked: true, Then: drivertest.AllCompared,
+	drivertest.RunDrifts(t, edited, drivertest.Drift{Name: "untouched", Then: drivertest.AllCompared,
 		Start: func(l *drivertest.Lab) drivertest.Copies { return replicated(l, nil, nil, nil).withOptionalRights() }})
 }
 
