@@ -23,6 +23,8 @@ type Lab struct {
 	Programs []string
 	// Engines lets the machines run Docker and Podman.
 	Engines bool
+	// AddsAddresses lets the units of a machine change its own network.
+	AddsAddresses bool
 
 	dir      string // holds all files that are not on a machine's disk
 	base     string // root directory that all machines begin with

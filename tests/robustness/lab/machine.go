@@ -81,8 +81,11 @@ func (m *Machine) PowerOn(ctx context.Context) error {
 	for _, dir := range m.lab.Programs {
 		start += " --bind-ro=" + dir
 	}
+	if m.lab.Engines || m.lab.AddsAddresses {
+		start += " --capability=CAP_NET_ADMIN"
+	}
 	if m.lab.Engines {
-		start += " --capability=CAP_NET_ADMIN --system-call-filter=@keyring --system-call-filter=bpf"
+		start += " --system-call-filter=@keyring --system-call-filter=bpf"
 		for _, name := range []string{"docker", "containers"} { // the engines cannot put their overlays on the root's overlay
 			dir := filepath.Join(m.disk(), name)
 			if err := os.MkdirAll(dir, 0o755); err != nil {

@@ -50,6 +50,7 @@ func siteFor(t *testing.T) *site {
 	}
 	made, err := lab.New(t.Context(), testenv.MachineRoot(t, "../../../tools/machine", "servers"), testenv.Programs(t), nil)
 	must(t, err)
+	made.AddsAddresses = true
 	s := &site{Lab: made}
 	mongod, err := filepath.EvalSymlinks(testenv.Mongod(t))
 	must(t, err)

@@ -68,7 +68,8 @@ func (s *Supervisor) Define(ctx context.Context, service *Service) *supervisor.D
 
 func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }
 
-// missingUnits finds the services that a service requires, and that have failed, or that systemd cannot load.
+// missingUnits finds the services that a service requires, and that have failed, or that systemd cannot load. Neither is certain to harm: a
+// restart then fails before the stop, and the boot of systemd 252 starts the service all the same.
 func (s *Supervisor) missingUnits(ctx context.Context, service *Service) (faults []supervisor.Fault) {
 	for _, name := range service.Requires {
 		if !strings.HasSuffix(name, ".service") {
@@ -82,8 +83,8 @@ func (s *Supervisor) missingUnits(ctx context.Context, service *Service) (faults
 			if other.Masked {
 				state = "masked"
 			}
-			faults = append(faults, supervisor.Fault{Setting: "Requires", When: supervisor.AtNextStart, Certain: true,
-				Advice: "restore that unit, or remove the requirement", Cause: fmt.Sprintf("%s requires %s, which is %s", s, name, state)})
+			faults = append(faults, supervisor.Fault{Setting: "Requires", When: supervisor.AtNextStart, Advice: "restore that unit, or remove the requirement",
+				Cause: fmt.Sprintf("%s requires %s, which is %s", s, name, state)})
 		}
 	}
 	return faults
