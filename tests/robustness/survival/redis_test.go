@@ -19,10 +19,11 @@ var redisTrials = group{"redis", redis, []trial{
 	{name: "a file of the manifest", setUp: redisAOF, twin: "touch /var/lib/redis/appendonlydir/old.aof", fault: "rm /var/lib/redis/appendonlydir/*.incr.aof", names: "BGREWRITEAOF", certain: true},
 	{name: "a renamed command in the append-only file", setUp: redisAOF, twin: `redis-cli -n 1 set a b; redis-cli -n 1 flushdb; add $RF 'rename-command FLUSHALL ""'`,
 		fault: `add $RF 'rename-command FLUSHDB ""'`, names: "FLUSHDB", certain: true},
-	{name: "cluster-enabled beside keys", twin: "add $RF 'cluster-enabled no'", fault: "add $RF 'cluster-enabled yes'", names: "cluster-enabled", certain: true},
-	{name: "nodes.conf", setUp: `redis-cli flushall; add $RF 'cluster-enabled yes'; systemctl restart redis-server; redis-cli cluster addslotsrange 0 16383
+	{name: "cluster-enabled beside keys", setUp: "add $RF 'cluster-require-full-coverage no'", twin: "add $RF 'cluster-enabled no'", fault: "add $RF 'cluster-enabled yes'",
+		names: "cluster-enabled", state: "redis-cli get other", certain: true},
+	{name: "nodes.conf", setUp: `redis-cli flushall; add $RF 'cluster-enabled yes' 'cluster-require-full-coverage no'; systemctl restart redis-server; redis-cli cluster addslotsrange 0 16383
 		until redis-cli -e set k marker; do sleep 0.1; done`,
-		twin: "cp /var/lib/redis/nodes.conf{,.old}", fault: "rm /var/lib/redis/nodes.conf", names: "CLUSTER SAVECONFIG", certain: true},
+		twin: "cp /var/lib/redis/nodes.conf{,.old}", fault: "rm /var/lib/redis/nodes.conf", names: "CLUSTER SAVECONFIG", state: "redis-cli cluster myid", certain: true},
 	{name: "TLS without a CA", setUp: "cert a redis; add $RF 'tls-cert-file /etc/tls/a.crt' 'tls-key-file /etc/tls/a.key' 'tls-port 6380' 'tls-auth-clients no'",
 		twin: "add $RF 'tls-replication no'", fault: "add $RF 'tls-auth-clients yes'", names: "tls-ca-cert-file", certain: true},
 	{name: "a comment in the aclfile", setUp: "install -o redis -m 600 /dev/null /etc/redis/users; add $RF 'aclfile /etc/redis/users'",

@@ -254,7 +254,7 @@ func (p *prediction) agreements(watched bool) (all []driver.Agreement) {
 	}
 	if dataOf(p.own).Keys > 0 {
 		all = append(all, driver.Agreement{Kind: record.HarmAgainstData, Settings: []string{"cluster-enabled"},
-			Effect: "it would own no slot, and could not serve its keys", Way: "set up a new Cluster, and copy the keys into it"})
+			Effect: "it would be a Cluster that lacks most slots, and would refuse its clients", Way: "set up a new Cluster, and copy the keys into it"})
 	}
 	for port, other := range map[string]string{"port": "tls-port", "tls-port": "port"} { // with two ports, the members may use the other one
 		if (watched || len(p.own.replicas()) > 0) && number(p.now[port].Text) != 0 && number(p.now[other].Text) == 0 {
