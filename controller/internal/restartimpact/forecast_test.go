@@ -154,6 +154,17 @@ func TestARefusalOfLimitsSaysWhatToDo(t *testing.T) {
 	}
 }
 
+func TestALimitThatOnlyThePrimaryLowersRefusesItsHandOver(t *testing.T) {
+	standby := &record.StartReport{Limits: []record.ReplicaLimit{{Name: "max", Before: 2, After: 2}}}
+	primary := &record.StartReport{Limits: []record.ReplicaLimit{{Name: "max", Before: 2, After: 1}}, Harms: []record.Harm{{Kind: record.HarmReplicaLimit, Setting: "max"}}}
+	for _, first := range []bool{false, true} {
+		run := record.Run{Params: record.Document{record.ParamPrimaryFirst: first}}
+		if got := ForRun(t.Context(), answers{"p": primary, "a": standby, "b": standby}, &run, cluster(), set("p a b")).Refusal; (got == nil) != first {
+			t.Errorf("with primary_first %t: got the refusal %v", first, got)
+		}
+	}
+}
+
 func TestAnUncheckedStandbyThatRestartsFirstCausesNoRefusal(t *testing.T) {
 	primary := &record.StartReport{Limits: []record.ReplicaLimit{{Name: "max", Before: 1, After: 2}}, Harms: []record.Harm{{Kind: record.HarmReplicaLimit}}}
 	for nodes, refused := range map[string]bool{"a b p": false, "p": true} {

@@ -17,6 +17,7 @@ const primaryFirstAdvice = "run builtin.restart with -p " + record.ParamPrimaryF
 type member struct {
 	id     string
 	limits []record.ReplicaLimit
+	harms  []record.Harm
 }
 
 // judgeLimits returns the harms that the run's changes of limits would do, and the nodes that it could compare with their primary
@@ -29,7 +30,7 @@ func judgeLimits(known []record.Node, reports map[string]*record.StartReport, re
 		if report == nil || len(report.Limits) == 0 {
 			continue
 		}
-		m := member{n.NodeID, slices.Clone(report.Limits)}
+		m := member{n.NodeID, slices.Clone(report.Limits), report.Harms}
 		if !restarted[n.NodeID] {
 			for j := range m.limits {
 				m.limits[j].After = m.limits[j].Before
@@ -65,6 +66,7 @@ func judgeShard(primary member, replicas []member, primaryFirst bool) []finding 
 		harm := func(node, cause, advice string) finding {
 			return finding{node, record.Harm{Kind: record.HarmReplicaLimit, Setting: p.Name, Cause: cause, Advice: advice}}
 		}
+		own := slices.IndexFunc(primary.harms, func(h record.Harm) bool { return h.Kind == record.HarmReplicaLimit && h.Setting == p.Name })
 		for _, replica := range replicas {
 			at := slices.IndexFunc(replica.limits, func(l record.ReplicaLimit) bool { return l.Name == p.Name })
 			if at < 0 {
@@ -86,6 +88,8 @@ func judgeShard(primary member, replicas []member, primaryFirst bool) []finding 
 				raised = append(raised, harm(primary.id, tooHigh(r.Before), "Start the run without "+record.ParamPrimaryFirst+", so that the standbys restart first."))
 			case lowers && r.After < p.Before:
 				lowered = append(lowered, harm(replica.id, tooLow(p.Before), "To lower the limit, "+primaryFirstAdvice))
+			case p.After < min(p.Before, r.After) && own >= 0: // it would return as a standby of that replica
+				lowered = append(lowered, finding{primary.id, primary.harms[own]})
 			}
 		}
 	}
