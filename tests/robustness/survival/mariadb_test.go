@@ -29,8 +29,6 @@ var mariadbTrials = group{"mariadb", mariadb, []trial{
 		names: "would start read-only", state: "my 'select @@read_only'"},
 	{name: "saved changes", twin: `my "set global event_scheduler=ON, global long_query_time=0.5, global sql_mode=TRADITIONAL"
 		cnf log_slow_query_time=.5 event_scheduler=1 sql-mode=traditional`, fault: "my 'set global max_connections=77'", names: "(default)", state: "my 'select @@long_query_time, @@sql_mode, @@max_connections'"},
-	{name: "a folder of option files", setUp: "mkdir /srv/cnf; add /etc/mysql/my.cnf '!includedir /srv/cnf/'", twin: "touch /srv/cnf/old.cnf.bak", fault: "rm -r /srv/cnf",
-		names: "folder that does not exist", certain: true},
 	{name: "the directory of the binary logs", setUp: "install -d -o mysql /srv/logs; cnf log_bin=/srv/logs/bin server_id=1", twin: "chmod 700 /srv/logs", fault: "chown -R root /srv/logs",
 		names: "log_bin", certain: true},
 	{name: "the socket's directory", twin: "chmod 775 /run/mysqld", fault: "chown root /run/mysqld", names: "socket", certain: true},

@@ -130,14 +130,14 @@ func (n *nextStart) hostname() string {
 var hostName = oneOf(`[\w.-]+`)
 
 // listed returns the paths in an index.
-func (n *nextStart) listed(index string) (paths []string) {
-	text, _, _ := n.process.View.ReadFile(index) // the need of the index reports an error
+func (n *nextStart) listed(index string) (paths []string, read bool) {
+	text, _, err := n.process.View.ReadFile(index) // the need of the index reports an error
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSpace(line); line != "" {
 			paths = append(paths, needs.Launch{Dir: n.variables["datadir"].value}.Path(line))
 		}
 	}
-	return paths
+	return paths, err == nil
 }
 
 // judgeBinaryLogs adds what a start needs of the binary logs. It reads the last log that the index lists.
@@ -159,7 +159,7 @@ func (n *nextStart) judgeBinaryLogs(p *driver.Prediction, l *needs.List, f drive
 		l.Faults = append(l.Faults, needs.Fault{Place: n.at("log_bin"), Proven: true, Cause: cause + ", so it would forget those logs", Advice: advice})
 	}
 	index, _ := n.nextIndex(binaryLog, n.hostname())
-	if logs := n.listed(index); len(logs) > 0 {
+	if logs, _ := n.listed(index); len(logs) > 0 {
 		n.needContent(l, needs.Path{Place: n.at("log_bin"), Path: logs[len(logs)-1], Fatal: true, What: "the last binary log that its index lists",
 			Advice: "run FLUSH BINARY LOGS, and then PURGE BINARY LOGS TO the new log"})
 	}
@@ -174,8 +174,12 @@ func (n *nextStart) judgeRelayLogs(ctx context.Context, p *driver.Prediction, l 
 	}
 	cause, advice := n.lostIndex(l, relayLog, "relay logs", file)
 	index, _ := n.nextIndex(relayLog, n.hostname())
-	if slices.ContainsFunc(n.listed(index), func(path string) bool { return filepath.Base(path) == file && n.process.View.Missing(path) }) {
+	logs, read := n.listed(index)
+	switch at := slices.IndexFunc(logs, func(path string) bool { return filepath.Base(path) == file }); {
+	case at >= 0 && n.process.View.Missing(logs[at]):
 		cause, advice = "the relay log that it is applying has been deleted", "run FLUSH RELAY LOGS, and wait until it has applied the deleted log"
+	case at < 0 && read && filepath.Base(index) == strings.TrimSuffix(file, filepath.Ext(file))+".index":
+		cause = "the index of its relay logs lacks the log that it is applying"
 	}
 	if _, moved := n.options.values["master_info_file"]; n.own.isMaria() && n.own.channel() == "" && !moved {
 		info := filepath.Join(n.variables["datadir"].value, "master.info")

@@ -55,6 +55,15 @@ type startCase struct {
 	probe string
 }
 
+// awaitIdle waits until a replica has begun the relay log that follows its start, and has applied it.
+func (n *node) awaitIdle() {
+	wait.Until(n.lab, n.Name+" is idle", func() bool {
+		s, err := readServer(n.lab.Context(), n.root, "")
+		return err == nil && (s.link() == nil || s.link().number("relay_log_pos") > 4 && strings.HasPrefix(s.link()["replica_io_state"], "Waiting for") &&
+			strings.Contains(s.link()["replica_sql_running_state"], "read all relay log"))
+	})
+}
+
 // try runs each case with a real restart, and then puts the server's files back.
 func (n *node) try(cases []startCase) {
 	l, dir, w := n.lab, filepath.Join(n.lab.Dir, n.Name), n.watch()
@@ -73,11 +82,12 @@ func (n *node) try(cases []startCase) {
 		if !regexp.MustCompile(c.only).MatchString(l.name) {
 			continue
 		}
-		shell(fmt.Sprintf("cd ..; rm -r data; cp -a kept/data kept/my.cnf .; echo '1;%s' >keys; chmod 644 keys", strings.Repeat("ab", 32)))
+		shell(fmt.Sprintf("cd ..; rm -r data; cp -a kept/data kept/my.cnf .; mkdir -p more; echo '1;%s' >keys; chmod 644 keys", strings.Repeat("ab", 32)))
 		n.addOptions(strings.ReplaceAll(c.setUp, "DIR", dir))
 		l.Must(n.Start())
 		n.await()
 		w.sees(healthy)
+		n.awaitIdle()
 		if c.sql != "" {
 			n.do("SET sql_log_bin = 0; %s; SET sql_log_bin = 1", c.sql)
 		}
@@ -146,7 +156,7 @@ var startCases = []startCase{
 	{only: "MariaDB", options: "gtid_mode=ON", want: "fatal: "},
 	{only: "MySQL", options: "query_cache_size=0", want: "fatal: "},
 	{only: "MySQL", options: "sql_mode=NO_AUTO_CREATE_USER", want: "fatal: "},
-	{options: "!includedir DIR/none/", want: "fatal: "},
+	{setUp: "!includedir DIR/more/", shell: "rmdir ../more", want: "fatal: "},
 
 	{only: withPlugins, setUp: "plugin_load_add=server_audit\nserver_audit_logging=OFF", shell: unload, want: "file_error: server_audit"},
 	{only: withPlugins, sql: "INSTALL SONAME 'server_audit'; UNINSTALL SONAME 'server_audit'", options: "server_audit_logging=OFF", want: "fatal: "},
@@ -166,6 +176,7 @@ var startCases = []startCase{
 	{shell: "rm bin.0*", want: "fatal: the last binary log"},
 	{shell: "rm relay.0*", want: "cannot_follow: relay_log The relay log that it is applying"},
 	{shell: "rm relay.index", want: "cannot_follow: relay_log The index"},
+	{shell: ": >relay.index", want: "cannot_follow: relay_log The index of its relay logs lacks"},
 	{options: "relay_log=other", want: "cannot_follow: relay_log An edit"},
 	{options: "skip_slave_start", want: "warning: after a crash, its replication would stay stopped"},
 	{only: "MariaDB", shell: "rm master.info", probe: "START SLAVE", want: "cannot_follow: relay_log The file master.info"},
