@@ -28,7 +28,7 @@ var (
 // conflicts lists the checks that a starting server makes after it has read its files. An unknown value is in no conflict.
 func (v values) conflicts() (all []conflict) {
 	empty := func(name string) bool { value, known := v[name]; return known && strings.TrimSpace(value) == "" }
-	minimal, tls := v["wal_level"] == "minimal", v["ssl"] == "on"
+	minimal, tls, major := v["wal_level"] == "minimal", v["ssl"] == "on", v.number("server_version_num")/10000
 	reserved, segment := v.number("superuser_reserved_connections")+v.number("reserved_connections"), v.number("wal_segment_size")>>20
 	for _, stage := range []string{"log_parser_stats", "log_planner_stats", "log_executor_stats"} {
 		all = append(all, conflict{stage, v["log_statement_stats"] == "on" && v[stage] == "on", "log_statement_stats is on"})
@@ -43,8 +43,8 @@ func (v values) conflicts() (all []conflict) {
 		conflict{"wal_level", minimal && (cmp.Or(v["archive_mode"], "off") != "off" || v.number("max_wal_senders") > 0), "max_wal_senders is above 0 or archive_mode is on"},
 		conflict{"summarize_wal", minimal && v["summarize_wal"] == "on", "wal_level is minimal"},
 		conflict{"max_connections", v["max_connections"] != "" && v.number("max_connections") <= reserved, fmt.Sprintf("%d connections are reserved", reserved)},
-		conflict{"huge_pages", v["huge_pages"] == "on" && v["shared_memory_type"] == "sysv", "shared_memory_type is sysv"},
-		conflict{"ssl_max_protocol_version", tls && v["ssl_max_protocol_version"] != "" && v["ssl_max_protocol_version"] < v["ssl_min_protocol_version"],
+		conflict{"huge_pages", major >= 15 && v["huge_pages"] == "on" && v["shared_memory_type"] == "sysv", "shared_memory_type is sysv"},
+		conflict{"ssl_max_protocol_version", major >= 13 && tls && v["ssl_max_protocol_version"] != "" && v["ssl_max_protocol_version"] < v["ssl_min_protocol_version"],
 			"ssl_min_protocol_version is higher"},
 		conflict{"ssl_ciphers", tls && driver.OnlyTLS13Ciphers(v["ssl_ciphers"]), "it has only ciphers of TLS 1.3, which do not count there"},
 		conflict{"listen_addresses", !nameList.MatchString(v["listen_addresses"]), "a comma in that list is missing or left over"},
