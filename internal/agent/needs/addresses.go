@@ -9,8 +9,11 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 )
@@ -53,11 +56,25 @@ func (c *checker) addressFailure(a Address, own, others []netip.AddrPort) (_ *fa
 		c.doubt("whether the name in " + a.String() + " resolves")
 		return nil, true
 	}
+	if c.mayNotBind(a.Port, own) {
+		return &failure{Place: cmp.Or(a.PortPlace, a.Place), fatal: a.Fatal && !c.definitionMayHaveChanged(), advice: "choose a higher port, or give its unit CAP_NET_BIND_SERVICE",
+			cause: fmt.Sprintf("the user %s may not listen on port %d", c.user, a.Port)}, false
+	}
 	fault, works := judgeAddress(a, facts)
 	if fault == nil {
 		return nil, works
 	}
 	return describeAddress(a, fault), works
+}
+
+// mayNotBind reports whether a port is new, and needs a privilege that the process lacks.
+func (c *checker) mayNotBind(port int, own []netip.AddrPort) bool {
+	if port == 0 || port >= 1024 || c.container || c.startsAsRoot() || c.redefined || slices.ContainsFunc(own, func(held netip.AddrPort) bool { return int(held.Port()) == port }) {
+		return false
+	}
+	first, _ := strconv.Atoi(kernelSetting("net.ipv4.ip_unprivileged_port_start"))
+	header, data := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3, Pid: int32(c.PID)}, [2]unix.CapUserData{}
+	return port < first && unix.Capget(&header, &data[0]) == nil && data[0].Permitted&(1<<unix.CAP_NET_BIND_SERVICE) == 0
 }
 
 // addressFacts is what the machine says about an Address.

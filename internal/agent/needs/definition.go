@@ -133,3 +133,20 @@ func (p *Process) nextProgram() string {
 	}
 	return program
 }
+
+// NeedGroup adds a group to which the server gives a file, so that its user must be in it. The name may be empty.
+func (l *List) NeedGroup(at Place, name string) {
+	if _, notNumber := strconv.Atoi(name); name == "" || notNumber == nil || machine.HasOtherRoot(l.PID) || l.View.User.UID == 0 ||
+		!onlySources("group", "files", "compat", "systemd") {
+		return
+	}
+	gid, own := -1, l.View.User
+	if group, err := user.LookupGroup(name); err == nil {
+		gid, _ = strconv.Atoi(group.Gid)
+	}
+	byUnit := l.Definition != nil && slices.Contains(l.Definition.Groups, name)
+	if gid < 0 || gid != own.GID && !byUnit && !slices.Contains(own.ListedGroups(), gid) {
+		l.Faults = append(l.Faults, Fault{Place: at, Fatal: true, Proven: changedSince(machine.System(), "/etc/group", l.Started),
+			Cause: "the server's user is not in the group in " + at.String(), Advice: "add the user to that group, or correct the setting"})
+	}
+}

@@ -15,6 +15,8 @@ var postgresqlTrials = group{"postgresql", postgresql, []trial{
 		'ExecStart=ip address add 10.99.0.5/32 dev lo' '[Install]' WantedBy=multi-user.target; systemctl enable -q --now vip; add $PC "listen_addresses='10.99.0.5'"`,
 		twin: "dropin postgresql@15-main '[Unit]' After=vip.service", fault: "rm -r /etc/systemd/system/postgresql@15-main.service.d; systemctl daemon-reload",
 		names: "does not wait", reboots: true},
+	{name: "the socket's group", setUp: "addgroup -q app; adduser -q postgres app; add $PC unix_socket_group=app", twin: "addgroup -q other", fault: "delgroup -q app",
+		names: "unix_socket_group", certain: true},
 	{name: "the data directory's mode", twin: "chmod 750 $PD", fault: "chmod 770 $PD", names: "data_directory", certain: true},
 	{name: "a file of root in the data", twin: "touch $PD/notes.txt", fault: "chown root $PD/postmaster.opts", names: "postmaster.opts", certain: true},
 	{name: "an empty directory is tidied away", twin: "mkdir $PD/old; rmdir $PD/old", fault: "rmdir $PD/pg_twophase", names: "pg_twophase", certain: true},

@@ -49,6 +49,9 @@ func (p *Prediction) ListNeeds(process *needs.Process, standby bool) needs.List 
 	s.addRules()
 	s.addLog()
 	port, _ := strconv.Atoi(s.value("port"))
+	if group := s.value("unix_socket_group"); s.value("unix_socket_directories") != "" {
+		s.NeedGroup(s.at("unix_socket_group"), group)
+	}
 	for _, dir := range splitList(s.value("unix_socket_directories")) {
 		if filepath.IsAbs(dir) {
 			s.Paths = append(s.Paths, needs.Path{Place: s.at("unix_socket_directories"), Path: filepath.Join(dir, SocketPrefix+strconv.Itoa(port)),
