@@ -205,6 +205,11 @@ func replicated(in *drivertest.Lab, f flavor, gtid bool, primary string, replica
 	for _, settings := range replicas {
 		l.add(common+settings, nil)
 	}
+	if strings.Contains(primary, "read_only") && !strings.Contains(primary, roleFileMark) || regexp.MustCompile(`skip_\w+_start`).MatchString(strings.Join(replicas, "")) {
+		for _, n := range l.nodes {
+			n.Datastore += ", accept: [" + acceptPassiveStart + "]"
+		}
+	}
 	// No commit can be acknowledged until the replication user exists. So create the user on each server, without binary logging.
 	for _, n := range l.nodes {
 		n.do(f.choose("%s", "SET @was = @@super_read_only; SET GLOBAL super_read_only = OFF; %s; SET GLOBAL super_read_only = @was"),
