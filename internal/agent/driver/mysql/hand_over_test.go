@@ -125,6 +125,11 @@ func TestTheRoleMovesUnderLoadAndOutlastsARestart(t *testing.T) {
 		first.handOver(third)
 		judge()
 		s.leads(third, true)
+		for _, m := range s.members {
+			if said := m.watch().foresee(); strings.Contains(said, "after a crash") {
+				t.Errorf("want no warning about the role of %s; got %s", m.Name, said)
+			}
+		}
 		if link := first.link(); !link.is("source_ssl_verify_server_cert") || link["connect_retry"] != "1" {
 			t.Errorf("want the old primary to verify its source, and to retry as the others do; got %v", link)
 		}
