@@ -124,11 +124,13 @@ type checker struct {
 	helpers  []supervisor.Command
 	// blamed has the paths that have a finding already. What lies in them needs no other.
 	blamed []string
+	// warned has the index of the finding for each of those that has only a warning.
+	warned map[string]int
 	full   []unix.Fsid
 }
 
 func newChecker(ctx context.Context, o Options, l List, r *Result) *checker {
-	c := &checker{List: l, ctx: ctx, options: o, result: r, inside: l.View, container: machine.HasOtherRoot(l.PID), redefined: l.DefinitionChanged()}
+	c := &checker{warned: map[string]int{}, List: l, ctx: ctx, options: o, result: r, inside: l.View, container: machine.HasOtherRoot(l.PID), redefined: l.DefinitionChanged()}
 	if l.Container() != nil {
 		c.container = true
 	} else if l.Definition != nil && !l.Managed {
@@ -181,6 +183,7 @@ type failure struct {
 // changed, the running server disproves the failure.
 func (c *checker) fail(f failure) {
 	if f.path != "" && within(f.path, c.blamed...) {
+		c.raise(f)
 		return
 	}
 	if f.path != "" {
@@ -199,10 +202,26 @@ func (c *checker) fail(f failure) {
 	case c.Hidden():
 	case f.losesData:
 		verdict = LosesData
-	case f.fatal && !c.Managed && !c.mayBeRepaired(f):
+	case c.isCertain(f):
 		verdict = Refuses
 	}
+	if verdict == Warns && f.path != "" {
+		c.warned[f.path] = len(c.result.Findings)
+	}
 	c.report(verdict, f)
+}
+
+func (c *checker) isCertain(f failure) bool {
+	return f.fatal && !c.Managed && !c.Hidden() && !c.mayBeRepaired(f)
+}
+
+// raise turns the warning about a path into a refusal, if a certain failure lies in that path.
+func (c *checker) raise(f failure) {
+	for path, at := range c.warned {
+		if within(f.path, path) && c.isCertain(f) && (f.changed || c.settingChanged(f.Place)) && !c.helperNames(f.path) {
+			c.result.Findings[at].Verdict = Refuses
+		}
+	}
 }
 
 func (c *checker) report(verdict Verdict, f failure) {

@@ -140,11 +140,13 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	codes := map[string]record.FindingCode{}
 	for _, f := range condition.JudgeServer(n, now) {
 		codes[f.ID] = f.Code
-		state := Warning
-		if cause, _ := f.Data["cause_id"].(string); f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy || slices.Contains(found.Grave, cause) {
+		state, explanation := Warning, explain(&f, found.Details, now)
+		if cause, _ := f.Data["cause_id"].(string); slices.Contains(found.Grave, cause) {
+			state, explanation.Headline = Critical, strings.Replace(explanation.Headline, "might not", "would not", 1)
+		} else if f.Severity == record.SeverityError || f.Code == record.FindingNodeUnhealthy {
 			state = Critical
 		}
-		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], explain(&f, found.Details, now), f.Data})
+		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], explanation, f.Data})
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return b.State.ExitCode() - a.State.ExitCode() })
 	switch {

@@ -6,6 +6,7 @@ import (
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
+	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -63,9 +64,9 @@ func oplogIn(serverStatus bson.Raw) (o oplog) {
 // tooShort returns a risk if a reboot could outlast the oplog. A young oplog is short too, but still grows. The text has no exact span,
 // which would change with each status check.
 func (o oplog) tooShort() *reason.Reason {
-	span := "10 minutes"
+	span := "5 minutes"
 	switch {
-	case !o.Full || o.Span >= 10*time.Minute:
+	case !o.Full || o.Span >= driver.StopTime:
 		return nil
 	case o.Span < time.Minute:
 		span = "a minute"

@@ -5,12 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/record"
 )
-
-// stopTime is how long a restart or a reboot may keep a server away.
-const stopTime = 5 * time.Minute
 
 // retention measures how long other members keep the log that this server would need after a stop. It remembers how far the server was
 // at earlier status checks. If the log has since lost such a position, a stop at that time would have been too long.
@@ -29,7 +27,7 @@ func (r *retention) observe(history string, now time.Time, next, oldestKept int6
 	if history != r.history {
 		*r = retention{history: history}
 	}
-	r.samples = slices.DeleteFunc(r.samples, func(s logSample) bool { return now.Sub(s.at) > stopTime })
+	r.samples = slices.DeleteFunc(r.samples, func(s logSample) bool { return now.Sub(s.at) > driver.StopTime })
 	for _, s := range r.samples {
 		if s.next < oldestKept {
 			span = now.Sub(s.at)
@@ -65,7 +63,7 @@ func (r *retention) measureCache(own *server, nodes []reply, now time.Time) time
 
 // measureLogs returns how long a source keeps its binary logs, or 0 if they outlast a stop. It lists them only if their size is limited.
 func (r *retention) measureLogs(ctx context.Context, source *server, end position, now time.Time) time.Duration {
-	if expiry := time.Duration(source.number("binlog_expire_logs_seconds")) * time.Second; expiry > 0 && expiry < stopTime && source.Variables["binlog_expire_logs_auto_purge"] != "OFF" {
+	if expiry := time.Duration(source.number("binlog_expire_logs_seconds")) * time.Second; expiry > 0 && expiry < driver.StopTime && source.Variables["binlog_expire_logs_auto_purge"] != "OFF" {
 		return expiry
 	}
 	if max(source.number("max_binlog_total_size"), source.number("binlog_space_limit")) == 0 || end.File == 0 {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
 )
 
 func TestACacheIsShortOnlyIfEveryDonorHasLostARecentPosition(t *testing.T) {
@@ -17,7 +19,7 @@ func TestACacheIsShortOnlyIfEveryDonorHasLostARecentPosition(t *testing.T) {
 		{"both have turned over", time.Minute, [2]int{150, 102}, [2]int{999, 999}, true},
 		{"one is large enough", time.Minute, [2]int{150, 1}, [2]int{999, 999}, false},
 		{"one has just started", time.Minute, [2]int{150, 150}, [2]int{999, 5}, false},
-		{"they outlast a stop", stopTime + time.Second, [2]int{150, 150}, [2]int{999, 999}, false},
+		{"they outlast a stop", driver.StopTime + time.Second, [2]int{150, 150}, [2]int{999, 999}, false},
 	} {
 		var r retention
 		a := load(t, "galera", "synced", setOwn("wsrep_last_committed", "100"))

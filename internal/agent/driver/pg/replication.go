@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/replicante-io/playbooks/internal/agent/driver"
 )
 
 // This file follows a standby over several status checks.
@@ -20,9 +22,6 @@ func WhichLags(written, received, replayed int64) string {
 	return "; its replay keeps up, and the WAL arrives slowly or not at all"
 }
 
-// shortSpan is how long a restart with a reboot may take.
-const shortSpan = 5 * time.Minute
-
 // SpanMeter measures how fast a server writes its WAL. The zero value is ready. It is not safe for concurrent use.
 type SpanMeter struct {
 	history string
@@ -30,10 +29,10 @@ type SpanMeter struct {
 }
 
 // Span notes a position of a log. It returns the time in which the log has last grown by more than kept bytes, or 0 if it has not
-// done so within shortSpan.
+// done so within driver.StopTime.
 func (m *SpanMeter) Span(history string, position, kept int64, now time.Time) time.Duration {
 	const sampleEvery = 2 * time.Second
-	m.samples = slices.DeleteFunc(m.samples, func(s walSample) bool { return history != m.history || now.Sub(s.at) > shortSpan })
+	m.samples = slices.DeleteFunc(m.samples, func(s walSample) bool { return history != m.history || now.Sub(s.at) > driver.StopTime })
 	if m.history = history; len(m.samples) == 0 || now.Sub(m.samples[len(m.samples)-1].at) >= sampleEvery {
 		m.samples = append(m.samples, walSample{position, now})
 	}
