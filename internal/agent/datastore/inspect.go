@@ -147,6 +147,9 @@ func (s *serverStatus) isAt(name, address string) bool {
 // predictInPlace fills the prediction cache, as the refresher of a running agent does.
 func (d *Datastore) predictInPlace(ctx context.Context, status *serverStatus) *prediction {
 	predicted := d.predictAll(ctx, status, false, nil)
+	if wait := time.Until(predicted.machine.Settles); wait > 0 && retry.Sleep(ctx, wait) {
+		predicted = d.predictAll(ctx, status, false, nil)
+	}
 	d.predictions.keepPrediction(time.Now(), status, predicted)
 	if !predicted.byDriver {
 		predicted.NotChecked = "the driver " + d.kind.Name + " does not read the server's files"

@@ -130,6 +130,7 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 	if report.err != nil {
 		report.Prediction = driver.Prediction{StartReport: record.StartReport{NotChecked: report.err.Error()}}
 	}
+	report.leaveToScripts()
 	if status.answers() {
 		report.AddNotChecked(status.files.Unknown)
 	} else {
@@ -143,6 +144,22 @@ func (d *Datastore) predict(ctx context.Context, status *serverStatus, handsOver
 	}
 	report.StartReport = *report.Storable()
 	return &report
+}
+
+// leaveToScripts drops the changes of the settings that a script sets at each start.
+func (p *prediction) leaveToScripts() {
+	if len(p.Changes) == 0 || len(p.Needs) == 0 {
+		return
+	}
+	isSet := p.Needs[0].SetAtStart()
+	p.Changes = slices.DeleteFunc(p.Changes, func(c record.SettingChange) bool {
+		if !isSet(c.Name) {
+			return false
+		}
+		delete(p.Covered, c.Name)
+		p.AddNotChecked("a script sets " + c.Name + " at the start")
+		return true
+	})
 }
 
 // noAnswer says why a server cannot be asked for its settings.

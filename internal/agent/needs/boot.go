@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -145,6 +146,9 @@ func (b *boot) checkStart() {
 		b.doubtAtBoot("whether " + machine.Service(b.PID) + " starts the server at boot")
 	case !b.options.Boot.Starts(b.ctx, func(c supervisor.Command) bool { return b.isOwn(c) || len(b.wrappersOf(c)) > 0 }):
 		b.report(MayFailAtBoot, failure{Place: at, cause: "it was started by hand, and no unit would start it at boot", advice: "give it a unit, and enable that"})
+	case b.inside.User.UID == 0 && !b.container && b.dataOwner() != 0:
+		b.report(MayFailAtBoot, failure{Place: at, advice: "stop it, give all its files back to that user, and start its unit",
+			cause: fmt.Sprintf("it was started by hand as root, so the user %s cannot use the files that it makes", machine.UserName(b.dataOwner()))})
 	}
 	for _, f := range b.Faults {
 		if f.AtBoot && !b.options.ManualStart && len(b.result.Findings) == before {
@@ -156,6 +160,16 @@ func (b *boot) checkStart() {
 			b.report(MayFailAtBoot, failure{Place: Place{Setting: f.Setting}, cause: f.Cause, advice: f.Advice})
 		}
 	}
+}
+
+// dataOwner returns the owner of the data directory, or 0.
+func (b *boot) dataOwner() int {
+	if len(b.Data) > 0 {
+		if info, err := b.inside.Stat(b.Data[0].Dir); err == nil {
+			return int(info.Sys().(*syscall.Stat_t).Uid)
+		}
+	}
+	return 0
 }
 
 // usedPaths returns the paths that the start at boot needs. The data comes first.

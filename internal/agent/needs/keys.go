@@ -52,6 +52,9 @@ func (c *checker) checkKeys() {
 			}
 			continue
 		}
+		if settles := changed.Add(renewalTime); pair.Fatal && time.Now().Before(settles) && time.Until(settles) <= renewalTime {
+			c.result.Settles = settles
+		}
 		c.fail(f)
 	}
 }

@@ -44,6 +44,9 @@ func (b *boot) checkMounts() {
 				verdict := MayFailAtBoot
 				if i < len(b.Data) && b.Companion == "" {
 					verdict = b.goneAtBoot(b.Data[i])
+					if d := b.Data[i]; (d.Linked || d.Prepare != "") && !b.Managed { // the server neither does without that part nor copies it back
+						verdict = LosesAtBoot
+					}
 				}
 				b.blamed = append(b.blamed, point)
 				b.report(verdict, failure{Place: p.Place, cause: "the volume with " + p.noun() + " " + why, advice: advice, detail: "It is mounted at " + point + "."})

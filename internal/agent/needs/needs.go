@@ -32,6 +32,8 @@ type List struct {
 	Memory    Memory
 	// OpenFiles is the lowest limit of open files with which the server starts, or 0.
 	OpenFiles uint64
+	// Scripts has the files whose commands the server runs at its start.
+	Scripts []string
 	// Background has no Setting if it is unknown whether the server goes to the background.
 	Background Background
 	// FullOpenFiles is the limit below which the server starts with less than it has now.

@@ -219,13 +219,14 @@ func (c *checker) depth(p Path, dirs []string) int {
 func (c *checker) target(path string) string {
 	if resolved, err := c.outside.Resolve(path); err == nil {
 		return resolved
-	} else if path == "/" || !filepath.IsAbs(path) || errors.Is(err, machine.ErrHangs) {
+	} else if path == "/" || !filepath.IsAbs(path) || errors.Is(err, machine.ErrHangs) || errors.Is(err, unix.ELOOP) {
 		return path
 	}
-	if link, err := c.outside.Readlink(path); err == nil && filepath.IsAbs(link) {
-		return filepath.Clean(link)
+	dir := c.target(filepath.Dir(path))
+	if link, err := c.outside.Readlink(path); err == nil {
+		return filepath.Clean(Launch{Dir: dir}.Path(link))
 	}
-	return filepath.Join(c.target(filepath.Dir(path)), filepath.Base(path))
+	return filepath.Join(dir, filepath.Base(path))
 }
 
 // isMade reports whether the supervisor or a known wrapper makes the directory anew, or gives it back to the user.

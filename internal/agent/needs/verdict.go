@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -61,6 +62,8 @@ type Finding struct {
 
 // Result is the answer of the machine.
 type Result struct {
+	// Settles is when a warning about a key will be certain, unless its renewal has ended by then. It is usually zero.
+	Settles  time.Time
 	Findings []Finding
 	// NotChecked has the gaps that concern a restart, and NotCheckedAtBoot those that concern only a reboot. Both may leave the node.
 	NotChecked, NotCheckedAtBoot []string

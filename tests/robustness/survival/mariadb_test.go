@@ -3,6 +3,8 @@
 package survival
 
 var mariadbTrials = group{"mariadb", mariadb, []trial{
+	{name: "an init_file", setUp: "add /etc/mysql/init.sql 'SET GLOBAL wait_timeout=900;'; cnf init_file=/etc/mysql/init.sql", twin: "cnf wait_timeout=300",
+		fault: "rm /etc/mysql/init.sql", names: "init_file", certain: true},
 	{name: "a certificate without its chain", setUp: mariaTLS + "; chain mysql", twin: "chain mysql", fault: loseChain, names: "intermediate", state: "trusted 3306 -starttls mysql"},
 	{name: "an unknown option", twin: "cnf loose-nothing=1 skip-host-cache innodb_file_format=barracuda max_connectio=151 key_buffer=128M", fault: "cnf connection_limit=500", names: "neither the server", certain: true},
 	{name: "a mistyped option", twin: "cnf loose-max_conections=1", fault: "cnf max_conections=500", names: "Write max_connections", certain: true},

@@ -63,6 +63,8 @@ var postgresqlTrials = group{"postgresql", postgresql, []trial{
 		fault: `pg "alter system set shared_preload_libraries='pg_stat_statements,auto_explain'"`, names: "as one name", certain: true},
 	{name: "a stale volume in fstab", names: "emergency mode", grave: true, reboots: true, refusesReboot: true, fault: "add /etc/fstab '/srv/backup.img /mnt/backup ext4 loop 0 0'",
 		twin: "add /etc/fstab '/srv/a.img /mnt/a ext4 loop,nofail' '/srv/b.img /mnt/b ext4 loop,noauto' '/srv/c /mnt/c none bind' '/srv/swap none swap sw' 'UUID=0a-1b /mnt/d ext4'"},
+	{name: "WAL on a volume from mount", twin: "mkdir /srv/a /srv/b; mount --bind /srv/a /srv/b", names: "mounted by hand", grave: true, reboots: true, refusesReboot: true,
+		fault: "systemctl stop postgresql@15-main; mv $PD/pg_wal /srv/a; mount --bind /srv/a /srv/b; ln -s /srv/b/pg_wal $PD; systemctl start postgresql@15-main"},
 	{name: "a volume leaves fstab", setUp: "systemctl stop postgresql@15-main; disk /var/lib/postgresql", twin: "add /etc/fstab '/srv/disk /var/lib/postgresql none bind'",
 		fault: "sed -i '/disk/s/^/#/' /etc/fstab; systemctl daemon-reload", names: "no longer in /etc/fstab", grave: true, reboots: true, refusesReboot: true},
 }}

@@ -38,6 +38,8 @@ var redisTrials = group{"redis", redis, []trial{
 	{name: "an address", setUp: "vip add; add /etc/rc.local 'ip address add 10.99.0.5/32 dev lo'; add $RF 'bind 127.0.0.1 10.99.0.5 -10.99.0.6'", twin: "touch $RF",
 		fault: "vip del", names: "10.99.0.5", certain: true},
 	{name: "a port that is taken", twin: "occupy 6390", fault: "add $RF 'port 6390'", names: "port 6390", certain: true},
+	{name: "a program behind a relative link", names: "ExecStart", certain: true, twin: "mkdir /usr/lib/redis-6; rm -r /usr/lib/redis-6", fault: "rm -r /usr/lib/redis-7",
+		setUp: "mkdir /usr/lib/redis-7; ln -s /usr/bin/redis-server /usr/lib/redis-7; ln -s redis-7 /usr/lib/db; dropin redis-server ExecStart= \"ExecStart=/usr/lib/db/redis-server $RF --supervised systemd --daemonize no\""},
 	{name: "a privileged port", twin: "add $RF 'port 6379'", fault: "add $RF 'port 443'", names: "port 443", certain: true},
 	{name: "too few open files", twin: "dropin redis-server LimitNOFILE=20000", fault: "dropin redis-server LimitNOFILE=20", names: "LimitNOFILE", certain: true},
 	{name: "a unit's limit that lowers maxclients", twin: "dropin redis-server LimitNOFILE=20000", fault: "dropin redis-server LimitNOFILE=1024", names: "maxclients",

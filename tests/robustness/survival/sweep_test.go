@@ -390,3 +390,24 @@ func TestInspectNeedsNoFlagAndLendsRootToNobody(t *testing.T) {
 		}
 	}
 }
+
+func TestInspectJudgesWhatOnlyItSees(t *testing.T) {
+	s := siteFor(t)
+	t.Parallel()
+	m := s.boot(t, "m")
+	t.Cleanup(func() { _, _ = m.PowerOff(context.WithoutCancel(t.Context())) })
+	for _, c := range []struct {
+		name, script, once string
+		exit               int
+	}{
+		{"a renewal that has just failed", "systemctl enable -q redis-server; " + redisTLS + "; systemctl start redis-server; cp /etc/tls/b.key /etc/tls/a.key", "does not belong", 2},
+		{"a masked unit", "cp /etc/tls/b.crt /etc/tls/a.crt; systemctl restart redis-server; systemctl mask -q redis-server", "systemctl unmask", 1},
+		{"a start by hand as root", `systemctl unmask -q redis-server; systemctl stop redis-server; systemd-run -q --scope redis-server $RF --daemonize yes
+			until redis-cli ping; do sleep 0.1; done`, "as root", 1},
+	} {
+		m.do(c.script)
+		if got := outputOf(m.try("repliagent inspect")); got.exit != c.exit || strings.Count(got.text, c.once) != 1 {
+			t.Errorf("%s: want the exit code %d, and %q once; got %d:\n%s", c.name, c.exit, c.once, got.exit, got.text)
+		}
+	}
+}

@@ -149,6 +149,7 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 		r.Findings = append(r.Findings, Finding{f.Code, state, codes[f.ExplainedBy], explanation, f.Data})
 	}
 	slices.SortStableFunc(r.Findings, func(a, b Finding) int { return b.State.ExitCode() - a.State.ExitCode() })
+	explainRepeats(r.Findings)
 	switch {
 	case len(r.Findings) > 0:
 		r.State, r.Summary = r.Findings[0].State, r.Findings[0].Headline
@@ -163,6 +164,21 @@ func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 		r.NotChecked = append(r.NotChecked, withoutKeys(gap))
 	}
 	return r
+}
+
+// explainRepeats marks each finding whose cause only continues that of an earlier one, as for a unit that is masked.
+func explainRepeats(findings []Finding) {
+	cause := func(f Finding) string {
+		text, _ := f.Data["cause"].(string)
+		return strings.TrimSuffix(text, ".")
+	}
+	for i, f := range findings {
+		if at := slices.IndexFunc(findings[:i], func(earlier Finding) bool {
+			return cause(earlier) != "" && strings.HasPrefix(cause(f)+",", cause(earlier)+",")
+		}); at >= 0 {
+			findings[i].ExplainedBy = cmp.Or(f.ExplainedBy, findings[at].Code)
+		}
+	}
 }
 
 // explain adds the details that only the node may show.

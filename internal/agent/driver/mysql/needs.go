@@ -47,6 +47,7 @@ func (n *nextStart) listNeeds(process *needs.Process, files []string) needs.List
 	}
 	l.Need(n.at("pid_file"), path("pid_file"), needs.Create)
 	l.Need(n.at("init_file"), path("init_file"), needs.Read)
+	l.Scripts = []string{path("init_file")}
 	if log := path("log_error"); !slices.Contains([]string{"stderr", "OFF"}, n.text("log_error")) {
 		l.Paths = append(l.Paths, needs.Path{Place: n.at("log_error"), Path: log, Access: needs.Write, Fatal: !n.own.isMaria()})
 	}
