@@ -85,10 +85,14 @@ func (d *Datastore) checkNeeds(ctx context.Context, status *serverStatus, p *pre
 }
 
 // served implements needs.Options.Served.
-func (d *Datastore) served(ctx context.Context, at *net.TCPAddr) []*x509.Certificate {
+func (d *Datastore) served(ctx context.Context, at *net.TCPAddr) (chain []*x509.Certificate) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	return d.server.config.ReadChain(ctx, at.String(), new(tls.Config), d.kind.StartTLS)
+	_ = d.server.with(func(driver.Driver) error { // for the lock on the config
+		chain = d.server.config.ReadChain(ctx, at.String(), new(tls.Config), d.kind.StartTLS)
+		return nil
+	})
+	return chain
 }
 
 func harmOf(kind record.HarmKind, f needs.Finding, details map[string]string) record.Harm {
