@@ -45,6 +45,8 @@ type SettingChange struct {
 	Hidden bool `json:"hidden,omitempty"`
 	// AfterUnknown is true if the server will forget the current value, but does not reveal the next one.
 	AfterUnknown bool `json:"after_unknown,omitempty"`
+	// Unique is true if no two members of a shard may have the same value.
+	Unique bool `json:"unique,omitempty"`
 	// File and Line say where the new value is set, if that is known.
 	File string `json:"file,omitempty"`
 	Line int    `json:"line,omitempty"`

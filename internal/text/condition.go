@@ -94,6 +94,7 @@ func explainFinding(cluster string, f *record.ClusterFinding, v values) draft {
 	d := v.headline(textOfKey(f).headline, about.headline, "{Code}").
 		causeLines(causeOfFinding(f, v)...).
 		cause("Run {run} has left {Them} down.", "The other members get no answer from {Unseen}, and no agent reports from there.",
+			when(f.Code == record.FindingNodeUnhealthy && record.NodeReason{Key: record.ReasonKey(v.text("key"))}.NeedsPerson(), "Waiting will not end this."),
 			when(v["last_report"] == true, "That is the last report. The node is checked again when its agent and its server answer."))
 	node, advice := "NODE", about.advice
 	if len(f.Nodes) == 1 {

@@ -22,7 +22,8 @@ func explainStuckNodes(d draft, v values) draft {
 			advice("Cancel this run. When the holder's work has ended, release the node, and retry this run.").command("replictl run cancel {run}")
 	}
 	d.data = v.with("Stuck", v.list("needs_person", "and"))
-	return d.cause("Waiting will not end this. A person has to repair {Stuck}.").advice("The run goes on by itself after the repair.")
+	return d.cause("Waiting will not end this. A person has to repair {Stuck}.").
+		advice("The run goes on by itself after the repair. If that needs a restart, cancel the run first.")
 }
 
 // leftBehindLines says what a run that has ended leaves behind. The data may be nil.

@@ -48,7 +48,7 @@ func startExplainers() map[string]explainer {
 		record.CodeBadStart: func(v values) draft {
 			v = v.with("Does", harmHeadlines[record.HarmKind(v.text("harm"))].predicted).with("Others", v.names("others", v.number("count")-1))
 			return v.headline("node {node} {Does} (bad_start)", "the server {Does} (bad_start)", "the server would not restart correctly (bad_start)").
-				cause("{cause}", "{message}", cmp.Or(when(v["on_all"] == true, "All nodes have this change, but it cannot be made node by node."),
+				cause("{cause}", "{message}", cmp.Or(when(v["on_all"] == true, "All nodes have this change, but it cannot be made node by node with restarts."),
 					"This also concerns {Others}; replictl node get shows the repair for each."), when(v.text("step") != "", "The server was not stopped."),
 					when(v["at_stop"] == true, "An earlier step may repair this. Otherwise the node fails before its stop.")).
 				advice("{advice}", when(v.text("node") != "" && ofNeed(v.text("harm"), ""), seeInspect))

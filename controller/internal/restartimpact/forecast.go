@@ -151,6 +151,7 @@ func ForRun(ctx context.Context, a agents, run *record.Run, known []record.Node,
 			}
 		}
 	}
+	found = append(found, findClashes(targets, reports)...)
 	strays := run.AwaitedStrays(known)
 	result.addHarms(slices.DeleteFunc(found, func(f finding) bool { return strays[f.node] }), stops)
 	repeatable := slices.DeleteFunc(record.FewUnpredicted(record.UnpredictedIn(known)), func(c record.UnpredictedChange) bool {

@@ -236,3 +236,14 @@ func TestAChangeThatAllNodesHaveCannotBeMadeNodeByNode(t *testing.T) {
 		}
 	}
 }
+
+func TestTwoNodesMayNotGetOneUniqueValue(t *testing.T) {
+	to := func(id string) *record.StartReport {
+		return &record.StartReport{Changes: []record.SettingChange{{Name: "server_id", After: id, Unique: true}, {Name: "port", After: "1"}}}
+	}
+	for clashes, given := range map[bool]answers{true: {"p": to("9"), "a": to("9"), "b": to("8")}, false: {"p": to("9"), "a": to("7"), "b": to("8")}} {
+		if got := ForRun(t.Context(), given, &record.Run{}, cluster(), set("p a b")).Refusal; (got != nil) != clashes || clashes && got.Data["count"] != int64(2) {
+			t.Errorf("want a refusal of two nodes only for a clash (%t); got %+v", clashes, got)
+		}
+	}
+}

@@ -114,6 +114,8 @@ type Path struct {
 	Effect string
 	// Advice replaces the usual advice for a path that is missing.
 	Advice string
+	// OfData is true for a part of the data. See Fault.
+	OfData bool
 	Mode   Mode
 }
 
@@ -187,6 +189,8 @@ type Fault struct {
 	Fatal                 bool
 	// Proven is true if the fault counts although no file has changed.
 	Proven bool
+	// OfData is true if a part of the data is gone, which no command of a restart is taken to bring back.
+	OfData bool
 	// AtBoot is true if only a reboot shows the fault.
 	AtBoot bool
 }

@@ -98,12 +98,17 @@ func TestAFailedNeedRefusesOnlyIfTheFailureIsCertain(t *testing.T) {
 		change func(*server)
 		want   string
 	}{
-		"certain":                          {func(*server) {}, "refuses"},
-		"repaired":                         {func(s *server) { must(t, os.Chmod(s.Paths[0].Path, 0o400)) }, ""},
-		"not known to be fatal":            {func(s *server) { s.Paths[0].Fatal = false }, "warns"},
-		"nothing has changed":              {func(s *server) { s.Started = time.Now().Add(time.Hour) }, "not checked"},
-		"no unit":                          {func(s *server) { s.Definition = nil }, "warns"},
-		"the user's own restart":           {func(s *server) { s.options.OwnRestart = true }, "warns"},
+		"certain":                {func(*server) {}, "refuses"},
+		"repaired":               {func(s *server) { must(t, os.Chmod(s.Paths[0].Path, 0o400)) }, ""},
+		"not known to be fatal":  {func(s *server) { s.Paths[0].Fatal = false }, "warns"},
+		"nothing has changed":    {func(s *server) { s.Started = time.Now().Add(time.Hour) }, "not checked"},
+		"no unit":                {func(s *server) { s.Definition = nil }, "warns"},
+		"the user's own restart": {func(s *server) { s.options.OwnRestart = true }, "warns"},
+		"lost data, and an own restart": {func(s *server) {
+			s.options.OwnRestart, s.Paths[0].OfData = true, true
+			must(t, os.Remove(s.Paths[0].Path))
+		}, "refuses"},
+		"closed data, and an own restart":  {func(s *server) { s.options.OwnRestart, s.Paths[0].OfData = true, true }, "warns"},
 		"a manager":                        {func(s *server) { s.Managed = true }, "warns"},
 		"an unknown command":               {before("prepare"), "warns"},
 		"a command that names it":          {before("chown", "-R"), "not checked"},
@@ -175,14 +180,14 @@ func TestAnAddressMustBeTheMachinesAndFree(t *testing.T) {
 		Address
 		want string
 	}{
-		{Address{Host: "127.0.0.1", Port: 1}, ""},
+		{Address{Host: "127.0.0.1", Port: 1031}, ""},
 		{Address{Host: "127.0.0.1", Port: taken}, "refuses"},
 		{Address{Host: "0.0.0.0", Port: taken}, "refuses"},
 		{Address{Host: "127.0.0.2", Port: taken}, ""},
-		{Address{Host: "192.0.2.77", Port: 1}, "refuses"},
-		{Address{Host: "192.0.2.77", Port: 1, Optional: true}, ""},
-		{Address{Host: "192.0.2.77", Port: 1, OneOfAll: true}, "refuses"},
-		{Address{Host: "localhost", Port: 1}, ""},
+		{Address{Host: "192.0.2.77", Port: 1031}, "refuses"},
+		{Address{Host: "192.0.2.77", Port: 1031, Optional: true}, ""},
+		{Address{Host: "192.0.2.77", Port: 1031, OneOfAll: true}, "refuses"},
+		{Address{Host: "localhost", Port: 1031}, ""},
 		{Address{Host: "localhost", Port: taken}, "refuses"},
 		{Address{Host: "*", Port: taken}, "refuses"},
 		{Address{Host: "*", Port: taken, OneOfAll: true}, "warns"}, // IPv6 is free
@@ -197,10 +202,10 @@ func TestAnAddressMustBeTheMachinesAndFree(t *testing.T) {
 		Address
 		want string
 	}{
-		{Address{Host: "192.0.2.77", Port: 1}, "the machine lacks the address 192.0.2.77"},
-		{Address{Host: "192.0.2.77", Port: 1, OneOfAll: true}, ""},
+		{Address{Host: "192.0.2.77", Port: 1031}, "the machine lacks the address 192.0.2.77"},
+		{Address{Host: "192.0.2.77", Port: 1031, OneOfAll: true}, ""},
 		{Address{Host: "127.0.0.1", Port: taken, PortPlace: Place{Setting: "port"}}, "the setting port names port " + strconv.Itoa(taken)},
-		{Address{Host: "not a name", Port: 1}, "the name in"},
+		{Address{Host: "not a name", Port: 1031}, "the name in"},
 	} {
 		c.Place, c.Fatal = at, true
 		s.Addresses = []Address{c.Address}

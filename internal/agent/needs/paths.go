@@ -154,6 +154,7 @@ func (c *checker) checkPath(p Path) {
 	f := c.describe(p, d)
 	byRights := !machine.IsAbsent(d.err) && !errors.Is(d.err, errMode) && !errors.Is(d.err, errExists)
 	f.mendable = !machine.IsAbsent(d.err) && within(d.at, c.dataDirs()...) || machine.IsAbsent(d.err) && p.Access != Read && p.Access != Update && p.Access != execute
+	f.ofData = p.OfData && machine.IsAbsent(d.err)
 	f.fatal = p.Fatal && (!byRights || c.inside.Exact && !c.startsAsRoot())
 	f.changed = errors.Is(d.err, errSandbox) && c.definitionMayHaveChanged() || changedSince(c.inside, d.at, c.Started) || changedSince(c.inside, c.target(p.Path), c.Started) || c.usesDetachedMount()
 	c.fail(f)

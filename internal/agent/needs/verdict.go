@@ -180,6 +180,8 @@ type failure struct {
 	mendable bool
 	// losesData is true if the next start would lack data. A command that might repair things does not make up for that.
 	losesData bool
+	// ofData is explained at Fault.
+	ofData bool
 }
 
 // fail judges a failed need. It refuses only if the failure is fatal, something has changed, and nothing might repair it. If nothing has
@@ -215,7 +217,7 @@ func (c *checker) fail(f failure) {
 }
 
 func (c *checker) isCertain(f failure) bool {
-	return f.fatal && !c.Managed && !c.Hidden() && !c.mayBeRepaired(f)
+	return f.fatal && !c.Managed && !c.Hidden() && (f.ofData || !c.mayBeRepaired(f))
 }
 
 // raise turns the warning about a path into a refusal, if a certain failure lies in that path.
@@ -286,7 +288,7 @@ func (c *checker) checked(what string) {
 func (c *checker) checkFaults() {
 	for _, f := range c.Faults {
 		if !f.AtBoot {
-			c.fail(failure{Place: f.Place, cause: f.Cause, advice: f.Advice, detail: f.Detail, fatal: f.Fatal, changed: f.Proven})
+			c.fail(failure{Place: f.Place, cause: f.Cause, advice: f.Advice, detail: f.Detail, fatal: f.Fatal, ofData: f.OfData, changed: f.Proven})
 		}
 	}
 }

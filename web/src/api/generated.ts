@@ -53,6 +53,7 @@ export interface SettingChange {
   hidden?: boolean
   line?: number
   name: string
+  unique?: boolean
 }
 export interface Digest {
   action?: string
@@ -543,6 +544,7 @@ export interface ForecastChange {
   line?: number
   name: string
   nodes: string[]
+  unique?: boolean
 }
 export interface ForecastGap {
   count: number

@@ -148,7 +148,7 @@ func (o *options) listNeeds(p *needs.Process) needs.List {
 		needs.Path{Place: data.Place, Path: filepath.Join(data.Dir, database), Access: needs.Update, Fatal: true, What: "its database file"})
 	l.Paths = append(l.Paths, needs.Path{Place: data.Place, Path: filepath.Join(data.Dir, "member/snap"), Access: needs.Directory, Fatal: true, What: "the directory of its snapshots"})
 	for _, name := range segments {
-		l.Paths = append(l.Paths, needs.Path{Place: log.Place, Path: filepath.Join(log.Dir, name), Access: needs.Update, Fatal: true, What: "a file of its write-ahead log",
+		l.Paths = append(l.Paths, needs.Path{Place: log.Place, Path: filepath.Join(log.Dir, name), Access: needs.Update, Fatal: true, OfData: true, What: "a file of its write-ahead log",
 			Advice: "save a snapshot while the member still runs, and then replace the member"})
 	}
 	for _, name := range listeners {
@@ -193,7 +193,7 @@ func (o *options) lostSnapshots(p *needs.Process, version string) []needs.Fault 
 		slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".snap") }) {
 		return nil
 	}
-	return []needs.Fault{{Place: needs.Place{Setting: "member/snap"}, Fatal: true, Proven: true, Cause: "its snapshot files are gone, and its log does not reach back to the beginning",
+	return []needs.Fault{{Place: needs.Place{Setting: "member/snap"}, Fatal: true, Proven: true, OfData: true, Cause: "its snapshot files are gone, and its log does not reach back to the beginning",
 		Advice: "keep it running until it has written its next snapshot, or replace the member"}}
 }
 

@@ -26,7 +26,7 @@ var dataFiles = []struct {
 // listDataFiles adds the files in a data directory, including the tables and the journal that the server has open.
 func listDataFiles(dir string, l *needs.List) {
 	need := func(name, what string, access needs.Access) {
-		l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: what}, Path: filepath.Join(dir, name), Access: access, Fatal: true,
+		l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: what}, Path: filepath.Join(dir, name), Access: access, Fatal: true, OfData: true,
 			What: what + " in its data directory", Advice: saveData})
 	}
 	if l.View.Missing(filepath.Join(dir, "WiredTiger")) { // the check of the data reports that
@@ -59,7 +59,7 @@ func listDataFiles(dir string, l *needs.List) {
 		case !inside || what == "" || found[kind]:
 			continue
 		case file.Deleted: // the server rebuilds an index, and needs its journal only after a crash
-			l.Faults = append(l.Faults, needs.Fault{Place: needs.Place{Setting: what}, Proven: true, Fatal: kind == "collection" && l.View.Missing(file.Path),
+			l.Faults = append(l.Faults, needs.Fault{Place: needs.Place{Setting: what}, Proven: true, OfData: true, Fatal: kind == "collection" && l.View.Missing(file.Path),
 				Cause: what + " has been deleted or replaced while the server has it open", Advice: saveData, Detail: "The path is " + file.Path + "."})
 		case errors.Is(l.View.Access(file.Path, unix.R_OK|unix.W_OK), unix.EACCES):
 			need(name, what, needs.Update)

@@ -175,7 +175,7 @@ func reportedCause(current status) *reason.Reason {
 	switch {
 	case len(refusing) > 0:
 		return reason.New(record.ReasonReplicationLogin, "its login as a member is refused by %w", reason.List(reason.Named, refusing)).
-			Advise("check that all members have the same key file, or matching certificates")
+			Advise("give all members the same key file, or matching certificates, and restart each member whose files you have changed")
 	case current.TooStale:
 		return reason.New(record.ReasonLogGone, "it is too stale to catch up, because no member has the oplog entries that it needs, so it needs a new initial sync").
 			Advise("stop it, empty its dbPath, and start it")

@@ -31,6 +31,7 @@ db.getSiblingDB("admin").createRole({role: "replicante", roles: [], privileges: 
 db.getSiblingDB(%q).createUser({user: %q, pwd: "PASSWORD", roles: [{role: "replicante", db: "admin"}]})
 // optional action: "getParameter" shows changed parameters, a successor's ttlMonitorEnabled and the feature compatibility version, and an upgrade to another series needs it
 // optional action: "serverStatus" (standalone: also "listDatabases") detects an empty start, a short oplog, and parameters that were set at run time
+// optional action: "find" on admin.system.profile shows a slow-query threshold that was set at run time
 // optional action: "inprog" lets a run wait for mongodump, for backup cursors and for chunk migrations
 // in a sharded cluster, create the user in each replica set, and grant "inprog" in each shard; from MongoDB 8.0, also on the config servers
 // on the config servers, so that a campaign knows all shards and the balancer's state: %s`,

@@ -160,6 +160,11 @@ func (r running) applyCommands(o *startOptions, next settings, p *driver.Predict
 			p.Changes = append(p.Changes, record.SettingChange{Name: name, Before: live, After: cmp.Or(after, record.SettingDefault), File: at.File, Line: at.Line})
 		}
 	}
+	if slices.ContainsFunc(p.Changes, func(c record.SettingChange) bool {
+		return strings.HasPrefix(c.Name, "operationProfiling.slowOp") && r.live[c.Name] == ""
+	}) {
+		p.AddNotChecked("the driver's user needs find on admin.system.profile to see whether a command has already set the slow-query threshold")
+	}
 	switch {
 	case r.commands != nil && *r.commands == 0:
 	case r.commands == nil || r.parameters == nil:

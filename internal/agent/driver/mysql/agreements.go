@@ -71,6 +71,9 @@ func (n *nextStart) judgeAgreements(p *driver.Prediction, f driver.Facts) {
 			judge(a, n.variables.export(a.setting, n.variables[a.setting].value), n.variables.export(a.setting, next).At(at.File, at.Line))
 		}
 	}
+	if at := slices.IndexFunc(p.Changes, func(c record.SettingChange) bool { return c.Name == "server_id" }); at >= 0 && !n.own.isGalera() {
+		p.Changes[at].Unique = true
+	}
 	if next, known := n.nextProviderOptions(); known && n.own.componentSize() > 1 {
 		at := n.at(providerSetting)
 		judge(agreement{setting: "socket.ssl", kind: record.HarmAgainstMembers, effect: "it could not talk to the other nodes",

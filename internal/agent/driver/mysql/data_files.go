@@ -53,7 +53,7 @@ func (n *nextStart) addDataFiles(l *needs.List, dir string) {
 			need("aria_log_dir_path", name, "Aria's log", needs.Write)
 		case !lostTable && file.Deleted && strings.HasSuffix(name, ".ibd") && name != "mysql.ibd" && !strings.HasPrefix(name, "#") && n.isStillOpen(file):
 			lostTable = true
-			l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "tables"}, Path: file.Path, What: "the file of a table that it has open",
+			l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "tables"}, Path: file.Path, OfData: true, What: "the file of a table that it has open",
 				Fatal:  n.own.isMaria() && !n.process.View.Missing(strings.TrimSuffix(file.Path, "ibd")+"frm"),
 				Effect: "the table would be lost", Advice: "dump that table while the server still runs, drop it, and load it again"})
 		}
@@ -72,7 +72,7 @@ func (n *nextStart) addDataFiles(l *needs.List, dir string) {
 	l.Paths = append(l.Paths, needs.Path{Place: n.at("datadir"), Path: in("", "multi-master.info"), Access: needs.Write, Fatal: true, What: "the file multi-master.info"})
 	if n.process.View.Missing(in("", "mysql/db.MYI")) && n.variables["skip_grant_tables"].value != "ON" { // earlier releases kept these tables in MyISAM
 		for _, name := range []string{"db.frm", "db.MAI", "db.MAD", "global_priv.frm", "global_priv.MAI", "global_priv.MAD"} {
-			l.Paths = append(l.Paths, needs.Path{Place: n.at("datadir"), Path: in("", "mysql/"+name), Fatal: true, What: "the file mysql/" + name, Advice: copyFirst})
+			l.Paths = append(l.Paths, needs.Path{Place: n.at("datadir"), Path: in("", "mysql/"+name), Fatal: true, OfData: true, What: "the file mysql/" + name, Advice: copyFirst})
 		}
 	}
 }
@@ -125,13 +125,14 @@ func (n *nextStart) addGaleraFiles(l *needs.List, state, dir string) {
 // needContent adds a path, and a fault if somebody has emptied that file. The server goes on writing at its old offset, which leaves zeros
 // in place of the file's header.
 func (n *nextStart) needContent(l *needs.List, p needs.Path) {
+	p.OfData = true
 	l.Paths = append(l.Paths, p)
 	emptied, _ := machine.Read(n.process.View, p.Path, func(file *os.File, _ fs.FileInfo) (bool, error) {
 		header, err := io.ReadAll(io.LimitReader(file, 64))
 		return err == nil && len(bytes.Trim(header, "\x00")) == 0, nil
 	})
 	if emptied { // Aria survives that in some states
-		l.Faults = append(l.Faults, needs.Fault{Place: p.Place, Fatal: p.Fatal && !ariaLog.MatchString(filepath.Base(p.Path)), Proven: true,
+		l.Faults = append(l.Faults, needs.Fault{Place: p.Place, Fatal: p.Fatal && !ariaLog.MatchString(filepath.Base(p.Path)), Proven: true, OfData: true,
 			Cause: p.What + " has been emptied", Advice: p.Advice, Detail: "The path is " + p.Path + "."})
 	}
 }

@@ -175,7 +175,7 @@ func judgeLink(a answers, failing time.Duration, f *driver.Facts) {
 	if fault == nil {
 		return
 	}
-	f.Explained = refusedLogin(link.number("last_io_errno")) != nil
+	f.Explained = link.number("last_io_errno") != 0
 	switch key := fault.Value().Key; {
 	case key == record.ReasonReplicationStopped:
 		fault = explainStop(a, fault, f)
@@ -284,6 +284,8 @@ func refusedLogin(number int64) *reason.Reason {
 		return refused.Advise("check the user, password and grants")
 	case 1129, 1130:
 		return reason.Errorf("%w: this host is blocked or not allowed", refused)
+	case 1203, 1226:
+		return reason.Errorf("%w: the account has reached a limit", refused).Advise("raise its MAX_USER_CONNECTIONS, or its limits per hour, on the source")
 	case 1820, 1862:
 		return reason.Errorf("%w: the password has expired", refused)
 	case 2061, 3159:

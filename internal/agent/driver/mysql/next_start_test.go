@@ -35,7 +35,7 @@ func (w *watcher) foresee() string {
 	for _, f := range needs.Check(l.Context(), needs.Options{}, p.Needs...).Findings {
 		fatal := slices.ContainsFunc(p.Needs[0].Faults, func(o needs.Fault) bool { return o.Fatal && o.Cause == f.Cause }) ||
 			slices.ContainsFunc(p.Needs[0].Paths, func(o needs.Path) bool { return o.Fatal && o.What != "" && strings.Contains(f.Cause, o.What) })
-		if f.Verdict == needs.Warns {
+		if f.Verdict == needs.Warns || f.Verdict == needs.Refuses {
 			lines = append(lines, map[bool]string{true: "fatal: ", false: "warning: "}[fatal]+f.Cause)
 		}
 	}

@@ -55,13 +55,13 @@ func (s *start) file(name string) string { return filepath.Join(s.data, name) }
 
 // inData adds a path in the data directory. Without an effect, the server dies of its failure.
 func (s *start) inData(name string, access needs.Access, effect string) {
-	s.Paths = append(s.Paths, needs.Path{Place: needs.Place{Setting: name}, Path: s.file(name), Access: access, Fatal: effect == "",
+	s.Paths = append(s.Paths, needs.Path{Place: needs.Place{Setting: name}, Path: s.file(name), Access: access, Fatal: effect == "", OfData: true,
 		What: name + " in its data directory", Effect: effect})
 }
 
 // damaged adds a fault of the data directory. A running server does not disprove it.
 func (s *start) damaged(name string, fatal bool, cause, advice string) {
-	s.Faults = append(s.Faults, needs.Fault{Place: needs.Place{Setting: name}, Fatal: fatal, Proven: true, Cause: cause, Advice: advice})
+	s.Faults = append(s.Faults, needs.Fault{Place: needs.Place{Setting: name}, Fatal: fatal, Proven: true, OfData: true, Cause: cause, Advice: advice})
 }
 
 // addSignals adds the files that decide whether and how the server recovers.

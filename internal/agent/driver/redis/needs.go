@@ -126,11 +126,11 @@ func addJournalFiles(l *needs.List, at needs.Place, next conf.Values) {
 	const rewrite = "run BGREWRITEAOF on it now, which writes these files anew"
 	manifest, isList := manifestOf(next)
 	if info, err := l.View.Stat(manifest); isList && err == nil && info.Size() == 0 {
-		l.Faults = append(l.Faults, needs.Fault{Place: at, Fatal: true, Proven: true, Cause: "the manifest of its append-only files is empty", Advice: rewrite})
+		l.Faults = append(l.Faults, needs.Fault{Place: at, Fatal: true, Proven: true, OfData: true, Cause: "the manifest of its append-only files is empty", Advice: rewrite})
 	}
 	paths := journalFiles(l.View, next)
 	for i, path := range paths {
-		need := needs.Path{Place: at, Path: path, Fatal: true, What: "one of its append-only files", Advice: rewrite}
+		need := needs.Path{Place: at, Path: path, Fatal: true, OfData: true, What: "one of its append-only files", Advice: rewrite}
 		if i == len(paths)-1 && !strings.Contains(filepath.Base(path), ".base.") {
 			need.Access = needs.Update
 		}
