@@ -1,6 +1,7 @@
 package text
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -99,6 +100,7 @@ func explainWaitWith(w *record.Wait, v values, now time.Time) draft {
 	d := explainWaitItself(w, v, now)
 	if split := v.object("split"); split != nil {
 		if shown := explainSplit(split); !slices.Contains(d.Cause, shown.Cause[0]) { // a health check may have named it
+			shown.Command = cmp.Or(d.Command, shown.Command)
 			return d.causedBy(shown)
 		}
 	}
