@@ -35,7 +35,7 @@ type loggedServer struct {
 }
 
 func newLoggedServer(t *testing.T) loggedServer {
-	s := loggedServer{T: t, server: &server{timeout: time.Minute}, path: filepath.Join(t.TempDir(), "the log")}
+	s := loggedServer{T: t, server: &server{timeout: time.Minute, pending: newPendingFile(t.TempDir())}, path: filepath.Join(t.TempDir(), "the log")}
 	s.server.openLogs(Config{File: config.Datastore{LogFile: s.path}})
 	s.search = s.server.log
 	t.Cleanup(s.search.close)
@@ -85,6 +85,17 @@ func TestOnlyLinesSinceTheLastHealthyCheckOrStartNameACause(t *testing.T) {
 	s.wantReason(down, "its log reports a full disk; down")
 	s.logs(startAgain)
 	s.wantReason(down, "down")
+}
+
+func TestAnOldProcessThatIsHealthyHidesNoErrorOfItsSuccessor(t *testing.T) {
+	s := newLoggedServer(t)
+	s.search.skip()
+	if err := s.server.pending.change(func(p *pendingWork) { p.Stop = &stop{Until: time.Now().Add(time.Hour)} }); err != nil {
+		t.Fatal(err)
+	}
+	s.logs(startAgain, portTaken)
+	s.wantReason(withStatus(wire.StatusHealthy, ""), "")
+	s.wantReason(withStatus(wire.StatusUnavailable, "down"), "its log reports an address that is already in use; down")
 }
 
 func TestACauseOutlastsAFloodOfLinesButNotARestart(t *testing.T) {
@@ -247,7 +258,7 @@ func TestAmongTheOpenFilesTheMainLogIsFound(t *testing.T) {
 		defer file.Close()
 	}
 	kind, _ := kindNamed("opensearch")
-	s := &server{kind: kind, driver: probed{}, timeout: time.Minute}
+	s := &server{kind: kind, driver: probed{}, timeout: time.Minute, pending: newPendingFile("")}
 	if got := s.findLogs(t.Context(), os.Getpid()); got.lastingFile() != filepath.Join(dir, "shop.log") || got.User.UID != os.Getuid() {
 		t.Errorf("want shop.log, and this user; got %+v", got)
 	}

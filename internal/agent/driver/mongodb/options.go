@@ -143,7 +143,7 @@ func (o *startOptions) readFile(p *needs.Process) {
 	case err == nil && len(sections) > 0:
 		at.Line = empty[sections[0]].Line
 		o.fault = &needs.Fault{Place: at, Fatal: true, Cause: flatyaml.Where(at.File, at.Line) + " has the section " + sections[0] + " with nothing in it",
-			Advice: "remove that line, or make it a comment too"}
+			Advice: "indent the options that belong to it, or remove that line"}
 	case err == nil && len(parameterSection.FindAll(text, 2)) == 2:
 		at.Line = 1 + strings.Count(string(text[:parameterSection.FindAllIndex(text, 2)[1][0]]), "\n")
 		o.fault = &needs.Fault{Place: at, Fatal: true, Cause: flatyaml.Where(at.File, at.Line) + " repeats the section setParameter", Advice: "join both sections"}
