@@ -15,7 +15,8 @@ func findClashes(targets []record.Node, reports map[string]*record.StartReport) 
 	for _, n := range targets {
 		for _, c := range reports[n.NodeID].Changes {
 			if v := (value{n.WriteShard(), c.Name, c.After}); c.Unique && !c.Hidden && !c.AfterUnknown {
-				if holders[v] = append(holders[v], n.NodeID); len(holders[v]) == 2 {
+				holders[v] = append(holders[v], n.NodeID)
+				if len(holders[v]) == 2 {
 					all = append(all, v)
 				}
 			}

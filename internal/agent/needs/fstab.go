@@ -83,7 +83,8 @@ func (b *boot) checkFstab() {
 	for _, line := range parseFstab(linesOf(fstab)) {
 		point := b.mountPoint(line.point)
 		repeated := judged[point] // systemd takes the first line
-		if judged[point] = true; repeated || !line.isRequired() || !line.isMissing(missing) {
+		judged[point] = true
+		if repeated || !line.isRequired() || !line.isMissing(missing) {
 			continue
 		}
 		if unit, err := b.options.Boot.Mount(b.ctx, point); err != nil || unit.OwnFile {

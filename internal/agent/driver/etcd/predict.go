@@ -137,7 +137,8 @@ func (o *options) listNeeds(p *needs.Process) needs.List {
 		}
 		if strings.HasSuffix(file.Path, ".wal") {
 			segments = append(segments, filepath.Base(file.Path))
-			if log.Marker = max(log.Marker, filepath.Base(file.Path)); present && o.isNew("wal-dir", p) && o.values["wal-dir"].text != "" {
+			log.Marker = max(log.Marker, filepath.Base(file.Path))
+			if present && o.isNew("wal-dir", p) && o.values["wal-dir"].text != "" {
 				log.InUse = filepath.Dir(file.Path)
 			}
 		}

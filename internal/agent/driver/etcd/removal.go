@@ -57,7 +57,8 @@ func (e *etcd) Joining(ctx context.Context) *reason.Reason {
 			members, _ := e.peers.Get(address).members(ctx) // a voter that fails has no say
 			return members
 		})...)
-		switch w.asked = time.Now(); {
+		w.asked = time.Now()
+		switch {
 		case slices.ContainsFunc(lists, w.known.is):
 			w.unlisted = time.Time{}
 		case len(lists) > 0 && w.unlisted.IsZero():

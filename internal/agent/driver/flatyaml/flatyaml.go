@@ -105,3 +105,13 @@ func Where(file string, line int) string {
 	}
 	return fmt.Sprintf("line %d of %s", line, file)
 }
+
+// Texts returns the items of a file that is a list, or else its only value. A file that is not valid counts as one text, because a server's
+// parser may allow more, such as tabs.
+func Texts(file []byte) (texts []string) {
+	if yaml.Unmarshal(file, &texts) != nil {
+		texts = []string{string(file)}
+		_ = yaml.Unmarshal(file, &texts[0])
+	}
+	return texts
+}

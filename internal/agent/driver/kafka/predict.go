@@ -112,7 +112,8 @@ func (all properties) addNeeds(l *needs.List) {
 	})
 	for i := range l.Data {
 		d := &l.Data[i]
-		if d.Part = len(l.Data) > 1; d.Part {
+		d.Part = len(l.Data) > 1
+		if d.Part {
 			d.Prepare = "run kafka-storage.sh format with --ignore-formatted"
 		}
 		if len(dropped) > 0 && !slices.Contains(used, resolved(*d)) && d.File != "" && l.Edited(d.File) {

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-	"gopkg.in/yaml.v3"
 
+	"github.com/replicante-io/playbooks/internal/agent/driver/flatyaml"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 )
@@ -98,10 +98,7 @@ var validKey = regexp.MustCompile(`^[A-Za-z0-9+/=]{6,}$`)
 
 // parseKeys returns the keys in a key file, or nil if the server rejects it. The file is YAML, with one key or a list.
 func parseKeys(text []byte) (keys []string) {
-	if yaml.Unmarshal(text, &keys) != nil {
-		keys = []string{string(text)} // the server's parser allows tabs in more places
-		_ = yaml.Unmarshal(text, &keys[0])
-	}
+	keys = flatyaml.Texts(text)
 	for i := range keys {
 		keys[i] = strings.Join(strings.Fields(keys[i]), "")
 	}

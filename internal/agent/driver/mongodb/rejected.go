@@ -69,7 +69,8 @@ func (o *startOptions) rejectedOption(name string, now running, b build) *needs.
 	_, runs := now.options[name]
 	certain := b.community && b.listed() || !strings.Contains(name, ".") // each option is in a section
 	parameter, isParameter := strings.CutPrefix(name, parameterPrefix)
-	if parameter, _, _ = strings.Cut(parameter, "."); isParameter {
+	parameter, _, _ = strings.Cut(parameter, ".")
+	if isParameter {
 		if slices.Contains(runTimeOnly, parameter) {
 			return &needs.Fault{Place: at, Fatal: true, Cause: where + " sets " + parameter + ", which only a command may set", Advice: "remove that line"}
 		}
@@ -202,7 +203,8 @@ func unknownFlags(p *needs.Process, b build) (faults []needs.Fault) {
 			continue
 		}
 		f := needs.UnknownOption(needs.Place{}, name, known, "its command line has a flag that the server does not know")
-		if f.Proven = true; slices.Contains(removedFlags, name) || name == "nojournal" && !b.release.Behind(at("7.0")) {
+		f.Proven = true
+		if slices.Contains(removedFlags, name) || name == "nojournal" && !b.release.Behind(at("7.0")) {
 			f.Fatal, f.Advice = true, "remove --"+name
 		}
 		if f.Fatal {

@@ -158,7 +158,8 @@ func (m *mysql) askNeighbours(ctx context.Context, own *server, replicas []membe
 		if source.checkSourceOf(last) != nil {
 			break
 		}
-		if last = source.Server; hops == 0 {
+		last = source.Server
+		if hops == 0 {
 			found.linked = append(found.linked, last)
 		}
 		siblings, _ := last.replicas(ctx) // an unknown member proves no clash

@@ -133,7 +133,8 @@ var hostName = oneOf(`[\w.-]+`)
 func (n *nextStart) listed(index string) (paths []string, read bool) {
 	text, _, err := n.process.View.ReadFile(index) // the need of the index reports an error
 	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			paths = append(paths, needs.Launch{Dir: n.variables["datadir"].value}.Path(line))
 		}
 	}

@@ -119,7 +119,8 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 
 // observe notes what the server's process shows. The argument may be nil.
 func (n *nextStart) observe(process *needs.Process) {
-	if n.process = process; process != nil {
+	n.process = process
+	if process != nil {
 		n.openFiles, _ = machine.OpenFiles(process.PID, maxOpenFiles)
 		_, n.otherProgram = machine.Program(process.PID)
 	}

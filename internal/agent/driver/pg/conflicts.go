@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -46,7 +46,7 @@ func (v values) conflicts() (all []conflict) {
 		conflict{"huge_pages", major >= 15 && v["huge_pages"] == "on" && v["shared_memory_type"] == "sysv", "shared_memory_type is sysv"},
 		conflict{"ssl_max_protocol_version", major >= 13 && tls && v["ssl_max_protocol_version"] != "" && v["ssl_max_protocol_version"] < v["ssl_min_protocol_version"],
 			"ssl_min_protocol_version is higher"},
-		conflict{"ssl_ciphers", tls && driver.OnlyTLS13Ciphers(v["ssl_ciphers"]), "it has only ciphers of TLS 1.3, which do not count there"},
+		conflict{"ssl_ciphers", tls && machine.OnlyTLS13Ciphers(v["ssl_ciphers"]), "it has only ciphers of TLS 1.3, which do not count there"},
 		conflict{"listen_addresses", !nameList.MatchString(v["listen_addresses"]), "a comma in that list is missing or left over"},
 		conflict{"listen_addresses", empty("listen_addresses") && empty("unix_socket_directories"), "unix_socket_directories is empty too"})
 }

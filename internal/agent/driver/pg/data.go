@@ -119,7 +119,8 @@ func (s *start) addState() {
 	case err == nil && len(names) == 0: // the stop may write the latest page again
 		s.damaged("pg_xact", false, "pg_xact in its data directory is empty", "save the data while the server still runs, and then restore a backup")
 	case err == nil && len(names) < maxNames:
-		if names = slices.DeleteFunc(names, func(name string) bool { return !segmentOfStatus.MatchString(name) }); len(names) > 0 {
+		names = slices.DeleteFunc(names, func(name string) bool { return !segmentOfStatus.MatchString(name) })
+		if len(names) > 0 {
 			s.inData("pg_xact/"+names[len(names)-1], needs.Update, "")
 		}
 	}

@@ -65,6 +65,13 @@ func RefusesLogin(err error) bool {
 	return ok && (strings.HasPrefix(refused.Code, "28") || refused.Code == "3D000" || refused.Code == NotAllowed)
 }
 
+// JudgeRefusal reports whether an error of a login is the server's answer, and whether another process with that login would get it too.
+func JudgeRefusal(err error) (answered, certain bool) {
+	const wrongPassword = "28P01"
+	answer, answered := errors.AsType[*pgconn.PgError](err)
+	return answered, answered && (answer.Code == wrongPassword || RefusesLogin(err) && answer.Routine != "auth_failed") // ident would see another user
+}
+
 // WaitsForStandbys reports whether commits wait for synchronous standbys with this value of synchronous_commit.
 func WaitsForStandbys(value string) bool {
 	return value != "local" && value != "off" && value != "false"

@@ -33,7 +33,8 @@ type SpanMeter struct {
 func (m *SpanMeter) Span(history string, position, kept int64, now time.Time) time.Duration {
 	const sampleEvery = 2 * time.Second
 	m.samples = slices.DeleteFunc(m.samples, func(s walSample) bool { return history != m.history || now.Sub(s.at) > driver.StopTime })
-	if m.history = history; len(m.samples) == 0 || now.Sub(m.samples[len(m.samples)-1].at) >= sampleEvery {
+	m.history = history
+	if len(m.samples) == 0 || now.Sub(m.samples[len(m.samples)-1].at) >= sampleEvery {
 		m.samples = append(m.samples, walSample{position, now})
 	}
 	for _, s := range slices.Backward(m.samples) {

@@ -199,7 +199,8 @@ func (c *Client) knockAll(ctx context.Context, s *Server, postmaster int) {
 				if !locksOut(s.rules, l, offersTLS) {
 					continue
 				}
-				if knocks++; knocks > maxKnocks || ctx.Err() != nil {
+				knocks++
+				if knocks > maxKnocks || ctx.Err() != nil {
 					return
 				}
 				if knock(ctx, c.config, door, l, offersTLS) {

@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgpassfile"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/pg"
@@ -59,7 +58,6 @@ func ownLogin(process *needs.Process, conninfo, address string) (login driver.Lo
 // tryOwnLogin logs in at the upstream server as the standby would. It reports whether it has tried, and whether the server has
 // certainly refused.
 func (p *postgresql) tryOwnLogin(ctx context.Context, pid int, conninfo, upstream string) (tried, refused bool) {
-	const wrongPassword = "28P01"
 	process, err := p.config.Process(ctx, pid)
 	if err != nil {
 		return false, false
@@ -82,9 +80,9 @@ func (p *postgresql) tryOwnLogin(ctx context.Context, pid int, conninfo, upstrea
 	}
 	for i, way := range ways {
 		err := pg.NewClient(driver.Config{Login: login, TLS: way, Host: p.config.Host}, upstream).TryReplication(ctx)
-		answer, answered := errors.AsType[*pgconn.PgError](err)
+		answered, certain := pg.JudgeRefusal(err)
 		switch {
-		case answered && (answer.Code == wrongPassword || pg.RefusesLogin(err) && answer.Routine != "auth_failed"): // ident would see another user
+		case certain:
 			refused = true
 		case err == nil || answered || i == len(ways)-1 || !strings.Contains(err.Error(), "refused TLS"):
 			return true, false

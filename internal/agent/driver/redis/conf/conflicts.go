@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
 )
 
 // UsesTLS reports whether a starting server reads the TLSFiles.
@@ -68,7 +68,7 @@ func (o Outcome) Conflicts() (problems []Problem) {
 		{"tls-protocols", tls && slices.ContainsFunc(strings.Fields(strings.ToLower(v["tls-protocols"].Text)), func(word string) bool {
 			return !slices.Contains([]string{"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}, word)
 		}), `has an invalid value for tls-protocols; write it as in "TLSv1.2 TLSv1.3"`},
-		{"tls-ciphers", tls && driver.OnlyTLS13Ciphers(v["tls-ciphers"].Text), "has only ciphers of TLS 1.3 in tls-ciphers; those belong in tls-ciphersuites"},
+		{"tls-ciphers", tls && machine.OnlyTLS13Ciphers(v["tls-ciphers"].Text), "has only ciphers of TLS 1.3 in tls-ciphers; those belong in tls-ciphersuites"},
 		{"logfile", v["logfile"].Text != "" && o.view.Missing(filepath.Dir(v.Path("logfile"))), "puts logfile into a directory that does not exist"},
 	} {
 		if c.holds {
