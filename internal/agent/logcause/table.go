@@ -91,7 +91,7 @@ var badSettings = []sign{
 		"FATAL: *because of insufficient parameter settings",
 		"[ERROR]*unknown variable", "[ERROR]*unknown option", "[ERROR]*Error while setting value", "Fatal error in defaults handling", // MariaDB and MySQL
 		"Unrecognized option", "Error parsing YAML config", "Error parsing command line", "Error parsing option", // MongoDB
-		"Requested option conflicts with current storage engine option", "Error during global initialization*BadValue", "Unable to acquire security key",
+		"Requested option conflicts with current storage engine option", "Error during global initialization*BadValue",
 		"flag provided but not defined", "invalid value*for flag", "error verifying flags", "failed to verify flags", // etcd
 		"kafka.common.config.ConfigException", "kafka.common.InconsistentNodeIdException", // Kafka
 		"SettingsException", "unknown setting [", // OpenSearch

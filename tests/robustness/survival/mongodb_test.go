@@ -45,7 +45,7 @@ var mongodbTrials = group{"mongodb", mongodb, []trial{
 	{name: "the member's own name", names: "does not resolve", state: awaitPrimary, certain: true,
 		setUp: "add /etc/hosts '127.0.0.1 db-old'; add $GF replication: '  replSetName: rs' '  oplogSizeMB: 10'; systemctl restart mongod; until mongo_data; do sleep 0.5; done; " +
 			mongo(`"replSetInitiate": {"_id": "rs", "members": [{"_id": 0, "host": "db-old:27017"}]}`) + "; " + awaitPrimary,
-		twin: "add /etc/hosts '127.0.0.1 db-new'; " + awaitPrimary, fault: awaitPrimary + "; sed -i /db-old/d /etc/hosts"},
+		twin: "add /etc/hosts '127.0.0.1 db-new'; " + awaitPrimary, fault: awaitPrimary + "; sed -i /db-old/d /etc/hosts; sleep 6"}, // Go reads that file at most every 5 s
 	{name: "an empty section", twin: "add $GF replication: '  replSetName:' '#security:'", fault: "sed -i 's/^#security/security/' $GF", names: "with nothing in it", certain: true},
 	{name: "a mistyped option", twin: "add $GF '  ipv6: false'", fault: "add $GF '  bindIpp: 127.0.0.1'", names: "Write net.bindIp", certain: true},
 	{name: "another data directory", twin: "touch $GF", fault: "install -d -o mongodb /srv/new; sed -i 's|/var/lib/mongodb|/srv/new|' $GF", names: "storage.dbPath", certain: true},
