@@ -189,6 +189,8 @@ func (p *problem) accompanies(effect *problem) bool {
 	switch {
 	case effect.code == record.FindingNodeForeign: // the node has founded a datastore of its own
 		return p.node == effect.node
+	case effect.code == record.FindingRestartRisky && p.code == record.FindingShardSplit: // its files are still those of a replica
+		return p.node == effect.node && effect.key() == record.ReasonUnmetNeed
 	case effect.code == record.FindingMemberWithoutAgent: // the datastore that the node has left still lists it
 		named, _ := effect.data["named"].([]any)
 		return len(named) == 1 && p.node.Upkeep != nil && slices.ContainsFunc(p.node.Upkeep.Aliases, func(alias string) bool { return named[0] == alias })

@@ -41,7 +41,8 @@ const (
 // kinds lists the findings of a cluster. Within a rank, the worse comes first.
 var kinds = []kind{
 	{record.FindingShardSplit, anError, writes, explains{
-		record.FindingNodeUnhealthy: byKey, record.FindingRestartWaits: byKey, record.FindingNodeForeign: accompanies, record.FindingMemberWithoutAgent: accompanies}},
+		record.FindingNodeUnhealthy: byKey, record.FindingRestartWaits: byKey, record.FindingNodeForeign: accompanies, record.FindingMemberWithoutAgent: accompanies,
+		record.FindingRestartRisky: accompanies}},
 	{record.FindingWritesDown, anError, writes, explains{
 		record.FindingNodeUnhealthy: sameCause | byKey, record.FindingNoFailover: sameCause, record.FindingRestartWaits: sameCause | byKey}},
 

@@ -147,7 +147,7 @@ func (s *serverStatus) isAt(name, address string) bool {
 // predictInPlace fills the prediction cache, as the refresher of a running agent does.
 func (d *Datastore) predictInPlace(ctx context.Context, status *serverStatus) *prediction {
 	predicted := d.predictAll(ctx, status, false, nil)
-	if wait := time.Until(predicted.machine.Settles); wait > 0 && retry.Sleep(ctx, wait) {
+	if at := predicted.machine.Settles; !at.IsZero() && retry.Sleep(ctx, time.Until(at)) {
 		predicted = d.predictAll(ctx, status, false, nil)
 	}
 	d.predictions.keepPrediction(time.Now(), status, predicted)

@@ -52,7 +52,7 @@ func (c *checker) checkKeys() {
 			}
 			continue
 		}
-		if settles := changed.Add(renewalTime); pair.Fatal && time.Now().Before(settles) && time.Until(settles) <= renewalTime {
+		if settles := changed.Add(renewalTime); pair.Fatal && !f.fatal && time.Until(settles) <= renewalTime {
 			c.result.Settles = settles
 		}
 		c.fail(f)
