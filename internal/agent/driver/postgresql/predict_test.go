@@ -234,7 +234,8 @@ func TestTheSharedMemoryIsALowerBoundThatExceedsTheBuffers(t *testing.T) {
 			m.stop()
 			m.startAgain()
 			size, _ := strconv.ParseInt(m.sql("SELECT pg_size_bytes(current_setting('shared_memory_size'))"), 10, 64)
-			if got := next.Needs[0].Memory.Bytes; got > size || got < size/10*8 || !strings.HasPrefix(edit, "max_") && got < size-4<<20 {
+			buffers, _ := strconv.ParseInt(m.sql("SELECT pg_size_bytes(current_setting('shared_buffers'))"), 10, 64)
+			if got := next.Needs[0].Memory.Bytes; got > size || got < size/10*8 || got <= buffers+buffers/100 {
 				t.Errorf("%q: want a little less than %d; got %d", edit, size, got)
 			}
 		}
