@@ -1,6 +1,7 @@
 package text
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/replicante-io/playbooks/playbook"
@@ -89,13 +90,16 @@ func repairDown(v values) string {
 		}
 	}
 	advice := ""
+	const repair = "Repair the nodes that are down."
 	for _, node := range v.objects("named") {
 		switch {
 		case node.text("status") == "" || restartedHealthy(node) || node.text("run") != "":
 		case node.text("status") == string(record.StatusUnknown):
 			advice = "A node counts as out of service while it is UNKNOWN, even if its server runs. Fix what its agent reports."
+		case node.text("status") == string(record.StatusUnhealthy): // that may only follow from a node that is UNKNOWN
+			advice = cmp.Or(advice, repair)
 		default:
-			return "Repair the nodes that are down."
+			return repair
 		}
 	}
 	return advice
