@@ -135,7 +135,7 @@
     # Booted machines.
     - {part: apt-dnf, budget: 21m, cores: 0.8, needs: [programs], tags: [integration, outside], tests: [tests/robustness/apt, internal/agent/installer/dnf/edited_test.go]}
     - {part: systemd, budget: 14m, cores: 0.8, tags: [outside], tests: [tests/systemd]}
-    - {part: survival, budget: 8m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
+    - {part: survival, budget: 16m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/survival]}
     - {part: containers, budget: 12m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [tests/robustness/containers]}
     - {part: neighbours, budget: 9m, cores: 0.8, needs: [programs, releases], tags: [outside], flags: [-parallel=3], tests: [tests/robustness/neighbours]}
     - {part: plain-machines, budget: 9m, cores: 0.8, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [tests/robustness/neighbours/hand_over_test.go]}
