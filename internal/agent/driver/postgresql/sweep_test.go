@@ -38,8 +38,8 @@ var unswept = strings.Fields(
 	"config_file application_name client_encoding transaction_isolation transaction_read_only transaction_deferrable " +
 		// These settings have one valid value in some of the tested builds.
 		"bonjour huge_page_size debug_discard_caches " +
-		// A change of this setting is a harm.
-		"default_transaction_read_only " +
+		// A change of these settings is a harm.
+		"default_transaction_read_only synchronous_standby_names " +
 		// This setting changes the names of all users.
 		"db_user_namespace")
 
