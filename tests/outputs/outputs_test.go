@@ -119,8 +119,9 @@ func TestARestartThatWaitsAndThenFails(t *testing.T) {
 	x.Do("node", "release", "carts-3", "-c", "carts", "--holder", "repairs")
 	x.types("run watch last -c carts", "run get last -c carts", "node get carts-2 -c carts")
 	// The watch joins equal lines only if one poll has brought both.
-	apart := regexp.MustCompile(`carts-1: (NOT_REACHED: .*)\n.*carts-3: NOT_REACHED: .*`)
-	golden.Compare(t, "failed.txt", apart.ReplaceAllString(x.screen.String(), "2 nodes: $1: carts-1, carts-3"))
+	const unreached = "NOT_REACHED: the run failed before this node's turn"
+	apart := regexp.MustCompile(`carts-1: ` + unreached + `\n\S+ +carts-3: ` + unreached)
+	golden.Compare(t, "failed.txt", apart.ReplaceAllString(x.screen.String(), "2 nodes: "+unreached+": carts-1, carts-3"))
 }
 
 func TestTheExampleOfTheREADMEIsTheWholeOutputOfTheDemo(t *testing.T) {
