@@ -112,6 +112,20 @@ func TestAgentsThatDoNotAnswerDelayAStartOnlyForAMoment(t *testing.T) {
 	})
 }
 
+func TestASlowAgentDoesNotLetAnUnknownActionPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newInstallation(t, 1, needsActions)
+		h.keys = map[string][]string{"node-1": {"x/b", "x/c"}}
+		h.fleet.hangs["http://node-1"] = true
+		h.lead()
+		defer h.kill()
+		_, err := h.current.Start(t.Context(), record.Request{}, record.RunRequest{Playbook: "test", Cluster: "c"})
+		if got := refusedActions(t, err); got != "x/a of step a: 1 of 1: node-1" {
+			t.Errorf("refused: %q", got)
+		}
+	})
+}
+
 func TestALargeClusterIsNotAskedForItsActions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newInstallation(t, 200, needsActions)

@@ -92,19 +92,20 @@ func (s *Starter) resolveActions(ctx context.Context, document record.Document, 
 }
 
 // askActions asks the agents of doubtful nodes for their actions. It returns an updated copy of the known nodes, and the responses
-// by node.
+// by node. The list in a node's key stands in for a response that does not come in time.
 func (s *Starter) askActions(ctx context.Context, known, doubtful []record.Node) (latest []record.Node, answers map[string][]string) {
 	asking, cancel := context.WithTimeout(ctx, actionsTimeout)
 	defer cancel()
 	answers = s.fleet.Inventory.AskActions(asking, doubtful)
-	asked := map[string]bool{}
 	for i := range doubtful {
-		asked[doubtful[i].NodeID] = true
+		if n := &doubtful[i]; answers[n.NodeID] == nil && n.Kinds != nil {
+			answers[n.NodeID] = n.Kinds
+		}
 	}
 	latest = slices.Clone(known)
 	for i := range latest {
-		if n := &latest[i]; asked[n.NodeID] {
-			n.Kinds = answers[n.NodeID]
+		if kinds := answers[latest[i].NodeID]; kinds != nil {
+			latest[i].Kinds = kinds
 		}
 	}
 	return latest, answers
@@ -166,8 +167,8 @@ func anyKnows(nodes []record.Node, action string) bool {
 	return false
 }
 
-// unknownActions returns the actions for which the run must be refused. An action is included only if an agent has just confirmed
-// that it lacks the action.
+// unknownActions returns the actions for which the run must be refused. An action is included only if a node that was just asked
+// lacks it.
 func unknownActions(uses []actionUse, nodes []record.Node, answers map[string][]string) []map[string]any {
 	var unknown []map[string]any
 	for _, use := range uses {
