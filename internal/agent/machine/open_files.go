@@ -44,6 +44,21 @@ func OpenFiles(pid, limit int) (files []OpenFile, descriptors int) {
 	return files, len(numbers)
 }
 
+// DeletedFiles returns the former paths of all deleted files that a process has open.
+func DeletedFiles(pid int) (paths []string) {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return nil
+	}
+	links, _ := p.FileDescriptorTargets() // the list is empty if this user may not inspect the process
+	for _, link := range links {
+		if path, gone := strings.CutSuffix(link, deleted); gone {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
 // UsesDetachedMount reports whether a process still has files on a mount that was removed, as by umount -l.
 func UsesDetachedMount(pid int, files []OpenFile) bool {
 	mounts, err := procfs.GetProcMounts(pid)

@@ -17,7 +17,7 @@ type List struct {
 	*Process
 	// Companion names a helper of the node, such as "its Sentinel". Only a reboot restarts it. It is empty for the server.
 	Companion string
-	// Managed is true if a manager such as Patroni starts the process, and may repair anything first. The manager has a List too.
+	// Managed is true if a manager such as Patroni starts the process, and may first repair anything but its data. The manager has a List too.
 	Managed  bool
 	Wrappers []Wrapper
 	// OtherJar is true if the server's own jar has been replaced. The new one may need other libraries.

@@ -217,7 +217,7 @@ func (c *checker) fail(f failure) {
 }
 
 func (c *checker) isCertain(f failure) bool {
-	return f.fatal && !c.Managed && !c.Hidden() && (f.ofData || !c.mayBeRepaired(f))
+	return f.fatal && !c.Hidden() && (f.ofData || !c.Managed && !c.mayBeRepaired(f))
 }
 
 // raise turns the warning about a path into a refusal, if a certain failure lies in that path.

@@ -44,20 +44,15 @@ func (n *nextStart) addDataFiles(l *needs.List, dir string) {
 			need("innodb_data_home_dir", file.name, "InnoDB's system tablespace", needs.Update)
 		}
 	}
-	lostTable := false // one is enough
 	for _, file := range n.openFiles {
 		switch name := filepath.Base(file.Path); {
 		case undoFile.MatchString(name) && n.own.isMaria(): // MySQL makes new ones after a clean stop
 			need("innodb_undo_directory", name, "an undo tablespace", needs.Update)
 		case ariaLog.MatchString(name): // Aria begins a new log if all are gone
 			need("aria_log_dir_path", name, "Aria's log", needs.Write)
-		case !lostTable && file.Deleted && strings.HasSuffix(name, ".ibd") && name != "mysql.ibd" && !strings.HasPrefix(name, "#") && n.isStillOpen(file):
-			lostTable = true
-			l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "tables"}, Path: file.Path, OfData: true, What: "the file of a table that it has open",
-				Fatal:  n.own.isMaria() && !n.process.View.Missing(strings.TrimSuffix(file.Path, "ibd")+"frm"),
-				Effect: "the table would be lost", Advice: "dump that table while the server still runs, drop it, and load it again"})
 		}
 	}
+	n.addLostTable(l)
 	if n.own.isGalera() && n.startsOn("wsrep_on") {
 		n.addGaleraFiles(l, in("wsrep_data_home_dir", "grastate.dat"), dir)
 	}
@@ -77,10 +72,22 @@ func (n *nextStart) addDataFiles(l *needs.List, dir string) {
 	}
 }
 
-// isStillOpen rules out a table that was being dropped.
-func (n *nextStart) isStillOpen(file machine.OpenFile) bool {
-	files, _ := machine.OpenFiles(n.process.PID, maxOpenFiles)
-	return slices.Contains(files, file)
+// addLostTable adds the first table that exists only as long as the server keeps its deleted file open.
+func (n *nextStart) addLostTable(l *needs.List) {
+	for _, path := range machine.DeletedFiles(n.process.PID) {
+		name, isTable := strings.CutSuffix(filepath.Base(path), ".ibd")
+		if !isTable || name == "mysql" || strings.HasPrefix(name, "#") || !slices.Contains(machine.DeletedFiles(n.process.PID), path) { // a drop closes it at once
+			continue
+		}
+		// To drop a table, MySQL closes its file and then deletes it. MariaDB may close it last, but removes the table's definition too.
+		table, _, _ := strings.Cut(name, "#P#")
+		defined := !n.own.isMaria() || !n.process.View.Missing(filepath.Join(filepath.Dir(path), table+".frm"))
+		if n.process.View.Missing(path) {
+			l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "tables"}, Path: path, OfData: true, What: "the file of a table that it has open",
+				Fatal: defined, Effect: "the table would be lost", Advice: "dump that table while the server still runs, drop it, and load it again"})
+			return
+		}
+	}
 }
 
 func (n *nextStart) addMySQLFiles(l *needs.List, need func(setting, name, what string, _ needs.Access), in func(setting, name string) string) {

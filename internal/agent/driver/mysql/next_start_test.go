@@ -40,7 +40,7 @@ func (w *watcher) foresee() string {
 		}
 	}
 	for _, c := range p.Changes {
-		lines = append(lines, fmt.Sprintf("change: %s %s %s", c.Name, c.Before, c.After))
+		lines = append(lines, fmt.Sprintf("change: %s %s %s%s", c.Name, c.Before, c.After, map[bool]string{true: ", unique"}[c.Unique]))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -119,6 +119,8 @@ const (
 	withPlugins = "MariaDB$" // the newer MariaDB is installed without its plugins
 )
 
+const partitioned = "CREATE TABLE shop.parts (n int PRIMARY KEY) PARTITION BY HASH (n) PARTITIONS 2; INSERT INTO shop.parts VALUES (1), (2)"
+
 var startCases = []startCase{
 	{options: "innodb_page_size=16k\nlower_case_table_names=0\nmax_allowed_packet=1GB\ncharacter_set_server=utf8mb4\ndefault_storage_engine=innodb\ndefault_time_zone=SYSTEM\n" +
 		"innodb_data_file_path=ibdata1:10M:autoextend:max:2G\nrelay_log=relay\nlog_bin=./bin\nserver_id=2\nsql_mode=traditional\nlong_query_time=.5\nevent_scheduler=1\n" +
@@ -171,7 +173,9 @@ var startCases = []startCase{
 	{only: "MariaDB 11", shell: "rm undo002", want: "fatal: an undo tablespace"},
 	{only: "MariaDB", shell: "chown root: aria_log.00000001", want: "fatal: the user"},
 	{only: "MariaDB", shell: "rm mysql/global_priv.MAD", want: "fatal: the file mysql/global_priv.MAD"},
-	{only: "MariaDB", sql: "SELECT * FROM shop.written", shell: "rm shop/written.ibd", probe: "SELECT * FROM shop.written", want: "fatal: the file of a table"},
+	{sql: "SELECT * FROM shop.written", shell: "rm shop/written.ibd", probe: "SELECT * FROM shop.written", want: "fatal: the file of a table"},
+	{sql: partitioned, shell: "rm shop/parts#?#p1.ibd", probe: "SELECT * FROM shop.parts", want: "fatal: the file of a table"},
+	{sql: partitioned + "; TRUNCATE shop.parts; ALTER TABLE shop.parts COALESCE PARTITION 1; ALTER TABLE shop.written FORCE; DROP TABLE shop.parts"},
 	{only: "MySQL", shell: "rm mysql.ibd", want: "fatal: the data dictionary"},
 	{shell: "rm bin.0*", want: "fatal: the last binary log"},
 	{shell: "rm relay.0*", want: "cannot_follow: relay_log The relay log that it is applying"},
@@ -204,7 +208,7 @@ func TestASourceIsRefusedIfItsReplicaCouldNotFollow(t *testing.T) {
 		n, w := l.nodes[0], l.nodes[0].watch()
 		var original string
 		n.editFile(func(old string) string { original = old; return old })
-		for lines, want := range map[string]string{"server_id=2": "against_members: server_id", "server_id=9": "change: server_id", "skip_log_bin": "against_members: log_bin",
+		for lines, want := range map[string]string{"server_id=2": "against_members: server_id", "server_id=9": "change: server_id 1 9, unique", "skip_log_bin": "against_members: log_bin",
 			"skip_networking": "against_members: skip_networking", "port=1": "against_members: port", "log_bin=other": "against_members: log_bin",
 			"read_only": "warning: after a crash, it would start read-only"} {
 			n.editFile(func(string) string { return original + lines + "\n" })

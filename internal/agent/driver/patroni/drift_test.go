@@ -95,6 +95,10 @@ func TestARestartUnderPatroniHoldsNoSurprise(t *testing.T) {
 			Apply: func(_ *drivertest.Fleet, c drivertest.Copies) {
 				c.(*lab).members[0].configure(`{"postgresql": {"parameters": {"max_files_per_process": 900}}}`)
 			}},
+		{Name: "a lost directory of the data", Start: pair(4, true), Harm: record.HarmUnmetNeed, Names: []string{"pg_twophase"},
+			Apply: func(f *drivertest.Fleet, _ drivertest.Copies) {
+				f.Lab.Command("rmdir", f.Lab.Dir+"/pg-2/data/pg_twophase")
+			}},
 		{Name: "bad line", Start: pair(4, true), Harm: record.HarmFileError, Names: []string{"postgresql.base.conf"},
 			Apply: func(f *drivertest.Fleet, _ drivertest.Copies) {
 				f.Lab.WriteFile("pg-2/data/postgresql.base.conf", "work_mem = 4mb\n")
