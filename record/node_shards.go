@@ -2,7 +2,6 @@ package record
 
 import (
 	"slices"
-	"strings"
 )
 
 // KnownShards returns the current shards of a node, or else the shards that it last reported. It includes a shard that only counts votes.
@@ -20,9 +19,8 @@ func (n *Node) DataShards() []Shard {
 		return shards
 	}
 	for i, s := range shards {
-		// MongoDB's agents add a shard for votes without naming it in VotingShard.
-		unnamed := i > 0 && n.Upkeep.Driver == "mongodb" && strings.HasSuffix(s.ID, "-votes")
-		if unnamed || s.ID != "" && s.ID == n.Upkeep.VotingShard {
+		ownVotes := i > 0 && s.ID == shards[0].ID+"-votes" // unlike VotingShard, it belongs to one data shard
+		if ownVotes || s.ID != "" && s.ID == n.Upkeep.VotingShard {
 			return slices.Concat(shards[:i], shards[i+1:])
 		}
 	}

@@ -206,6 +206,9 @@ func AsSentence(clause string) string {
 	if clause == "" {
 		return ""
 	}
+	if first, _, _ := strings.Cut(clause, " "); strings.ContainsAny(first, "_/") { // the name of a setting or a file
+		return clause + "."
+	}
 	return strings.ToUpper(clause[:1]) + clause[1:] + "."
 }
 

@@ -42,7 +42,7 @@ func TestThePlanForeseesAHandOverBetweenSeries(t *testing.T) {
 				n.Role = record.RolePrimary
 			}
 			if changes {
-				installed[n.NodeID] = release.Release{Product: release.Redis, Version: next + ".1"}
+				installed[n.NodeID] = release.Release{Product: "redis", Version: next + ".1"}
 			}
 			known = append(known, n)
 			stage.Batches = append(stage.Batches, record.PlanBatch{Nodes: []record.PlanNode{{Node: n.NodeID, Role: n.Role, Steps: []record.PlanNodeStep{{Step: "hand_over"}, {Step: "restart"}}}}})

@@ -65,6 +65,9 @@ type Sentinel struct {
 	Unit      string     `key:"unit" usage:"the systemd unit that runs the Sentinel's container"`
 }
 
+// Companion returns the section about the server's helper process, or nil.
+func (d *Datastore) Companion() *Sentinel { return d.Sentinel }
+
 // Replace names the commands that do the work of built-in actions.
 type Replace struct {
 	HandOver string `key:"hand_over" usage:"the name of your own action that makes another member the primary"`

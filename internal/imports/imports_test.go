@@ -47,20 +47,20 @@ var allowed = map[string][]string{
 	"internal/agent/installer/apt":  {"internal/agent/reason", "internal/agent/installer", "internal/agent/machine", "internal/escape"},
 	"internal/agent/installer/dnf":  {"internal/atomicfile", "internal/release", "internal/agent/reason", "internal/agent/installer", "internal/agent/machine", "internal/escape"},
 	"internal/agent/installer":      {"internal/release", "internal/agent/reason", "internal/agent/machine", "internal/agent/units", "internal/retry", "record"},
-	"internal/agent/driver":         {"internal/agent/handover", "internal/release", "internal/agent/needs", "internal/agent/machine", "internal/agent", "internal/agent/reason", supervisor, "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
-	drivers + "etcd":                {"internal/release", "internal/spelling", "internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/failpoint", "record", "internal/escape"},
-	drivers + "kafka":               {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "record", "internal/escape"},
-	drivers + "mysql":               {"internal/spelling", "internal/agent/handover", "internal/atomicfile", "internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/retry", "record"},
-	drivers + "opensearch":          {"internal/release", "internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/duration", "internal/failpoint", "record"},
-	drivers + "patroni":             {"internal/release", "internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "pg", "internal/agent/machine", "agent/wire", "internal/config", "internal/failpoint", "record"},
+	"internal/agent/driver":         {"internal/agent/logcause", "internal/agent/handover", "internal/release", "internal/agent/needs", "internal/agent/machine", "internal/agent", "internal/agent/reason", supervisor, "agent/wire", "internal/failpoint", "internal/retry", "record"}, // also applies to each driver
+	drivers + "etcd":                {"internal/agent/logcause", "internal/release", "internal/spelling", "internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/failpoint", "record", "internal/escape"},
+	drivers + "kafka":               {"internal/agent/logcause", "internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "record", "internal/escape"},
+	drivers + "mysql":               {"internal/agent/logcause", "internal/spelling", "internal/agent/handover", "internal/atomicfile", "internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/retry", "record"},
+	drivers + "opensearch":          {"internal/agent/logcause", "internal/release", "internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/duration", "internal/failpoint", "record"},
+	drivers + "patroni":             {"internal/agent/logcause", "internal/release", "internal/agent/needs", drivers + "flatyaml", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "pg", "internal/agent/machine", "agent/wire", "internal/config", "internal/failpoint", "record"},
 	drivers + "pg":                  {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/machine", "agent/wire", "internal/retry", "record"},
-	drivers + "postgresql":          {"internal/agent/handover", "internal/retry", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "pg", "internal/agent/machine", "agent/wire", "record"},
+	drivers + "postgresql":          {"internal/agent/logcause", "internal/agent/handover", "internal/retry", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "pg", "internal/agent/machine", "agent/wire", "record"},
 	drivers + "recorded":            {"internal/agent", "internal/agent/reason", "internal/agent/driver", "agent/wire", "record"},
-	drivers + "redis":               {"internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "redis/conf", "internal/agent/machine", "agent/wire", "internal/atomicfile", "internal/failpoint", "record"},
+	drivers + "redis":               {"internal/agent/logcause", "internal/release", "internal/agent/needs", "internal/agent", "internal/agent/reason", "internal/agent/driver", drivers + "redis/conf", "internal/agent/machine", "agent/wire", "internal/atomicfile", "internal/failpoint", "record"},
 	drivers + "redis/conf":          {"internal/agent/machine"},
 	drivers + "statustest":          {"internal/agent/driver", "agent/wire", "tests/wait"},
 	drivers + "flatyaml":            {},
-	drivers + "mongodb":             {"internal/agent/machine", "internal/release", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/needs", drivers + "flatyaml", "agent/wire", "internal/failpoint", "internal/retry", "record"},
+	drivers + "mongodb":             {"internal/agent/logcause", "internal/agent/machine", "internal/release", "internal/agent", "internal/agent/reason", "internal/agent/driver", "internal/agent/needs", drivers + "flatyaml", "agent/wire", "internal/failpoint", "internal/retry", "record"},
 	"internal/agent/needs":          {"internal/agent/machine", supervisor, "internal/spelling"},
 	supervisor:                      {},
 	supervisor + "/command":         {supervisor, "internal/agent/process"},
@@ -119,11 +119,12 @@ var allowed = map[string][]string{
 	"api/client":            {"internal/version", "access", "internal/retry", "internal/transport", "record"},
 	"internal/outage":       {"record"},
 	"internal/condition":    {"internal/release", "internal/outage", "record"},
-	"internal/release":      {"record"},
+	"internal/release":      {"internal", "record"},
 	"internal/verdict":      {"record"},
 	"internal/command":      {"record"},
 	"internal/calendar":     {"internal/duration"},
 	"internal/charset":      {},
+	"internal":              {}, // the embedded files of the drivers
 	"internal/textfile":     {"internal/charset"},
 	"internal/escape":       {},
 	"internal/duration":     {},
@@ -228,7 +229,7 @@ var only = map[string][]string{
 	"github.com/jackc/pgx":                  {drivers + "pg"},
 	"github.com/go-sql-driver/mysql":        {drivers + "mysql"},
 	"github.com/twmb/franz-go":              {drivers + "kafka"},
-	"gopkg.in/yaml.v3":                      {drivers + "flatyaml", supervisor + "/container", "cmd/repliagent/internal/join", "cmd/internal/contexts", "cmd/internal/provision", "internal/yamltree", "tests/drivertest", "tests/lanes", ctl + "layout"},
+	"gopkg.in/yaml.v3":                      {drivers + "flatyaml", supervisor + "/container", "cmd/repliagent/internal/join", "cmd/internal/contexts", "cmd/internal/provision", "internal/release", "internal/yamltree", "tests/drivertest", "tests/lanes", ctl + "layout"},
 	"github.com/spf13/cobra":                {"cmd", "internal/manpages", "tests/generated"},
 	"golang.org/x/text/":                    {"internal/charset"},
 	"github.com/yuin/goldmark":              {"internal/manual"},
@@ -333,6 +334,23 @@ func TestPackagesImportOnlyWhatTheirRuleAllows(t *testing.T) {
 // internal/etcd.
 func sameRule(a, b string) bool {
 	return under(a, []string{b}) && allowed[a] == nil
+}
+
+// The driver service stands for any product, so the agent may know that one.
+func TestOnlyTheListOfDriversImportsADriver(t *testing.T) {
+	files, _ := filepath.Glob("../agent/datastore/*.go")
+	product := regexp.MustCompile(`"` + module + drivers + `(\w+)"`)
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, found := range product.FindAllSubmatch(text, -1) {
+			if name := filepath.Base(file); name != "drivers.go" && !strings.HasSuffix(name, "_test.go") && string(found[1]) != "service" {
+				t.Errorf("%s imports the driver %s: add what it needs to driver.Kind", file, found[1])
+			}
+		}
+	}
 }
 
 // TestOnlyProgramsAndTheirTestsLinkTheServerOfEtcd keeps libraries small, and most tests fast to build.

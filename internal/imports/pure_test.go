@@ -13,7 +13,7 @@ import (
 
 // pure lists the packages that must have no side effects: the policy, and the packages of this module that it imports.
 var pure = []string{"controller/policy", "controller/policy/choose", "controller/policy/ledger", "controller/campaign", "controller/preview", "controller/reservation",
-	"record", "playbook", "internal/expr", "internal/calendar", "internal/charset", "internal/command", "internal/condition", "internal/outage", "internal/release", "internal/verdict", "internal/duration", "internal/keys", "internal/spelling", "internal/yamltree"}
+	"record", "playbook", "internal/expr", "internal/calendar", "internal/charset", "internal/command", "internal/condition", "internal/outage", "internal", "internal/release", "internal/verdict", "internal/duration", "internal/keys", "internal/spelling", "internal/yamltree"}
 
 // impure lists the imports that are forbidden in pure packages. A decision must not use the network, disk, processes or logs, and
 // must not wait. The imports of the CEL and YAML libraries, which playbook uses, are not checked.
@@ -23,8 +23,10 @@ var impure = []string{"net", "os", "log", "syscall", "context", "database/sql", 
 
 // allowedImpure are the exceptions, each with its reason.
 var allowedImpure = map[string][]string{
-	"internal/expr":     {"sync"},  // the package uses sync to create its CEL environment only once
-	"internal/calendar": {"embed"}, // the package embeds the time zone database
+	"internal/expr":     {"sync"},          // the package uses sync to create its CEL environment only once
+	"internal/calendar": {"embed"},         // the package embeds the time zone database
+	"internal":          {"embed"},         // the package embeds the drivers' products
+	"internal/release":  {"io/fs", "sync"}, // the package reads those embedded files once
 }
 
 // clock lists the functions of package time that read the clock or wait.

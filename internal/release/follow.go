@@ -2,24 +2,31 @@ package release
 
 import "slices"
 
-// A replica of Redis or Valkey begins each full sync by dropping its data, and then loads its primary's dump. A later series may write a
+// In some products, a replica begins each full sync by dropping its data, and then loads its primary's dump. A later series may write a
 // dump that it cannot load. So the primary's role must not go to a series that leaves other replicas behind.
+
+// dumps describes the dumps of a product. Its fields are set for a fork, which reads the dumps of its origin up to the series At, and
+// writes those until its own series Until.
+type dumps struct {
+	ForkOf string `yaml:"fork_of"`
+	At     string `yaml:"at"`
+	Until  string `yaml:"until"`
+}
 
 // TooOldFor reports whether a replica that runs r may be unable to load the dump of a primary. It is false for other products, and if a
 // version is unknown.
 func (r Release) TooOldFor(primary Release) bool {
-	const fork, ownFormat = "7.2", "9.0" // Valkey wrote the dumps of Redis 7.2 until it got a format of its own
-	switch {
-	case r.Series() == "" || primary.Series() == "":
-		return false
-	case r.Product == Redis && primary.Product == Valkey:
-		return !primary.Behind(primary.At(ownFormat)) || r.Behind(r.At(fork))
-	case r.Product == Valkey && primary.Product == Redis:
-		return primary.At(fork).Behind(primary)
-	case r.Product == Valkey && primary.Behind(primary.At(ownFormat)):
+	reads, writes := r.product().Dumps, primary.product().Dumps
+	if reads == nil || writes == nil || r.Series() == "" || primary.Series() == "" {
 		return false
 	}
-	return (r.Product == Redis || r.Product == Valkey) && r.Behind(primary)
+	if writes.ForkOf != "" && primary.Behind(primary.At(writes.Until)) {
+		primary = Release{writes.ForkOf, writes.At}
+	}
+	if reads.ForkOf == primary.Product {
+		r = primary.At(reads.At)
+	}
+	return r.Product != primary.Product || r.Behind(primary)
 }
 
 // Replica is a replica of a primary that is about to hand over.
@@ -36,7 +43,7 @@ type Chooser int
 // The choosers.
 const (
 	ByDriver   Chooser = iota // The driver takes a replica that all others can follow, if there is one.
-	ByPriority                // Sentinel takes any of the replicas with the best priority.
+	ByPriority                // A failover manager takes any of the replicas with the best priority.
 	ByCommand                 // A user's command may take any replica.
 )
 

@@ -37,9 +37,9 @@ func Of(n *record.Node) Release {
 
 // OfPackage returns the release in a package. Its product is empty unless the package's name tells it.
 func OfPackage(name, version string) Release {
-	for _, p := range products {
-		if p.packages != nil && p.packages.MatchString(name) {
-			return Release{p.id, version}
+	for _, p := range products() {
+		if p.Packages != nil && p.Packages.MatchString(name) {
+			return Release{p.ID, version}
 		}
 	}
 	return Release{Version: version}
@@ -83,7 +83,7 @@ func Matches(full, short string) bool {
 // product, it leaves out the last of up to three numbers. It returns "" if the version has too few numbers to name a series.
 func (r Release) Series() string {
 	parts := strings.FieldsFunc(Plain(r.Version), func(r rune) bool { return r == '.' })
-	length := cmp.Or(r.product().seriesLength, max(1, min(len(parts), 3)-1))
+	length := cmp.Or(r.product().SeriesLength, max(1, min(len(parts), 3)-1))
 	if len(parts) < length {
 		return ""
 	}
@@ -96,7 +96,7 @@ func (r Release) OtherSeries(other Release) bool {
 }
 
 // Name returns the product's name for people, such as MongoDB.
-func (r Release) Name() string { return cmp.Or(r.product().name, r.Product) }
+func (r Release) Name() string { return cmp.Or(r.product().Name, r.Product) }
 
 // String returns a text such as "Redis 7.0.15".
 func (r Release) String() string { return strings.TrimSpace(r.Name() + " " + Plain(r.Version)) }

@@ -49,7 +49,7 @@ func TestValkeyIsNotRedis(t *testing.T) {
 
 func TestOnlyAPackageWithTheProductsOwnVersionNamesIt(t *testing.T) {
 	for name, want := range map[string]string{
-		"redis-tools": Redis, "valkey": Valkey, "mongodb-org-server": MongoDB, "postgresql-15": PostgreSQL, "postgresql16-server": PostgreSQL, "MariaDB-server": MariaDB,
+		"redis-tools": "redis", "valkey": "valkey", "mongodb-org-server": "mongodb", "postgresql-15": "postgresql", "postgresql16-server": "postgresql", "MariaDB-server": "mariadb",
 		"postgresql-common": "", "mongodb-mongosh": "", "confluent-kafka": "", "redis-stack-server": "", "opensearch-dashboards": "",
 	} {
 		if got := OfPackage(name, "1").Product; got != want {
@@ -89,7 +89,7 @@ func TestAReplicaIsTooOldOnlyForADumpThatItMayNotLoad(t *testing.T) {
 
 func TestAHandOverStrandsAReplicaOnlyIfAWrongSuccessorCanBeChosen(t *testing.T) {
 	replica := func(version string, priority int64) Replica {
-		return Replica{version, Release{Redis, version}, priority}
+		return Replica{version, Release{"redis", version}, priority}
 	}
 	for name, c := range map[string]struct {
 		primary  string
@@ -105,7 +105,7 @@ func TestAHandOverStrandsAReplicaOnlyIfAWrongSuccessorCanBeChosen(t *testing.T) 
 		"three series":             {"7.0", []Replica{replica("8.0", 100), replica("7.4", 100)}, [3]bool{false, true, true}},
 	} {
 		for by, want := range c.strands {
-			if got := MayStrand(Release{Redis, c.primary}, c.replicas, Chooser(by)); (got != nil) != want {
+			if got := MayStrand(Release{"redis", c.primary}, c.replicas, Chooser(by)); (got != nil) != want {
 				t.Errorf("%s, chooser %d: want a stranded replica to be %v; got %+v", name, by, want, got)
 			}
 		}

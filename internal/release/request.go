@@ -6,11 +6,9 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// namesServer reports whether a requested version can be compared with the server's. Under Patroni, a user may also upgrade Patroni itself,
-// whose major versions are lower than any of PostgreSQL that it supports.
+// namesServer reports whether a requested version can be compared with the server's. A user may also upgrade the server's manager.
 func (r Release) namesServer(asked string) bool {
-	const oldestPostgreSQL = 9
-	return Plain(asked) != "" && Plain(r.Version) != "" && (r.Product != "patroni" || Numbers(asked)[0] >= oldestPostgreSQL)
+	return Plain(asked) != "" && Plain(r.Version) != "" && Numbers(asked)[0] >= r.product().Oldest
 }
 
 // Lacks reports whether a server is known not to run a requested version. Either version may be abbreviated, or be that of a package.
@@ -22,7 +20,7 @@ func (r Release) Lacks(asked string) bool {
 // product to its user.
 func (r Release) CheckMinor(asked string) *record.Reason {
 	p, next := r.product(), r.At(asked)
-	if p.id == "" || !r.namesServer(asked) || !r.OtherSeries(next) {
+	if p.ID == "" || !r.namesServer(asked) || !r.OtherSeries(next) {
 		return nil
 	}
 	why := &record.Reason{Cause: fmt.Sprintf("it runs %s, and version %s is of another release series", r, asked), Advice: "use builtin.upgrade-series"}

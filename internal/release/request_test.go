@@ -8,17 +8,17 @@ func TestARequestedVersionIsComparedWithTheServers(t *testing.T) {
 		asked          string
 		lacks, refused bool
 	}{
-		{Release{PostgreSQL, "15.8"}, "", false, false},
-		{Release{PostgreSQL, "15.8"}, "15", false, false},
-		{Release{PostgreSQL, "15.8"}, "15.8-0+deb12u1", false, false},
-		{Release{PostgreSQL, "15.8"}, "15.9", true, false},
-		{Release{PostgreSQL, "15.8"}, "16", true, true},
+		{Release{"postgresql", "15.8"}, "", false, false},
+		{Release{"postgresql", "15.8"}, "15", false, false},
+		{Release{"postgresql", "15.8"}, "15.8-0+deb12u1", false, false},
+		{Release{"postgresql", "15.8"}, "15.9", true, false},
+		{Release{"postgresql", "15.8"}, "16", true, true},
 		{Release{"patroni", "15.8"}, "16.1", true, true},
 		{Release{"patroni", "15.8"}, "4.0.4", false, false},
-		{Release{Redis, "7.0.15"}, "5:7.0.15-1", false, false},
-		{Release{Redis, "7.0.15"}, "7", false, false},
-		{Release{Redis, "7.0.15"}, "7.2.4", true, true},
-		{Release{Redis, ""}, "7.2.4", false, false},
+		{Release{"redis", "7.0.15"}, "5:7.0.15-1", false, false},
+		{Release{"redis", "7.0.15"}, "7", false, false},
+		{Release{"redis", "7.0.15"}, "7.2.4", true, true},
+		{Release{"redis", ""}, "7.2.4", false, false},
 		{Release{"service", "1.4.2"}, "1.5.0", true, false},
 	} {
 		if lacks, why := c.runs.Lacks(c.asked), c.runs.CheckMinor(c.asked); lacks != c.lacks || (why != nil) != c.refused {

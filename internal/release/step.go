@@ -18,16 +18,16 @@ func (r Release) CheckStep(from, to string) *record.Reason {
 	refuse := func(advice, format string, args ...any) *record.Reason {
 		return &record.Reason{Cause: fmt.Sprintf(format, args...), Advice: advice}
 	}
-	byHand := "follow " + p.guide + ": " + ByHold
+	byHand := "follow " + p.Guide + ": " + ByHold
 	switch {
-	case p.id == "":
+	case p.ID == "":
 		return refuse(ByHold, "the agent has no driver that knows this datastore")
-	case p.ownData:
-		return refuse("see "+p.guide, "%s has no rolling upgrade to another major version", p.name)
-	case p.series == nil:
-		return refuse(byHand, "the playbook does not know the steps that %s requires", p.name)
+	case p.OwnData:
+		return refuse("see "+p.Guide, "%s has no rolling upgrade to another major version", p.Name)
+	case p.Series == nil:
+		return refuse(byHand, "the playbook does not know the steps that %s requires", p.Name)
 	case old.Series() == "" || next.Series() == "":
-		return refuse("name two of these: "+strings.Join(p.series, ", "), "from and to must each name a series of %s", p.name)
+		return refuse("name two of these: "+strings.Join(p.Series, ", "), "from and to must each name a series of %s", p.Name)
 	case !old.OtherSeries(next):
 		return refuse("use builtin.upgrade", "from and to both name %s", old.SeriesName())
 	case next.Behind(old):
@@ -38,10 +38,10 @@ func (r Release) CheckStep(from, to string) *record.Reason {
 		return refuse("name the present series in the param from; if the nodes differ, first bring the oldest to that series",
 			"it runs %s, which is neither %s nor %s", r, old.Series(), next.Series())
 	case !old.Known() || !next.Known():
-		return refuse(byHand, "this agent does not know the step from %s to %s; it knows the series %s", old.SeriesName(), next.Series(), strings.Join(p.series, ", "))
+		return refuse(byHand, "this agent does not know the step from %s to %s; it knows the series %s", old.SeriesName(), next.Series(), strings.Join(p.Series, ", "))
 	case !old.StepsTo(next):
-		first := p.series[slices.Index(p.series, old.Series())+1]
-		return refuse("upgrade to "+first+" first, and finalize that step", "%s does not support the step from %s to %s", p.name, old.Series(), next.Series())
+		first := p.Series[slices.Index(p.Series, old.Series())+1]
+		return refuse("upgrade to "+first+" first, and finalize that step", "%s does not support the step from %s to %s", p.Name, old.Series(), next.Series())
 	}
 	return nil
 }

@@ -123,9 +123,5 @@ func unchangedClause(c *record.Conclusion) string {
 
 // unwatchedNote says which changes a driver misses if its agent watches no files.
 func unwatchedNote(driver, nodes string) string {
-	sees := "cannot see changes to the server's files"
-	if driver == "postgresql" || driver == "patroni" {
-		sees = "sees a changed setting only after the server has reloaded it"
-	}
-	return "The " + driver + " driver " + sees + ", so " + nodes + " may still need a restart."
+	return "The " + driver + " driver does not see an edit of the server's files, so " + nodes + " may still need a restart."
 }

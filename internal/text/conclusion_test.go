@@ -18,9 +18,9 @@ func TestAConclusionNamesWhatWasLeftOutAndWhatADriverCannotSee(t *testing.T) {
 		"the primaries are a, b and 7 more": {Primaries: &record.SomeNodes{Nodes: []string{"a", "b"}, Count: 9}},
 		"left out nodes of a (no restart needed)": skipped("", true),
 
-		"left out a (no restart needed)|The redis driver cannot see changes to the server's files, so a may still need a restart.": skipped("redis", false),
+		"left out a (no restart needed)|The redis driver does not see an edit of the server's files, so a may still need a restart.": skipped("redis", false),
 
-		"left out a (no restart needed)|The patroni driver sees a changed setting only after the server has reloaded it, so a may still need a restart.": skipped("patroni", false),
+		"left out a (no restart needed)|The patroni driver does not see an edit of the server's files, so a may still need a restart.": skipped("patroni", false),
 	} {
 		text := ForConclusion(c)
 		if got := strings.Join(append([]string{text.Message}, text.Notes...), "|"); got != want {

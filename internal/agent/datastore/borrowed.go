@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor/host"
@@ -30,7 +29,12 @@ type Borrowed struct {
 }
 
 // Harm returns what it means for the next start that the server has refused this login with an error, or nil.
-func (b *Borrowed) Harm(err error) *record.Harm { return redis.OtherPassword(b.own, err) }
+func (b *Borrowed) Harm(err error) *record.Harm {
+	if kind, _ := kindNamed(b.server.Driver); kind.LoginHarm != nil {
+		return kind.LoginHarm(b.own, err)
+	}
+	return nil
+}
 
 // FromDefinition reports whether the login has a password from the definition of a container.
 func (b *Borrowed) FromDefinition() bool { return b.defined.Password != "" }
@@ -99,7 +103,7 @@ func (b *Borrowed) Apply(block *config.Datastore) {
 	switch kind, _ := kindNamed(b.server.Driver); {
 	case b.server.Socket != "" && kind.Manager:
 		block.SQL, block.Options = &config.SQL{User: user}, maps.Clone(block.Options)
-		block.Options["postgresql"] = b.server.Socket
+		block.Options[kind.ManagedSocket] = b.server.Socket
 	case b.server.Socket != "":
 		block.Address, block.User = b.server.Socket, user
 	case AdmitsSystemUsers(b.server.Driver), b.defined.User != "":
@@ -107,7 +111,7 @@ func (b *Borrowed) Apply(block *config.Datastore) {
 	}
 }
 
-// fill adds the secrets in the files of the server and of its Sentinel, unless another process could receive them. The receiver may be nil.
+// fill adds the secrets in the files of the server and of its companion, unless another process could receive them. The receiver may be nil.
 func (b *Borrowed) fill(c *driver.Config, kind driver.Kind) {
 	if b == nil {
 		return
@@ -134,10 +138,11 @@ func (b *Borrowed) fill(c *driver.Config, kind driver.Kind) {
 	login, view := ownLogin(b.server.PID, c.Address)
 	c.Password, b.own = login.Password, login
 	maps.Copy(c.Keys, login.Keys)
-	if sentinel := c.Keys["sentinel.address"]; sentinel != "" && c.Keys["sentinel.password"] == "" {
-		pid, _ := c.Listener(sentinel) // after an error the PID is 0, which is no process
-		theirs, _ := ownLogin(pid, sentinel)
-		c.Keys["sentinel.password"] = theirs.Password
+	address, password := c.Keys[kind.Companion.Section+".address"], kind.Companion.Section+".password"
+	if address != "" && c.Keys[password] == "" {
+		pid, _ := c.Listener(address) // after an error the PID is 0, which is no process
+		theirs, _ := ownLogin(pid, address)
+		c.Keys[password] = theirs.Password
 	}
 	if b.TLS {
 		c.TLS = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS12}

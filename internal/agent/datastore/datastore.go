@@ -87,7 +87,7 @@ type Datastore struct {
 
 	predictions predictionCache
 	installed   releaseCache  // the release of the next start
-	router      releaseCache  // the release that a router of MongoDB runs
+	router      releaseCache  // the release that a router runs
 	probed      chan struct{} // wakes KeepFresh after a status check
 	actions     atomic.Uint64 // counts the starts and the ends of built-in actions, so it is odd while one runs
 }
@@ -105,7 +105,7 @@ func New(c Config) (*Datastore, error) {
 	}
 	d := &Datastore{file: c.File, cluster: c.Node.Cluster, kind: kind, log: c.Log, reaper: c.Reaper, host: host.New(&c.File, c.RestartCommand, c.Reaper), pending: newPendingFile(c.DataDir)}
 	d.supervisor, d.probed = d.host.Named, make(chan struct{}, 1)
-	d.installing = installer.Config{Systemd: d.host.Systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand, Beside: d.keptBeside}
+	d.installing = installer.Config{Systemd: d.host.Systemd, Dir: c.DataDir, Run: c.Reaper.RunCommand, Beside: d.keptBeside, UnfitPlugins: unfitPlugins}
 	d.packages = &installer.Audit{Installer: newInstaller(d.installing)}
 	if c.File.Allows("patch") && c.File.Replace.Patch == "" {
 		d.updates = &installer.Counter{Installer: d.packages.Installer, Packages: c.File.Packages, Unit: c.File.Unit, Log: c.Log}
@@ -137,16 +137,16 @@ func kindOf(file *config.Datastore) (driver.Kind, error) {
 	}
 	keys := slices.Collect(maps.Keys(file.DriverKeys()))
 	for _, other := range kinds {
-		inSection := func(key string) bool { return strings.HasPrefix(key, other.Section+".") }
-		if other.Name != kind.Name && slices.ContainsFunc(keys, inSection) {
-			problems = append(problems, fmt.Errorf("datastore.%s: is only for the driver %s", other.Section, other.Name))
+		for _, section := range other.Sections {
+			inSection := func(key string) bool { return strings.HasPrefix(key, section+".") }
+			if other.Name != kind.Name && slices.ContainsFunc(keys, inSection) {
+				problems = append(problems, fmt.Errorf("datastore.%s: is only for the driver %s", section, other.Name))
+			}
 		}
 	}
-	if len(file.RenamedCommands) > 0 && kind.Name != "redis" {
-		problems = append(problems, errors.New("datastore.renamed_commands: is only for the driver redis"))
-	}
 	if file.Primary.Has(config.PrimaryHandOver) && !kind.Moves {
-		problems = append(problems, fmt.Errorf("datastore.primary: hand_over is only for the drivers postgresql and mysql, and not for %s", kind.Name))
+		movers := strings.Join(driverNames(func(k driver.Kind) bool { return k.Moves }), " and ")
+		problems = append(problems, fmt.Errorf("datastore.primary: hand_over is only for the drivers %s, and not for %s", movers, kind.Name))
 	}
 	for _, name := range slices.Sorted(maps.Keys(file.Options)) {
 		if !slices.Contains(kind.Options, name) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/driver/etcd"
@@ -15,10 +16,11 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/driver/postgresql"
 	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/agent/driver/service"
+	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/spelling"
 )
 
-// kinds lists the drivers.
+// kinds lists the drivers. No other file of this package knows a product.
 var kinds = []driver.Kind{
 	etcd.Kind,
 	kafka.Kind,
@@ -32,10 +34,7 @@ var kinds = []driver.Kind{
 }
 
 func kindNamed(name string) (driver.Kind, error) {
-	var names []string
-	for _, kind := range kinds {
-		names = append(names, kind.Name)
-	}
+	names := driverNames(func(driver.Kind) bool { return true })
 	at := slices.Index(names, name)
 	if at < 0 {
 		hint := ""
@@ -53,9 +52,41 @@ func CheckDriver(name string) error {
 	return err
 }
 
-// Try returns these errors only for the Redis driver.
-var (
-	ErrNoSentinel   = redis.ErrNoSentinel
-	ErrSentinel     = redis.ErrSentinel
-	ErrSentinelName = redis.ErrSentinelName
-)
+// A server with the driver service may be of any product, and a journal mixes the output of several. So the following ask all drivers.
+
+// Logs reads the log of any server.
+var Logs = sync.OnceValue(func() *logcause.Reader {
+	var dialects []logcause.Dialect
+	for _, kind := range kinds {
+		dialects = append(dialects, kind.Log)
+	}
+	return logcause.NewReader(dialects...)
+})
+
+// kindWith returns the first driver that passes a test, or the zero value.
+func kindWith(test func(driver.Kind) bool) driver.Kind {
+	if at := slices.IndexFunc(kinds, test); at >= 0 {
+		return kinds[at]
+	}
+	return driver.Kind{}
+}
+
+// unfitPlugins is driver.Kind.UnfitPlugins for any package.
+func unfitPlugins(name, version string) (paths []string, err error) {
+	for _, kind := range kinds {
+		if kind.UnfitPlugins != nil && paths == nil && err == nil {
+			paths, err = kind.UnfitPlugins(name, version)
+		}
+	}
+	return paths, err
+}
+
+// driverNames returns the names of the drivers that pass a test.
+func driverNames(test func(driver.Kind) bool) (names []string) {
+	for _, kind := range kinds {
+		if test(kind) {
+			names = append(names, kind.Name)
+		}
+	}
+	return names
+}

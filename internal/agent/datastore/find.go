@@ -43,7 +43,7 @@ type Found struct {
 func Find(ctx context.Context) (found, companions []Found, err error) {
 	var programs []string
 	for _, kind := range kinds {
-		programs = slices.Concat(programs, kind.Programs, kind.Companions)
+		programs = slices.Concat(programs, kind.Programs, kind.Companion.Programs)
 	}
 	servers, err := machine.Servers(programs...)
 	if err != nil {
@@ -93,7 +93,7 @@ func manages(manager, s machine.Server) bool {
 }
 
 func isCompanion(s machine.Server) bool {
-	return slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.IsCompanion != nil && k.IsCompanion(s.Program, s.Title) })
+	return slices.ContainsFunc(kinds, func(k driver.Kind) bool { return k.Companion.Is != nil && k.Companion.Is(s.Program, s.Title) })
 }
 
 // addContainer asks the engine for the server's container, and replaces the addresses inside it with those that the machine can use.
@@ -126,10 +126,7 @@ func (f *Found) addContainer(ctx context.Context, on *host.Host) {
 }
 
 func kindOfServer(s machine.Server) driver.Kind {
-	if i := slices.IndexFunc(kinds, func(k driver.Kind) bool { return slices.Contains(k.Programs, s.Program) }); i >= 0 {
-		return kinds[i]
-	}
-	return driver.Kind{}
+	return kindWith(func(k driver.Kind) bool { return slices.Contains(k.Programs, s.Program) })
 }
 
 func describeServer(s machine.Server, kind driver.Kind) Found {

@@ -27,9 +27,9 @@ type history struct {
 	Durable     bool                `json:"durable,omitempty"`      // see driver.Facts
 	Membership  membership          `json:"membership,omitzero"`
 	Edits       savedEdits          `json:"edits,omitzero"`
-	// Logs and SentinelLogs let the next agent read the logs of a process that is down.
-	Logs         logPlaces `json:"logs,omitzero"`
-	SentinelLogs logPlaces `json:"sentinel_logs,omitzero"`
+	// Logs and CompanionLogs let the next agent read the logs of a process that is down.
+	Logs          logPlaces `json:"logs,omitzero"`
+	CompanionLogs logPlaces `json:"sentinel_logs,omitzero"`
 
 	// The fields below describe the server process with this start ID, as it last answered.
 	StartID  string   `json:"start_id,omitempty"`
@@ -54,7 +54,7 @@ const stallDetectionTime = 5 * time.Second
 // restoreHistory loads the history that the previous agent has saved.
 func (s *server) restoreHistory(l history) {
 	s.history, s.primaryMode, s.writes.tookWrites, s.side = l, l.PrimaryMode, l.TookWrites, l.Side
-	s.log.places, s.sentinelLog.places, s.membership = l.Logs, l.SentinelLogs, l.Membership
+	s.log.places, s.companionLog.places, s.membership = l.Logs, l.CompanionLogs, l.Membership
 	maps.Copy(s.workAges, l.WorkAges)
 	s.beginWatch()
 }

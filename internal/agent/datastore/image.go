@@ -28,7 +28,7 @@ type imageUpgrade struct {
 	// Old and New are the server's versions. Old is empty if the server did not answer.
 	Old string `json:"old,omitempty"`
 	New string `json:"new"`
-	// Companion is the image of the node's Sentinel, if that moves too.
+	// Companion is the image of the node's companion, if that moves too.
 	Companion *supervisor.Image `json:"companion,omitempty"`
 }
 
@@ -113,12 +113,12 @@ func (a *attempt) checkImageVersion(running release.Release, u *imageUpgrade) er
 	return nil
 }
 
-// pullCompanion returns the next image of the node's Sentinel, or nil if it has that image or is left.
+// pullCompanion returns the next image of the node's companion, or nil if it has that image or is left.
 func (a *attempt) pullCompanion(ctx context.Context, running release.Release, u *imageUpgrade) *supervisor.Image {
 	companion := a.host.Companion
 	if companion == nil {
-		if a.file.Sentinel != nil && u.From.ID != u.To.ID {
-			a.leaveCompanion(errors.New("datastore.sentinel.container is not set"))
+		if a.file.Companion() != nil && u.From.ID != u.To.ID {
+			a.leaveCompanion(fmt.Errorf("datastore.%s.container is not set", a.Datastore.kind.Companion.Section))
 		}
 		return nil
 	}
@@ -142,7 +142,7 @@ func (a *attempt) pullCompanion(ctx context.Context, running release.Release, u 
 }
 
 func (a *attempt) leaveCompanion(why error) {
-	a.call.WarnOf(reason.Errorf("its Sentinel is left on its image, because %w", why))
+	a.call.WarnOf(reason.Errorf("its %s is left on its image, because %w", a.Datastore.kind.Companion.Name, why))
 }
 
 // upgradeImage creates the container anew from the image that the run has pulled.
@@ -231,7 +231,7 @@ func (a *attempt) replace(ctx context.Context, by supervisor.Imager, pid int, no
 	return kept, a.forgetStopped(by.Ref())
 }
 
-// replaceCompanion moves the node's Sentinel, unless that could do harm.
+// replaceCompanion moves the node's companion, unless that could do harm.
 func (a *attempt) replaceCompanion(ctx context.Context, next supervisor.Image) error {
 	companion := a.host.Companion
 	now, name, err := companion.Images(ctx, next.Name)
@@ -245,7 +245,7 @@ func (a *attempt) replaceCompanion(ctx context.Context, next supervisor.Image) e
 		err = companion.Reload(ctx)
 	}
 	if err == nil && now.ID != "" { // an earlier attempt may have removed the container
-		defer a.progress.say("checking whether its Sentinel can be spared")()
+		defer a.progress.say("checking whether its " + a.Datastore.kind.Companion.Name + " can be spared")()
 		err = a.server.with(func(d driver.Driver) error {
 			sparer, knows := d.(driver.CompanionSparer)
 			if !knows {
@@ -259,7 +259,7 @@ func (a *attempt) replaceCompanion(ctx context.Context, next supervisor.Image) e
 		return ctx.Err()
 	}
 	if _, err := a.replace(ctx, companion, 0, now, next); err != nil {
-		return fmt.Errorf("the server is upgraded, but its Sentinel is not: %w", err)
+		return fmt.Errorf("the server is upgraded, but its %s is not: %w", a.Datastore.kind.Companion.Name, err)
 	}
 	return nil
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/config"
@@ -51,8 +50,8 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 	if err != nil {
 		return Inspection{}, err
 	}
-	if redis.LacksSentinel(status.Facts) { // it has connected since the login
-		return Inspection{}, ErrNoSentinel
+	if err := d.kind.Companion.Check(status.Facts); err != nil { // it has connected since the login
+		return Inspection{}, err
 	}
 	if status.answers() {
 		predicted := d.predictInPlace(ctx, &status)
@@ -81,7 +80,7 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 		if o.Key == record.ReasonMissingRight {
 			found.NotChecked = append(found.NotChecked, o.Cause)
 		}
-		return o.Key == record.ReasonMissingRight || o.CauseID() == redis.NoPersistence && d.file.Accepts(config.AcceptVolatileData)
+		return o.Key == record.ReasonMissingRight || o.CauseID() == d.kind.Volatile && d.file.Accepts(config.AcceptVolatileData)
 	})
 	info, upkeep := status.Info, status.Reported
 	upkeep.Driver, upkeep.Elects = d.kind.Name, d.kind.Elects

@@ -84,7 +84,7 @@ func (s *serverStatus) beingStarted() {
 // failedStart completes a proof with what the logs report. No text of a log gets into a node's facts.
 func (d *Datastore) failedStart(ctx context.Context, watch *startWatch, proof *reason.Reason) *record.FailedStart {
 	found := search(d.server.log.read(ctx, d.server.log.position()))
-	return &record.FailedStart{Proof: d.server.withStruggle(proof, watch).Value().Cause, Logged: string(found.Down), Advice: found.Down.Instead(),
+	return &record.FailedStart{Proof: d.server.withStruggle(proof, watch).Value().Cause, Logged: string(found.Down), Advice: Logs().Instead(found.Down),
 		LogCommand: cmp.Or(found.command, d.server.log.command()), LogPlace: found.place}
 }
 

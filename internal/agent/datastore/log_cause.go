@@ -3,6 +3,7 @@ package datastore
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,15 +16,15 @@ import (
 
 // This file adds what the logs report to the reasons of a status. No text of a log gets there.
 
-// openLogs prepares the searches in the logs of the server and of its Sentinel.
+// openLogs prepares the searches in the logs of the server and of its companion.
 func (s *server) openLogs(c Config) {
 	s.log = (&logSearch{named: logPlaces{Ref: cmp.Or[supervisor.Supervisor](s.config.Supervisor, supervisor.None{}).Ref()}, address: c.File.Address, find: s.findLogs, timeout: s.timeout, host: s.config.Host}).open()
 	if c.File.LogFile != "" {
 		s.log.named.Files = []string{c.File.LogFile}
 	}
-	s.sentinelLog = (&logSearch{find: s.findLogs, timeout: s.timeout, host: s.config.Host}).open()
-	if c.File.Sentinel != nil {
-		s.sentinelLog.address = c.File.Sentinel.Address
+	s.companionLog = (&logSearch{find: s.findLogs, timeout: s.timeout, host: s.config.Host}).open()
+	if companion := c.File.Companion(); companion != nil {
+		s.companionLog.address = companion.Address
 	}
 }
 
@@ -37,7 +38,7 @@ type struggle struct {
 // markLogs is called before a status check, and returns the function to call after it. That function notes where a new process logs.
 // The lines that a sound process had written before the check explain no later problem, so it skips them. The caller holds s.checking.
 func (s *server) markLogs() (observe func(context.Context, *serverStatus)) {
-	serverEnd, sentinelEnd := s.log.end(), s.sentinelLog.end()
+	serverEnd, companionEnd := s.log.end(), s.companionLog.end()
 	// An old process may answer and exit during the check, so it must be gone before.
 	began, from := time.Now(), s.log.position()
 	oldIsGone := from == nil || !from.process.Runs()
@@ -54,15 +55,15 @@ func (s *server) markLogs() (observe func(context.Context, *serverStatus)) {
 		case (status.answers() || status.notListening) && oldIsGone && from == s.log.position():
 			s.struggle.Store(&struggle{began, start{status.StartID, status.PID}, status.WhyStatus()})
 		}
-		if len(status.Companions) > 0 && sentinelDown(status) < 0 {
-			// The search for a listener is costly, so it is not repeated for a Sentinel that the agent cannot see.
-			known := s.sentinelLog.followed()
-			if (known.PID != 0 || s.sentinelLog.position() == nil) && !known.Runs() && s.sentinelLog.followListener(ctx) {
-				sentinelEnd = s.sentinelLog.end()
+		if len(status.Companions) > 0 && s.companionDown(status) < 0 {
+			// The search for a listener is costly, so it is not repeated for a companion that the agent cannot see.
+			known := s.companionLog.followed()
+			if (known.PID != 0 || s.companionLog.position() == nil) && !known.Runs() && s.companionLog.followListener(ctx) {
+				companionEnd = s.companionLog.end()
 			}
-			s.sentinelLog.skipTo(sentinelEnd)
+			s.companionLog.skipTo(companionEnd)
 		}
-		s.history.Logs, s.history.SentinelLogs = s.log.known(), s.sentinelLog.known()
+		s.history.Logs, s.history.CompanionLogs = s.log.known(), s.companionLog.known()
 	}
 }
 
@@ -72,23 +73,23 @@ func (s *server) isReplaced(startID string) bool {
 	return stop.pending(startID) && !stop.Held
 }
 
-// sentinelDown returns the index of the reason that the node's Sentinel does not answer, or -1.
-func sentinelDown(status *serverStatus) int {
-	return slices.IndexFunc(status.Reasons, func(r record.NodeReason) bool { return r.Key == record.ReasonSentinelDown })
+// companionDown returns the index of the reason that the node's companion does not answer, or -1.
+func (s *server) companionDown(status *serverStatus) int {
+	return slices.IndexFunc(status.Reasons, func(r record.NodeReason) bool { return r.Key != "" && r.Key == s.kind.Companion.Down })
 }
 
 // explain adds the causes that the logs report to the reasons of a status. For a process that is down, it says how to read its error.
 func (s *server) explain(ctx context.Context, status *serverStatus) {
-	if at := sentinelDown(status); at >= 0 {
-		found := s.sentinelLog.latest(ctx)
+	if at := s.companionDown(status); at >= 0 {
+		found := s.companionLog.latest(ctx)
 		status.Reasons = slices.Clone(status.Reasons)
-		r := &status.Reasons[at]
+		r, name := &status.Reasons[at], s.kind.Companion.Name
 		if found.Down != "" {
-			r.Cause += ", and the Sentinel's log reports " + string(found.Down)
+			r.Cause += fmt.Sprintf(", and the %s's log reports %s", name, found.Down)
 		}
-		r.Advice = "read the Sentinel's log on the node, and start the Sentinel"
-		if command := cmp.Or(found.command, s.sentinelLog.command()); command != "" {
-			r.Advice = "read the Sentinel's log with `" + command + "` on the node, fix the cause, and start the Sentinel"
+		r.Advice = fmt.Sprintf("read the %s's log on the node, and start the %[1]s", name)
+		if command := cmp.Or(found.command, s.companionLog.command()); command != "" {
+			r.Advice = fmt.Sprintf("read the %s's log with `%s` on the node, fix the cause, and start the %[1]s", name, command)
 		}
 		status.Reason = status.WhyStatus().Error()
 		if len(status.Reasons) == 1 {

@@ -34,7 +34,7 @@ func (p logPlaces) lastingFile() string {
 	return p.Files[0]
 }
 
-// findLogs returns where the server or its Sentinel logs. The result is zero if the agent does not see that process.
+// findLogs returns where the server or its companion logs. The result is zero if the agent does not see that process.
 func (s *server) findLogs(ctx context.Context, pid int) (places logPlaces) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

@@ -12,7 +12,6 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/logcause"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
@@ -240,7 +239,7 @@ func TestALogIsReadOnlyAsTheServersUser(t *testing.T) {
 }
 
 func TestAnExcerptOfALogIsShortAndLacksLikelyPasswords(t *testing.T) {
-	log := logcause.Parse(strings.Repeat(strings.Repeat("x", 9000)+"\n", 50) + ">>> 'requirepass hunter2 x'\n>>> 'user app on >hunter2 +gte'\n" +
+	log := Logs().Parse(strings.Repeat(strings.Repeat("x", 9000)+"\n", 50) + ">>> 'requirepass hunter2 x'\n>>> 'user app on >hunter2 +gte'\n" +
 		"conninfo \"host=a password=hunter2\"\ndial mongodb://app:hunter2@db\nBad directive\n")
 	got := excerpt(log.Tail(), func(text string) string { return text })
 	if strings.Contains(got, "hunter2") || !strings.HasSuffix(got, "Bad directive") || len(got) > 20<<10 {

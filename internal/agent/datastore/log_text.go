@@ -39,7 +39,7 @@ func readFile(view machine.View, path string, earlier fs.FileInfo) logText {
 	if err != nil {
 		err = fmt.Errorf("as user %s: %w", machine.UserName(view.User.UID), err)
 	}
-	return logText{name: path, entries: logcause.Parse(string(text)), err: err, locate: func(lines []logcause.Line) (string, string) {
+	return logText{name: path, entries: Logs().Parse(string(text)), err: err, locate: func(lines []logcause.Line) (string, string) {
 		first := lines[0].Number
 		if offset <= maxLinesCounted {
 			if before, err := countLines(view, path, offset); err == nil {
@@ -88,7 +88,7 @@ func printLines(lines []logcause.Line, shift int) string {
 // readSupervisor returns the last lines that a server has printed since a time, which may be zero.
 func readSupervisor(ctx context.Context, by supervisor.Supervisor, since time.Time) logText {
 	log, err := by.Log(ctx, since)
-	return logText{name: log.Name, entries: logcause.Parse(strings.Join(log.Lines, "\n")), err: err, locate: func(lines []logcause.Line) (string, string) {
+	return logText{name: log.Name, entries: Logs().Parse(strings.Join(log.Lines, "\n")), err: err, locate: func(lines []logcause.Line) (string, string) {
 		command, first := log.From(lines[0].Number - 1)
 		return log.Name, command + " | " + printLines(lines, -first)
 	}}

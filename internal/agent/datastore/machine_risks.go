@@ -51,8 +51,8 @@ func (s *machineCheck) timeouts(limits supervisor.Limits, status *serverStatus) 
 		why = reason.New(record.ReasonUnmetNeed, "a stop that no run orders may lose the writes since its last save: %w", why)
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("stop timeout"), record.ActionLeave))
 	}
-	// MariaDB asks systemd for more time when it needs more.
-	if why := timeoutRisk(limits, &status.Facts); !why.Empty() && machine.Name(status.PID) != "mariadbd" {
+	asksForTime := func(k driver.Kind) bool { return slices.Contains(k.AskForTime, machine.Name(status.PID)) }
+	if why := timeoutRisk(limits, &status.Facts); !why.Empty() && !slices.ContainsFunc(kinds, asksForTime) {
 		caveats = append(caveats, driver.Obstacle(record.ObstacleRisk, why.On("timeout"), record.StopActions...))
 	}
 	return caveats

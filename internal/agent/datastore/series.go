@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/driver/mongodb"
 	"github.com/replicante-io/playbooks/internal/agent/driver/service"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/needs"
@@ -36,14 +36,19 @@ func (d *Datastore) CheckSeries(ctx context.Context, from, to string) record.Ser
 	return record.SeriesCheck{}
 }
 
-// upgradable is like running, but also knows a router of MongoDB, whose agent has the driver service.
+// upgradable is like running, but also knows a router, whose agent has the driver service.
 func (d *Datastore) upgradable(status *serverStatus) release.Release {
-	if d.kind.Name != service.Kind.Name || machine.Name(status.PID) != mongodb.Router {
+	if d.kind.Name != service.Kind.Name {
+		return d.running(status)
+	}
+	program := machine.Name(status.PID)
+	product := kindWith(func(k driver.Kind) bool { return slices.Contains(k.Routers, program) })
+	if product.Name == "" {
 		return d.running(status)
 	}
 	return d.router.get(machine.StartID(status.PID), func() (release.Release, error) {
 		texts, err := needs.RunningVersionTexts(status.PID)
-		return mongodb.Kind.ReleaseIn(texts), err
+		return product.ReleaseIn(texts), err
 	})
 }
 

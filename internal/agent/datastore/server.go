@@ -29,17 +29,17 @@ import (
 // server runs status checks through the driver, and finds the server's process. It distinguishes a server that is down from a
 // server that hangs or rejects the driver's login.
 type server struct {
-	kind        driver.Kind
-	credentials *credentials
-	probe       func(context.Context) (agent.Info, error) // nil if the facts come from the driver
-	elected     bool                                      // true if a primary reported by the probe needs no hand-over
-	timeout     time.Duration
-	files       *watched.Files
-	pending     *pendingFile
-	log         *logSearch
-	sentinelLog *logSearch
-	struggle    atomic.Pointer[struggle]     // the last one since the server was healthy, or nil
-	latest      atomic.Pointer[serverStatus] // the result of the last status check; nil before the first
+	kind         driver.Kind
+	credentials  *credentials
+	probe        func(context.Context) (agent.Info, error) // nil if the facts come from the driver
+	elected      bool                                      // true if a primary reported by the probe needs no hand-over
+	timeout      time.Duration
+	files        *watched.Files
+	pending      *pendingFile
+	log          *logSearch
+	companionLog *logSearch
+	struggle     atomic.Pointer[struggle]     // the last one since the server was healthy, or nil
+	latest       atomic.Pointer[serverStatus] // the result of the last status check; nil before the first
 
 	// using guards the driver. It is read-locked while the driver is in use, and write-locked to replace the driver. Lock order:
 	// s.checking, then s.using.
@@ -161,7 +161,7 @@ func (s *server) with(do func(driver.Driver) error) error {
 
 func (s *server) close() {
 	s.log.close()
-	s.sentinelLog.close()
+	s.companionLog.close()
 	_ = s.with(func(d driver.Driver) error {
 		d.Close()
 		return nil

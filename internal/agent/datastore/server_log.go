@@ -22,7 +22,7 @@ func (a *attempt) serverDown(ctx context.Context, proof *reason.Reason) error {
 	proof = a.server.withStruggle(proof, a.watch)
 	err := agent.Coded(record.CodeServerDown, reason.Wrap(withCause(found.Down, []record.NodeReason{proof.Value()})...))
 	err.LogCommand, err.LogPlace = cmp.Or(found.command, a.server.log.command()), found.place
-	err.Instead = found.Down.Instead()
+	err.Instead = Logs().Instead(found.Down)
 	// The agent writes to the standard output, because a run quotes the standard error as what a command has printed.
 	for _, log := range logs {
 		if log.err != nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
-	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/record"
@@ -60,11 +59,12 @@ func (d *Datastore) Rights() string { return strings.TrimSpace(d.kind.Rights(d.s
 // unreachable, Try only adds a warning.
 func (d *Datastore) Try(ctx context.Context) (Trial, error) {
 	status, err := d.server.check(ctx)
+	if err == nil {
+		err = d.kind.Companion.Check(status.Facts)
+	}
 	switch {
 	case err != nil:
 		return Trial{}, err
-	case redis.LacksSentinel(status.Facts): // the operator can fix this on the spot
-		return Trial{}, ErrNoSentinel
 	case status.Has(driver.Unsupported):
 		return Trial{}, fmt.Errorf("%w: %w", ErrUnsupported, status.Why(driver.Unsupported))
 	case status.Status == wire.StatusUnavailable:

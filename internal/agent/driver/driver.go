@@ -10,7 +10,6 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,10 +18,8 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/handover"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
-	"github.com/replicante-io/playbooks/internal/agent/needs"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/agent/supervisor"
-	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -239,87 +236,6 @@ const (
 	CannotHandOver                       // the server is a primary that has or had replicas, but the driver cannot promote any of them
 	Alone                                // the server is a primary without replicas
 )
-
-// Kind describes a driver.
-type Kind struct {
-	Name string
-	// Address is an example value of datastore.address. It is empty if the driver needs no address.
-	Address string
-	// Socket matches the base name of the server's Unix socket. It is nil if the driver cannot use one.
-	Socket *regexp.Regexp
-	// AdmitsSystemUsers is true if a system user may have a login at that socket without a password.
-	AdmitsSystemUsers bool
-	// OwnLogin returns what the files of a server or a companion offer for a login. It may be nil. See Borrowed.
-	OwnLogin func(*needs.Process) OwnLogin
-	// LogName matches the base name of the server's log among the files that the server keeps open. It may be nil. See also LogFinder.
-	LogName *regexp.Regexp
-	// LocalLogin is true if the driver sends its password only to the node's own server.
-	LocalLogin bool
-	// Logins are the variables of a container that may hold a login, the likeliest first. See Borrowed.
-	Logins []LoginVariables
-	// Programs are the process, script or class names by which repliagent join finds the server.
-	Programs []string
-	// OtherPortsFirst is true if a starting server may listen on other ports long before its address, as Galera does for a state transfer.
-	OtherPortsFirst bool
-	// ReleaseIn returns the release of a program, given the texts with a version that are compiled into it. The result has no version if
-	// the texts do not tell. It may be nil.
-	ReleaseIn func(texts []string) release.Release
-	// Companions are the names of helper programs besides Programs.
-	Companions []string
-	// IsCompanion reports whether the process with this program name and title is a helper process and not a server. It may be nil.
-	IsCompanion func(program, title string) bool
-	// Manages names the program that the manager runs, such as Patroni's postgres. It applies only if Manager is true. Processes of
-	// that program do not count as separate servers.
-	Manages string
-	// DependsOn returns the driver of the service without whose quorum the server with this process takes no writes, or "". It may be nil.
-	DependsOn func(pid int) string
-	// Options are the keys of datastore.options that the driver accepts.
-	Options []string
-	// Section names this driver's own subsection of "datastore" in the config file. It may be empty. See Config.Keys.
-	Section string
-	// Rewrites has patterns for the base names of files that every such server writes itself. The agent refuses to watch them.
-	Rewrites []string
-	// Individual names the attributes and settings that differ between the nodes of a healthy cluster: addresses, IDs, counters, and
-	// values that follow from a role. A comparison of nodes leaves them out.
-	Individual []string
-	// Restarts is true if the driver implements Restarter. The agent validates its file with this before it opens the driver.
-	Restarts bool
-	// Moves is true if the driver implements Mover. FenceRestarts is true if its hand-over restarts the old primary.
-	Moves, FenceRestarts bool
-	// Pauses names the failover manager that a Pauser keeps from replacing a primary that stops in place.
-	Pauses string
-	// Manager is true if the address belongs to a manager process, such as Patroni. The server may keep serving while its manager is
-	// down, so Status itself has to find out whether the server is down.
-	Manager bool
-	// Elects is true if the members or their manager assign the primary's role. See record.Upkeep.Elects.
-	Elects bool
-	// PeersVerify is true if the driver may set Presented.PeersVerify. Each start check then reads the certificates.
-	PeersVerify bool
-	// StartTLS is set if the protocol begins in plain text. See Config.ReadChain.
-	StartTLS func(net.Conn) error
-	// IsFull reports whether an error of Status means that the server has no free connection. It may be nil.
-	IsFull func(error) bool
-	// Rights returns the commands that grant a user the minimum rights for the driver. PASSWORD is a placeholder in these commands.
-	Rights func(c Config) string
-	// Open validates the configuration, and returns a driver that has not connected yet. The agent calls Open again when a password
-	// or a certificate changes. Before a hand-over or a stop, it also opens a second driver for a single call of Status.
-	Open func(c Config) (Driver, error)
-}
-
-// OwnLogin is what the files of a process offer for a login to that process. Each field may be empty.
-type OwnLogin struct {
-	Password         string
-	Certificate, Key string // the paths of the server's own files, for a server that demands a client's certificate
-	Keys             map[string]string
-	// Certain is true if the next start would accept Password, or would need none if that is empty.
-	Certain bool
-}
-
-// LoginVariables names the variables with which an image sets up a login. The same name with _FILE names a file with the value.
-type LoginVariables struct {
-	User, Password string
-	DefaultUser    string // if there is no variable for the user, or it is not set
-}
 
 // Login is an address with the credentials for it.
 type Login struct{ Address, User, Password string }

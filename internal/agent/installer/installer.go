@@ -63,6 +63,9 @@ type Config struct {
 	Series string
 	// Beside returns the machine's other servers, whose packages a patch leaves out too. It may be nil.
 	Beside func(context.Context) []Server
+	// UnfitPlugins returns a file of each plugin with which a version of a package would not start. Its folder has the plugin's name. The
+	// function may be nil.
+	UnfitPlugins func(name, version string) (paths []string, err error)
 }
 
 // Server says from which packages a server comes. Any field may be empty.

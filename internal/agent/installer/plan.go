@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 )
 
@@ -72,7 +73,39 @@ func (t *Tool) CheckUpgrade(plan Plan, packages []string, version string, ownerO
 			return reason.Of(otherSeries(change)).Advise("for another series, see docs/tasks/upgrade-series.md")
 		}
 	}
-	return checkPlugins(plan, pluginsDir, ownerOf)
+	for _, change := range plan.Changes {
+		if err := t.checkPlugins(plan, change, ownerOf); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPlugins refuses a change that would leave the server with a plugin for another version. A package replaces only the plugins that
+// it contains.
+func (t *Tool) checkPlugins(plan Plan, change Change, ownerOf func(string) (string, error)) error {
+	if t.UnfitPlugins == nil {
+		return nil
+	}
+	paths, err := t.UnfitPlugins(change.Package, change.To)
+	if err != nil {
+		return fmt.Errorf("list the plugins of %s: %w", change.Package, err)
+	}
+	var outdated []string
+	for _, path := range paths {
+		owner, err := ownerOf(path)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(plan.Changes, func(c Change) bool { return c.Package == owner }) {
+			outdated = append(outdated, filepath.Base(filepath.Dir(path)))
+		}
+	}
+	if len(outdated) > 0 {
+		return fmt.Errorf("the server would not start after %s, because these added plugins fit only another version: %s. Nothing was installed. "+
+			"Name an action in datastore.replace.upgrade that installs the package, and then removes and installs each of these plugins", change, machine.Some(outdated))
+	}
+	return nil
 }
 
 // CheckPatch refuses a plan that changes a kept package, or would install another release of the operating system. The argument

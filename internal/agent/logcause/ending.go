@@ -101,7 +101,7 @@ func newEnding(chain Log, telling entry) Ending {
 	seen := map[string]bool{}
 	var entries Log
 	for _, e := range chain {
-		if key := e.gist(); !seen[key] && !matchesAny(e.head(), echoes) {
+		if key := e.gist(); !seen[key] && !e.reader.marks(e.head(), echoes) {
 			seen[key], entries = true, append(entries, e)
 		}
 	}

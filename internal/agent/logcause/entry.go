@@ -8,11 +8,12 @@ import (
 
 // entry is one message of a log.
 type entry struct {
-	lines []Line // never empty; without stack frames
-	form  form
-	level level
-	event event
-	pid   string // "" if the log does not tell
+	reader *Reader
+	lines  []Line // never empty; without stack frames
+	form   form
+	level  level
+	event  event
+	pid    string // "" if the log does not tell
 
 	client   bool // true if a client can choose the entry's text, or cause it
 	hasError bool // true for a JSON entry with the field "error", whatever its level
@@ -46,8 +47,8 @@ const (
 )
 
 // Parse splits a log into entries. It recognizes the format of each line, because a journal mixes the output of several programs.
-func Parse(log string) Log {
-	var p parser
+func (r *Reader) Parse(log string) Log {
+	p := parser{reader: r}
 	number := 0
 	for text := range strings.Lines(log) {
 		number++
@@ -60,6 +61,7 @@ func Parse(log string) Log {
 }
 
 type parser struct {
+	reader   *Reader
 	log      Log
 	stopping bool // true while a server stops because it was told to
 }
@@ -70,10 +72,10 @@ func (p *parser) add(line Line) {
 		p.log[n-1].extend(line)
 		return
 	}
-	e.lines, e.cut = []Line{line}, matchesAny(line.Text, crashReports)
-	e.client = e.client || matchesAny(line.Text, aboutClients)
+	e.reader, e.lines, e.cut = p.reader, []Line{line}, p.reader.marks(line.Text, crashReports)
+	e.client = e.client || p.reader.marks(line.Text, aboutClients)
 	if !e.client {
-		e.event = eventOf(line.Text)
+		e.event = p.reader.eventOf(line.Text)
 		e.weigh()
 	}
 	switch {
@@ -85,15 +87,6 @@ func (p *parser) add(line Line) {
 	p.log = append(p.log, e)
 }
 
-func eventOf(line string) event {
-	for event, patterns := range events {
-		if matchesAny(line, patterns) {
-			return event
-		}
-	}
-	return none
-}
-
 // finalWords are the words with which an error says that the process ends.
 var finalWords = regexp.MustCompile(`(?i)\b(fatal|abort(ing)?|exiting|terminating|halting|unrecoverable|crashed by signal|got signal|segmentation fault|` +
 	`illegal instruction|uncaught exception in thread \[main|shutdown broker|checks failed|node validation exception)\b`)
@@ -103,9 +96,9 @@ func (e *entry) weigh() {
 	line := e.head()
 	isSetting := func(s sign) bool { return s.cause == BadSetting }
 	switch {
-	case matchesAny(line, lastErrors):
+	case e.reader.marks(line, lastErrors):
 		e.level = fatal
-	case e.event != none || matchesAny(line, survived):
+	case e.event != none || e.reader.marks(line, survived):
 		e.level, e.hasError = routine, false
 	case e.level >= unmarked && finalWords.MatchString(line):
 		e.level = fatal
@@ -120,7 +113,7 @@ var (
 	// frame matches a stack frame of Java, Python or Galera.
 	frame = regexp.MustCompile(`^(\s+at \S|\s+\.\.\. \d+ (more|common)|  File ")`)
 	// stackBegins matches a line after which an entry has only a stack, a dump or a help text.
-	stackBegins = regexp.MustCompile(`^(goroutine \d+ |runtime stack:|-+ STACK TRACE|[Uu]sage:|For complete error details|ERROR: OpenSearch did not exit|` +
+	stackBegins = regexp.MustCompile(`^(goroutine \d+ |runtime stack:|-+ STACK TRACE|[Uu]sage:|For complete error details|ERROR: \w+ did not exit|` +
 		`uncaught exception in thread \[Thread)`)
 )
 
@@ -131,7 +124,7 @@ func (e entry) continuesWith(line string, own entry) bool {
 		return true
 	case e.form == postgresql:
 		return own.form == postgresqlDetail
-	case e.form == jsonObject, !e.cut && matchesAny(e.head(), echoes):
+	case e.form == jsonObject, !e.cut && e.reader.marks(e.head(), echoes):
 		return false
 	case own.form == python: // a traceback explains the entry before it, unless that is a notice
 		return e.form == python || e.form == leveled && e.level > routine

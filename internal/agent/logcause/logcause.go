@@ -40,19 +40,6 @@ const (
 	BusyResource      Cause = "a locked file, or a limit on processes"
 )
 
-// Instead says in whole sentences what helps, if no start can succeed with this cause. It returns "" for the other causes.
-func (c Cause) Instead() string {
-	const volume = "If its volume is only not mounted, mount it and retry. "
-	switch c {
-	case LostMember:
-		return volume + "Otherwise a retry cannot help. On another member, run etcdctl member remove, if it is still listed, and member add. " +
-			"Then start it with an empty data directory and the settings that member add prints, and retry."
-	case UnformattedStorage:
-		return volume + "Otherwise format the directory with kafka-storage format and the cluster's ID, and retry. The broker then copies its partitions again."
-	}
-	return ""
-}
-
 // Finding is what a log reports.
 type Finding struct {
 	// Down explains a server that does not answer, and Running explains one that answers. Each may be "".
@@ -121,11 +108,11 @@ type sign struct {
 func (e entry) cause(counts func(sign) bool) Cause {
 	var lines []string
 	for _, line := range e.lines {
-		if !matchesAny(line.Text, falseErrors) {
+		if !e.reader.marks(line.Text, falseErrors) {
 			lines = append(lines, strings.ToLower(line.Text))
 		}
 	}
-	for _, s := range signs {
+	for _, s := range e.reader.signs {
 		if counts(s) && slices.ContainsFunc(s.patterns, func(pattern string) bool {
 			pattern = strings.ToLower(pattern)
 			return slices.ContainsFunc(lines, func(line string) bool { return inOrder(line, pattern) })

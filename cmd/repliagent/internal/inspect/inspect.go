@@ -13,6 +13,7 @@ import (
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/login"
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/config"
 )
 
@@ -66,7 +67,7 @@ func inspectServer(ctx context.Context, dialog *login.Dialog, server *datastore.
 	}
 	defer func() { r.Name, r.driver = name, dialog.Block.Driver }()
 	found, err := inspectOnce(ctx, dialog, server)
-	if errors.Is(err, datastore.ErrNoSentinel) && dialog.Block.Sentinel == nil { // a Sentinel may have connected just after the login
+	if errors.Is(err, redis.ErrNoSentinel) && dialog.Block.Sentinel == nil { // a Sentinel may have connected just after the login
 		found, err = inspectOnce(ctx, dialog, server)
 	}
 	switch {

@@ -93,13 +93,7 @@ type Finding struct {
 
 var neverChecked = []string{"damage inside data files", "what a script or a plugin does at the start", "this machine's firewall", "other machines and the network"}
 
-func needsAgent(driver string) []string {
-	stalls := "whether writes stall"
-	if driver == "postgresql" || driver == "patroni" {
-		stalls += ", or a replication slot is stuck"
-	}
-	return []string{"whether the cluster can spare this server, or has a second primary", stalls}
-}
+var needsAgent = []string{"whether the cluster can spare this server, or has a second primary", "whether writes or replication stall"}
 
 // failed returns the report of an inspection that has no result.
 func failed(err error) *Report {
@@ -119,7 +113,7 @@ func refused(h record.Harm) *Report {
 // judge makes the report of an inspection. The argument hasLogin is false if no credentials were used, so that none can have been sent.
 func judge(found datastore.Inspection, hasLogin bool, now time.Time) *Report {
 	n := found.Node
-	r := &Report{State: OK, Summary: "no problem found", Findings: []Finding{}, NeedsAgent: needsAgent(n.Upkeep.Driver),
+	r := &Report{State: OK, Summary: "no problem found", Findings: []Finding{}, NeedsAgent: needsAgent,
 		Checked: found.Checked, NeverChecked: neverChecked, ReplicationLoginSentTo: found.ReplicationLoginSentTo,
 		Server: Server{Driver: n.Upkeep.Driver, Address: n.NodeID, Product: n.Upkeep.Product, Version: n.StoreVersion, Status: n.Status,
 			Role: n.Role, NeedsRestart: n.Upkeep.NeedsRestart}}

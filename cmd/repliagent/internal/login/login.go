@@ -17,6 +17,7 @@ import (
 
 	"github.com/replicante-io/playbooks/cmd/repliagent/internal/prompt"
 	"github.com/replicante-io/playbooks/internal/agent/datastore"
+	"github.com/replicante-io/playbooks/internal/agent/driver/redis"
 	"github.com/replicante-io/playbooks/internal/config"
 	"github.com/replicante-io/playbooks/record"
 )
@@ -96,7 +97,7 @@ func (d *Dialog) Borrow(ctx context.Context, server datastore.Found) (trial data
 			login.TLS = true
 			trial, _, err = d.Try(ctx)
 		}
-		if errors.Is(err, datastore.ErrNoSentinel) && d.findSentinel(ctx, err) == nil {
+		if errors.Is(err, redis.ErrNoSentinel) && d.findSentinel(ctx, err) == nil {
 			before.Sentinel = d.Block.Sentinel
 			trial, _, err = d.Try(ctx)
 		}
@@ -124,9 +125,9 @@ func (d *Dialog) LogIn(ctx context.Context) (datastore.Trial, error) {
 			return trial, err
 		case errors.Is(err, datastore.ErrDown):
 			return trial, fmt.Errorf("%w\n  Start the datastore, or correct --address", err)
-		case errors.Is(err, datastore.ErrNoSentinel):
+		case errors.Is(err, redis.ErrNoSentinel):
 			err = d.findSentinel(ctx, err)
-		case errors.Is(err, datastore.ErrSentinelName), errors.Is(err, datastore.ErrLoginDelayed): // another login would not help
+		case errors.Is(err, redis.ErrSentinelName), errors.Is(err, datastore.ErrLoginDelayed): // another login would not help
 			return trial, err
 		case store.TLS == nil && speaksTLS(ctx, store.Address):
 			err = d.askForTLS(ctx)
@@ -137,7 +138,7 @@ func (d *Dialog) LogIn(ctx context.Context) (datastore.Trial, error) {
 			return trial, fmt.Errorf("%s\n  The server may hang, or a firewall may drop the packets", datastore.Cause(err))
 		case !d.Interactive || logins == maxLogins:
 			flags := "--user and --password-file"
-			if errors.Is(err, datastore.ErrSentinel) {
+			if errors.Is(err, redis.ErrSentinel) {
 				flags = "--sentinel-user and --sentinel-password-file"
 			}
 			if d.stale != nil && store.Password == nil {
@@ -153,7 +154,7 @@ func (d *Dialog) LogIn(ctx context.Context) (datastore.Trial, error) {
 				}
 			}
 			logins++
-			err = d.askForLogin(ctx, errors.Is(err, datastore.ErrSentinel))
+			err = d.askForLogin(ctx, errors.Is(err, redis.ErrSentinel))
 		}
 		if err != nil {
 			return trial, err

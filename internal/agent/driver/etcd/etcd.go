@@ -19,7 +19,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "etcd", Address: "127.0.0.1:2379", Programs: []string{"etcd"},
-	LogName: regexp.MustCompile(`\.log$`),
+	LogName: regexp.MustCompile(`\.log$`), Log: dialect,
 	Options: []string{"voters"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin, PeersVerify: true,
 	Individual: []string{"db_bytes", "member"}}
 

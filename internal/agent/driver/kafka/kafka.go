@@ -23,7 +23,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "kafka", Address: "127.0.0.1:9092", Programs: []string{"kafka.Kafka"},
-	LogName: regexp.MustCompile(`^server\.log$`),
+	LogName: regexp.MustCompile(`^server\.log$`), Log: dialect,
 	Options: []string{"sasl"}, Elects: true, Rights: rights, Open: open,
 	Individual: []string{"partitions", "out_of_sync", "node.id", "broker.id", "listeners", "advertised.listeners"}}
 

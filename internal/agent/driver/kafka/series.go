@@ -84,7 +84,7 @@ func readFeatures(ctx context.Context, from kmsg.Requestor) (f features, err err
 }
 
 func at(version string) release.Release {
-	return release.Release{Product: release.Kafka, Version: version}
+	return release.Release{Product: "kafka", Version: version}
 }
 
 // judgeFeatures reports a metadata.version that lags. The command names a broker, so only brokers report it.

@@ -15,8 +15,8 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"},
-	LogName: regexp.MustCompile(`\.log$`),
+var Kind = driver.Kind{Name: "mongodb", Address: "127.0.0.1:27017", Programs: []string{"mongod"}, Routers: []string{"mongos"},
+	LogName: regexp.MustCompile(`\.log$`), Log: dialect,
 	Options: []string{"auth_source"}, Elects: true, Rights: rights, Open: open, OwnLogin: ownLogin,
 	Logins:     []driver.LoginVariables{{User: "MONGO_INITDB_ROOT_USERNAME", Password: "MONGO_INITDB_ROOT_PASSWORD"}},
 	ReleaseIn:  releaseIn,

@@ -16,9 +16,6 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// Router is the name of a router's program.
-const Router = "mongos"
-
 const fcvName = "featureCompatibilityVersion"
 
 // compatibility is the feature compatibility version. Target is set while a change of it has not finished.

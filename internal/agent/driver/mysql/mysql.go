@@ -26,8 +26,8 @@ import (
 var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketName, AdmitsSystemUsers: true,
 	Logins:          []driver.LoginVariables{{Password: "MARIADB_ROOT_PASSWORD", DefaultUser: "root"}, {Password: "MYSQL_ROOT_PASSWORD", DefaultUser: "root"}},
 	Programs:        []string{"mysqld", "mariadbd"},
-	OtherPortsFirst: true,
-	Options:         []string{"shard", "size"}, Moves: true, Rights: rights, IsFull: isFull, StartTLS: startTLS, Open: open, ReleaseIn: releaseIn,
+	OtherPortsFirst: true, AskForTime: []string{"mariadbd"}, Log: dialect,
+	Options: []string{"shard", "size"}, Moves: true, Rights: rights, IsFull: isFull, StartTLS: startTLS, Open: open, ReleaseIn: releaseIn,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
 		"admin_port", "extra_port", "mysqlx_port", "report_port"}}
@@ -191,5 +191,5 @@ var mariaVersion = regexp.MustCompile(`(\d+\.\d+\.\d+)-MariaDB`)
 
 // releaseIn implements driver.Kind.ReleaseIn. MySQL's program has no text that is known to be its version.
 func releaseIn(texts []string) release.Release {
-	return release.Release{Product: release.MariaDB, Version: driver.NewestText(texts, mariaVersion)}
+	return release.Release{Product: "mariadb", Version: driver.NewestText(texts, mariaVersion)}
 }

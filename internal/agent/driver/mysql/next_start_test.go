@@ -119,7 +119,8 @@ const (
 	withPlugins = "MariaDB$" // the newer MariaDB is installed without its plugins
 )
 
-const partitioned = "CREATE TABLE shop.parts (n int PRIMARY KEY) PARTITION BY HASH (n) PARTITIONS 2; INSERT INTO shop.parts VALUES (1), (2)"
+const partitioned = "CREATE TABLE shop.parts (n int PRIMARY KEY) PARTITION BY HASH (n) PARTITIONS 2; INSERT INTO shop.parts VALUES (1), (2); " +
+	"FLUSH TABLES shop.parts FOR EXPORT; UNLOCK TABLES" // MySQL opens a new file only to write it
 
 var startCases = []startCase{
 	{options: "innodb_page_size=16k\nlower_case_table_names=0\nmax_allowed_packet=1GB\ncharacter_set_server=utf8mb4\ndefault_storage_engine=innodb\ndefault_time_zone=SYSTEM\n" +

@@ -24,7 +24,7 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "opensearch", Address: "127.0.0.1:9200", LocalLogin: true, Programs: []string{"org.opensearch.bootstrap.OpenSearch"},
-	LogName: regexp.MustCompile(`\.log$`),
+	LogName: regexp.MustCompile(`\.log$`), Log: dialect, UnfitPlugins: unfitPackaged,
 	Options: []string{"allocation_timeout"}, Elects: true, PeersVerify: true, Rights: rights, Open: open,
 	Individual: []string{"shards", "network.host", "network.bind_host", "network.publish_host", "http.port", "transport.port", "discovery.seed_hosts"}}
 

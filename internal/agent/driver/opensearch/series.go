@@ -73,7 +73,6 @@ var serverJar = regexp.MustCompile(`^opensearch-(\d+\.\d+\.\d+)(?:-\w+)?\.jar$`)
 
 // noteProgram finds the version of the next start. If that is another one, the plugins must fit it.
 func noteProgram(p *driver.Prediction, l *needs.List, home, running string) {
-	const maxPlugins = 200
 	dirs := driver.BesideWrapper(l, "lib")
 	if home != "" {
 		dirs = append(dirs, filepath.Join(home, "lib"))
@@ -82,13 +81,11 @@ func noteProgram(p *driver.Prediction, l *needs.List, home, running string) {
 	if p.Program == nil || !p.Program.Changed || p.Program.Version == "" {
 		return
 	}
-	names, _ := l.View.Names(plugins, maxPlugins) // an installation needs no plugins
-	names = slices.DeleteFunc(names, func(name string) bool {
-		descriptor, _, _ := l.View.ReadFile(filepath.Join(plugins, name, release.PluginDescriptor)) // an entry without a descriptor is no plugin
-		return release.PluginFits(descriptor, p.Program.Version)
-	})
+	names, _ := unfitPlugins(l.View, plugins, p.Program.Version) // a directory that cannot be read proves nothing
+	for i, descriptor := range names {
+		names[i] = filepath.Base(filepath.Dir(descriptor))
+	}
 	p.Files = append(p.Files, filepath.Join(plugins, "*"))
-	slices.Sort(names)
 	if len(names) > 0 {
 		p.Program.WontStart = driver.WontStart(reason.Errorf("these plugins fit only another version: %s", machine.Some(names)).
 			Advise("or else remove and install each of them with opensearch-plugin"))

@@ -31,7 +31,7 @@ func TestAnIndexOfTwoSeriesAgoKeepsTheNextSeriesFromStarting(t *testing.T) {
 		}))
 		o, f := &opensearch{config: driver.Config{Login: driver.Login{Address: server.Listener.Addr().String()}}}, driver.Facts{}
 		f.StoreVersion = c.runs
-		recorded.Error(t, o.StartsAs(t.Context(), f, release.Release{Product: release.OpenSearch, Version: c.next}), c.want)
+		recorded.Error(t, o.StartsAs(t.Context(), f, release.Release{Product: "opensearch", Version: c.next}), c.want)
 		server.Close()
 	}
 }

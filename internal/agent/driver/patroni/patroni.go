@@ -22,7 +22,8 @@ import (
 
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "patroni", Address: "127.0.0.1:8008", LocalLogin: true, Programs: []string{"patroni", "patroni.py"}, Manages: "postgres", DependsOn: dependsOn,
-	Options: []string{"postgresql"}, Section: "sql", Restarts: true, Manager: true, Elects: true, Rights: rights, StartTLS: pg.StartTLS, Open: open, ReleaseIn: pg.ReleaseIn,
+	ManagedSocket: "postgresql", Log: dialect,
+	Options: []string{"postgresql"}, Sections: []string{"sql"}, Restarts: true, Manager: true, Elects: true, Rights: rights, StartTLS: pg.StartTLS, Open: open, ReleaseIn: pg.ReleaseIn,
 	Rewrites:   []string{"postgresql.conf", "postgresql.auto.conf", "patroni.dynamic.json"},
 	Individual: []string{"leader", "sync", "port", "listen_addresses"}}
 

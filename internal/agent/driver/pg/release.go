@@ -11,5 +11,5 @@ var versionText = regexp.MustCompile(`postgres \(PostgreSQL\) (\d+(?:\.\d+)*)`)
 
 // ReleaseIn implements driver.Kind.ReleaseIn.
 func ReleaseIn(texts []string) release.Release {
-	return release.Release{Product: release.PostgreSQL, Version: driver.NewestText(texts, versionText)}
+	return release.Release{Product: "postgresql", Version: driver.NewestText(texts, versionText)}
 }

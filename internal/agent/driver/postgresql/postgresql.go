@@ -23,8 +23,8 @@ import (
 // Kind describes the driver.
 var Kind = driver.Kind{Name: "postgresql", Address: "127.0.0.1:5432", Socket: pg.SocketName, AdmitsSystemUsers: true,
 	Logins: []driver.LoginVariables{{User: "POSTGRES_USER", Password: "POSTGRES_PASSWORD", DefaultUser: "postgres"}}, ReleaseIn: pg.ReleaseIn,
-	Programs: []string{"postgres", "postmaster"},
-	Options:  []string{"database", "peers", "shard"}, Rights: rights, IsFull: pg.IsFull, StartTLS: pg.StartTLS, Open: open, Moves: true, FenceRestarts: true, Pauses: "repmgr",
+	Programs: []string{"postgres", "postmaster"}, Log: dialect,
+	Options: []string{"database", "peers", "shard"}, Rights: rights, IsFull: pg.IsFull, StartTLS: pg.StartTLS, Open: open, Moves: true, FenceRestarts: true, Pauses: "repmgr",
 	Rewrites:   []string{"postgresql.auto.conf"},
 	Individual: []string{"replicas", "wal_bytes", "primary", "upstream", "port", "listen_addresses"}}
 

@@ -47,7 +47,7 @@ func TestTheAppendOnlyFileDecidesWhetherAnEarlierSeriesStarts(t *testing.T) {
 	startsAs := func() error {
 		f, err := s.driver.Status(t.Context())
 		s.Must(err)
-		return s.driver.(driver.Upgrader).StartsAs(t.Context(), f, release.Release{Product: release.Redis, Version: "7.4.7"})
+		return s.driver.(driver.Upgrader).StartsAs(t.Context(), f, release.Release{Product: flavorRedis, Version: "7.4.7"})
 	}
 	recorded.Error(t, startsAs(), "")
 	s.Must(s.client.BgRewriteAOF(t.Context()).Err())

@@ -12,7 +12,6 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
-	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -104,7 +103,7 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 		StoreVersion: own.release().Version,
 		Shards:       []agent.Shard{{ID: cmp.Or(c.Options["shard"], "data")}},
 		Attributes:   map[string]any{"topology": "replication", "persistence": own.persistence()}}
-	if product := own.release().Product; product != release.Redis {
+	if product := own.release().Product; product != flavorRedis {
 		f.Attributes["flavor"] = product
 	}
 	if own.Info.is("loading") {

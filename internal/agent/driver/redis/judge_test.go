@@ -263,7 +263,7 @@ func TestWritesStayPausedWhileSentinelMayFailOver(t *testing.T) {
 func TestASentinelIsRecognizedByItsProgramOrTitle(t *testing.T) {
 	for title, want := range map[string]bool{"valkey-sentinel *:26379": true, "redis-server *:26379 [sentinel]": true,
 		"redis-server *:6379": false, "other --sentinel": false} {
-		if got := Kind.IsCompanion(strings.Fields(title)[0], title); got != want {
+		if got := Kind.Companion.Is(strings.Fields(title)[0], title); got != want {
 			t.Errorf("%s: want %v; got %v", title, want, got)
 		}
 	}

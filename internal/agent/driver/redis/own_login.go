@@ -92,8 +92,8 @@ func ownLogin(p *needs.Process) driver.OwnLogin {
 	return login
 }
 
-// OtherPassword returns the harm of a server that has refused the certain login in its own files with this error, or nil.
-func OtherPassword(own driver.OwnLogin, err error) *record.Harm {
+// otherPassword returns the harm of a server that has refused the certain login in its own files with this error, or nil.
+func otherPassword(own driver.OwnLogin, err error) *record.Harm {
 	const advice = "If CONFIG SET has changed the password, run CONFIG REWRITE, or write it into the file. Otherwise undo the edit of the file. See docs/tasks/rotate.md."
 	switch {
 	case !own.Certain || err == nil || !strings.Contains(err.Error(), "WRONGPASS") && !strings.Contains(err.Error(), "NOAUTH"):

@@ -155,8 +155,8 @@ func TestOnlyAProcessThatDoesNotAnswerIsDown(t *testing.T) {
 }
 
 func TestAMissingSentinelAndAWrongNameAreRecognized(t *testing.T) {
-	if !LacksSentinel(judgeRecording(t, "sentinel-primary", func(a *answers) { a.Sentinel = nil })) ||
-		LacksSentinel(judgeRecording(t, "primary", withInfo(fields{"redis_mode": "sentinel"}))) {
+	if unnamedSentinel(judgeRecording(t, "sentinel-primary", func(a *answers) { a.Sentinel = nil })) == nil ||
+		unnamedSentinel(judgeRecording(t, "primary", withInfo(fields{"redis_mode": "sentinel"}))) != nil {
 		t.Error("want only a watched server to lack its Sentinel")
 	}
 	_, err := (&sentinel{client: failingClient(t, nil), address: "a:2"}).group(t.Context())

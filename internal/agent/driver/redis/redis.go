@@ -26,12 +26,15 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms, Companions: []string{"redis-sentinel", "valkey-sentinel"},
-	Socket: regexp.MustCompile(``), OwnLogin: ownLogin, ReleaseIn: releaseIn,
-	IsCompanion: isSentinel, Options: []string{"shard"}, Section: "sentinel", Rights: rights, IsFull: isFull, Open: open,
+var Kind = driver.Kind{Name: "redis", Address: "127.0.0.1:6379", Programs: serverPrograms, Companion: companion, Log: dialect,
+	Socket: regexp.MustCompile(``), OwnLogin: ownLogin, LoginHarm: otherPassword, Volatile: volatileCause, ReleaseIn: releaseIn,
+	Options: []string{"shard"}, Sections: []string{"sentinel", "renamed_commands"}, Rights: rights, IsFull: isFull, Open: open,
 	Rewrites: []string{"nodes*.conf", "sentinel.conf"},
 	Individual: []string{"primary", "replicaof", "bind", "bind-source-addr", "port", "tls-port", "cluster-port", "cluster-announce-ip", "cluster-announce-port",
 		"cluster-announce-tls-port", "cluster-announce-bus-port", "cluster-announce-hostname", "replica-announce-ip", "replica-announce-port"}}
+
+// The IDs in products.yaml.
+const flavorRedis, flavorValkey = "redis", "valkey"
 
 var serverPrograms = []string{"redis-server", "valkey-server"}
 

@@ -49,7 +49,7 @@ func (s shardSlots) with(c *cluster, toldOfMoves bool, now time.Time) shardSlots
 // check returns an error if a replica could drop slots after its promotion.
 func (s shardSlots) check(replica *server, address string, now time.Time) error {
 	r := replica.release()
-	affected := r.Product == release.Redis && !release.Older(r.Version, "7.0.13") && release.Older(r.Version, "7.2.4")
+	affected := r.Product == flavorRedis && !release.Older(r.Version, "7.0.13") && release.Older(r.Version, "7.2.4")
 	started := now.Add(-time.Duration(replica.Info.number("uptime_in_seconds")-1) * time.Second) // the uptime is rounded either way
 	if !affected || s.GainedAt.IsZero() || !started.Before(s.GainedAt) {
 		return nil

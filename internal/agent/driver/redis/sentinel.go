@@ -17,9 +17,15 @@ import (
 var errWatched = reason.New(record.ReasonUnsupported, "Sentinel watches this server, and the driver has to ask it").On("datastore.sentinel").
 	Advise("set datastore.sentinel")
 
-// LacksSentinel reports whether a Sentinel monitors the server, but the config file names no Sentinel.
-func LacksSentinel(f driver.Facts) bool {
-	return slices.ContainsFunc(f.All(driver.Unsupported), func(o record.NodeReason) bool { return o.CauseID() == errWatched.Value().CauseID() })
+var companion = driver.Companion{Name: "Sentinel", Section: "sentinel", Programs: []string{"redis-sentinel", "valkey-sentinel"}, Is: isSentinel,
+	Unnamed: unnamedSentinel, Down: record.ReasonSentinelDown}
+
+// unnamedSentinel returns ErrNoSentinel if a Sentinel monitors the server, but the config file names none.
+func unnamedSentinel(f driver.Facts) error {
+	if slices.ContainsFunc(f.All(driver.Unsupported), func(o record.NodeReason) bool { return o.CauseID() == errWatched.Value().CauseID() }) {
+		return ErrNoSentinel
+	}
+	return nil
 }
 
 // These errors tell repliagent join to ask the operator for the Sentinel's address, its login or the primary's name.

@@ -16,9 +16,9 @@ import (
 
 func (s *server) release() release.Release {
 	if version := s.Info.text("valkey_version"); version != "" {
-		return release.Release{Product: release.Valkey, Version: version}
+		return release.Release{Product: flavorValkey, Version: version}
 	}
-	return release.Release{Product: release.Redis, Version: s.Info.text("redis_version")}
+	return release.Release{Product: flavorRedis, Version: s.Info.text("redis_version")}
 }
 
 // judgeSeries reports a replica that is too old for its source. While its link is up, that harms only the next full sync.
@@ -134,8 +134,8 @@ func (r *redis) CheckSuccessors(ctx context.Context) error {
 
 // dumpFormats has the version of the dump's format that some series write. None reads a later one, and Valkey reads none of Redis 7.4 or later.
 var dumpFormats = map[string]map[string]int{
-	release.Redis:  {"6.2": 9, "7.0": 10, "7.2": lastSharedFormat, "7.4": 12, "8.0": 12, "8.2": 12, "8.4": 12, "8.6": 13, "8.8": 14},
-	release.Valkey: {"7.2": lastSharedFormat, "8.0": lastSharedFormat, "8.1": lastSharedFormat, "9.0": firstValkeyFormat, "9.1": firstValkeyFormat},
+	flavorRedis:  {"6.2": 9, "7.0": 10, "7.2": lastSharedFormat, "7.4": 12, "8.0": 12, "8.2": 12, "8.4": 12, "8.6": 13, "8.8": 14},
+	flavorValkey: {"7.2": lastSharedFormat, "8.0": lastSharedFormat, "8.1": lastSharedFormat, "9.0": firstValkeyFormat, "9.1": firstValkeyFormat},
 }
 
 const lastSharedFormat, firstValkeyFormat = 11, 80
@@ -150,7 +150,7 @@ func (r *redis) StartsAs(ctx context.Context, f driver.Facts, next release.Relea
 	}
 	if known := r.known.Load(); known != nil && known.process.PID != 0 {
 		own, err := readSettings(ctx, r.own())
-		if err == nil && own.Settings["rdb-version-check"] == "relaxed" && next.Product == release.Valkey {
+		if err == nil && own.Settings["rdb-version-check"] == "relaxed" && next.Product == flavorValkey {
 			return nil
 		}
 		if err == nil && own.Info.is("aof_enabled") { // an earlier release may have written its first file
@@ -159,7 +159,7 @@ func (r *redis) StartsAs(ctx context.Context, f driver.Facts, next release.Relea
 			}
 		}
 	}
-	foreign := next.Product == release.Valkey && format > lastSharedFormat && format < firstValkeyFormat
+	foreign := next.Product == flavorValkey && format > lastSharedFormat && format < firstValkeyFormat
 	if reads := dumpFormats[next.Product][next.Series()]; reads > 0 && (reads < format || foreign) {
 		return driver.WontStart(reason.Errorf("%s cannot load %s", next.SeriesName(), what))
 	}
@@ -169,7 +169,7 @@ func (r *redis) StartsAs(ctx context.Context, f driver.Facts, next release.Relea
 // CheckUpgrade implements driver.Upgrader.
 func (r *redis) CheckUpgrade(_ context.Context, f driver.Facts, next release.Release) error {
 	const mended = "7.2.7" // the first release of Redis 7.2 whose Cluster works beside members of Redis 6
-	early := next.Product == release.Redis && next.Series() == "7.2" && len(release.Numbers(next.Version)) > 2 && release.Older(next.Version, mended)
+	early := next.Product == flavorRedis && next.Series() == "7.2" && len(release.Numbers(next.Version)) > 2 && release.Older(next.Version, mended)
 	if early && f.Attributes["topology"] == "cluster" && release.Older(f.StoreVersion, "7.0") {
 		return reason.Errorf("%s cannot talk to the members of a Cluster that still run Redis 6", next).Advise("upgrade to %s or later", mended)
 	}
@@ -192,7 +192,7 @@ func releaseIn(texts []string) (r release.Release) {
 		build := buildID.FindStringSubmatch(text)
 		for i := 0; build != nil && i < len(texts); i++ {
 			if v := texts[i]; wholeVersion.MatchString(v) && strings.HasPrefix(build[2], v) && len(v) > len(r.Version) {
-				r = release.Release{Product: cmp.Or(build[1], release.Redis), Version: v}
+				r = release.Release{Product: cmp.Or(build[1], flavorRedis), Version: v}
 			}
 		}
 	}

@@ -54,7 +54,7 @@ func TestOnlyADumpOfALaterFormatKeepsAnEarlierSeriesFromStarting(t *testing.T) {
 		f := driver.Facts{}
 		parse := func(text string) release.Release {
 			version, isValkey := strings.CutPrefix(text, "valkey ")
-			return release.Release{Product: map[bool]string{false: release.Redis, true: release.Valkey}[isValkey], Version: version}
+			return release.Release{Product: map[bool]string{false: flavorRedis, true: flavorValkey}[isValkey], Version: version}
 		}
 		f.StoreVersion, f.Attributes = parse(c.runs).Version, map[string]any{"persistence": c.persistence, "flavor": parse(c.runs).Product}
 		recorded.Error(t, new(redis).StartsAs(t.Context(), f, parse(c.next)), c.want)
@@ -68,7 +68,7 @@ func TestAClusterOfRedis6IsNotUpgradedToAnEarlyRedis72(t *testing.T) {
 	} {
 		f := driver.Facts{}
 		f.StoreVersion, f.Attributes = c.runs, map[string]any{"topology": c.topology}
-		recorded.Error(t, new(redis).CheckUpgrade(t.Context(), f, release.Release{Product: release.Redis, Version: c.next}), c.want)
+		recorded.Error(t, new(redis).CheckUpgrade(t.Context(), f, release.Release{Product: flavorRedis, Version: c.next}), c.want)
 	}
 }
 

@@ -153,8 +153,8 @@ func (s *server) refusesToExit() error {
 var errNoPersistence = reason.New(record.ReasonLosesData, "it is a primary without persistence, and would come back empty or with old data").On("persistence").
 	Advise("turn on save or appendonly with CONFIG SET, and in its file; that overwrites older data files, so copy those first if you need them")
 
-// NoPersistence is the CauseID of a primary that keeps its data only in memory.
-var NoPersistence = errNoPersistence.Value().CauseID()
+// volatileCause is the CauseID of a primary that keeps its data only in memory.
+var volatileCause = errNoPersistence.Value().CauseID()
 
 // loss returns why a primary would lose data in a restart, or nil. The argument holds the settings from the server's redis.conf.
 func (s *server) loss(stored fields) error {

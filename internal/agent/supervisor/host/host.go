@@ -22,7 +22,7 @@ import (
 // Host implements supervisor.Host for this machine. It connects on first use.
 type Host struct {
 	Systemd *units.Manager
-	// Named is the supervisor that the agent's file names. Container is the container behind it, and Companion is that of its Sentinel.
+	// Named is the supervisor that the agent's file names. Container is the container behind it, and Companion is that of its helper process.
 	// Those two are nil unless the file names them.
 	Named                supervisor.Supervisor
 	Container, Companion supervisor.Imager
@@ -45,7 +45,7 @@ func New(file *config.Datastore, restart []string, reaper *process.Reaper) *Host
 		own.Command = restart
 		h.Named, h.Container, h.network = own, own, container.NewNetwork(own)
 	}
-	if s := file.Sentinel; s != nil && s.Container != nil {
+	if s := file.Companion(); s != nil && s.Container != nil {
 		companion := h.container(*s.Container, s.Unit)
 		h.Companion, h.companionNetwork = companion, container.NewNetwork(companion)
 	}

@@ -15,7 +15,7 @@ import (
 
 // This file resolves and finds addresses as the server would.
 
-// lookup is container.Network.Lookup in the network of the server, or of its Sentinel for that container's own name.
+// lookup is container.Network.Lookup in the network of the server, or of its companion for that container's own name.
 func (h *Host) lookup(ctx context.Context, name string) (netip.Addr, int, error) {
 	_, notLiteral := netip.ParseAddr(name)
 	switch {
