@@ -99,6 +99,8 @@ type Upkeep struct {
 	VotingShard string `json:"voting_shard,omitempty" urgent:"no"`
 	// GoesLate is true if the node should come after the other nodes with the same order_by value, such as a node that can be a manager.
 	GoesLate bool `json:"goes_late,omitempty" urgent:"no"`
+	// Order sorts the nodes with the same GoesLate, the lowest first. It is at most MaxOrder.
+	Order int `json:"order,omitempty" urgent:"no"`
 	// StopsInPlace is true for a primary that is stopped without a hand-over.
 	StopsInPlace bool `json:"stops_in_place,omitempty" urgent:"no"`
 	// ReturnsAsPrimary is true while a primary that cannot hand its role over does not answer. Nothing would make it a replica at its start.
@@ -213,6 +215,9 @@ func (u *Upkeep) Needs(effect Effect) string {
 func (n *Node) RestartCures() bool {
 	return n.Upkeep != nil && n.Upkeep.RestartCures && n.Status == StatusUnhealthy
 }
+
+// MaxOrder bounds Upkeep.Order.
+const MaxOrder = 99
 
 // VotingShard returns Upkeep.VotingShard, or "" if the node reports none.
 func (n *Node) VotingShard() string {

@@ -102,7 +102,7 @@ func (u *Upkeep) Storable() *Upkeep {
 	}
 	stored.Product = storableID(u.Product)
 	stored.VotingShard, stored.MemberID, stored.LeftFor = storableID(u.VotingShard), storableID(u.MemberID), storableID(u.LeftFor)
-	stored.MemberCount = min(max(u.MemberCount, 0), maxMemberCount)
+	stored.MemberCount, stored.Order = min(max(u.MemberCount, 0), maxMemberCount), min(max(u.Order, 0), MaxOrder)
 	stored.Side, stored.Switchover, stored.Writes, stored.Updates = u.Side.storable(), u.Switchover.storable(), u.Writes.storable(), u.Updates.storable()
 	stored.FailedStart, stored.Unfinalized, stored.RefusedHold = u.FailedStart.Storable(), u.Unfinalized.storable(), u.RefusedHold.Storable()
 	stored.OtherWork, stored.Unpredicted = storableWork(u.OtherWork), StorableUnpredicted(u.Unpredicted)

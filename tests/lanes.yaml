@@ -126,6 +126,7 @@
     # Clusters of JVMs. With this share, no two of these parts run at once; their servers would starve and hold elections.
     - {part: kafka, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/kafka]}
     - {part: opensearch, budget: 12m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/opensearch]}
+    - {part: elasticsearch, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/opensearch/elastic_test.go]}
     - {part: readings, budget: 8m, cores: 1.2, needs: [programs], tags: [outside], tests: [internal/agent/health]} # Cassandra, RabbitMQ, ZooKeeper
 
     - {part: demo, budget: 1m, cores: 0.8, run: make demo}

@@ -18,6 +18,9 @@ type product struct {
 	// ID is the driver's name, or the attribute "flavor" if the driver serves several products.
 	ID   string `yaml:"id"`
 	Name string `yaml:"name"`
+	// Driver and From are set if the version tells the product: that driver's servers are of this product from that major version on.
+	Driver string `yaml:"driver"`
+	From   int    `yaml:"from"`
 	// Packages matches the names of the packages that have the product's own version.
 	Packages *regexp.Regexp `yaml:"packages"`
 	// SeriesLength is how many numbers of a version name its series.

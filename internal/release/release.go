@@ -23,6 +23,12 @@ func Reported(driver string, attributes map[string]any, version string) Release 
 	if flavor, _ := attributes["flavor"].(string); flavor != "" && driver != "" { // one driver may serve several products
 		return Release{record.CleanText(flavor, record.MaxName), version}
 	}
+	all := products()
+	for i := range all {
+		if p := &all[i]; p.Driver == driver && driver != "" && slices.Compare(Numbers(version), []int{p.From}) >= 0 {
+			return Release{p.ID, version}
+		}
+	}
 	return Release{driver, version}
 }
 

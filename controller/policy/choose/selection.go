@@ -91,25 +91,28 @@ func (s *selection) nonCandidateWait() *record.Wait {
 func (s *selection) observe(seen *Facts) { s.seen, s.rank = seen, rank(s.view, seen) }
 
 // rank returns a function that breaks ties of order_by, or nil. Nodes that are down come first, because working on them costs no
-// availability. Among them, a primary comes before its replicas. A node that still serves is not down. Nodes with
-// Upkeep.GoesLate come after the others, and JOINING nodes come last.
+// availability. Among them, a primary comes before its replicas. A node that still serves is not down. The others are
+// sorted by Upkeep.GoesLate and then by Upkeep.Order, and JOINING nodes come last.
 //
 // If the default limit does not apply, nodes are reordered only if unhealthy nodes use up max_unavailable, because the run would otherwise
 // wait forever. Unhealthy nodes then come first, except primaries that still serve.
 func rank(v *View, seen *Facts) func(*ledger.Node) int {
 	if defaultLimitApplies(v.Records) {
 		return func(n *ledger.Node) int {
+			const late = record.MaxOrder + 1
 			switch down := n.Fact.Status == record.StatusUnavailable || n.Fact.Hangs; {
 			case n.Fact.Status == record.StatusJoining:
-				return 2
+				return 2 * late
 			case down && len(LedShards(&n.Fact)) > 0:
 				return -2
 			case down:
 				return -1
-			case n.Fact.Upkeep != nil && n.Fact.Upkeep.GoesLate:
-				return 1
+			case n.Fact.Upkeep == nil:
+				return 0
+			case n.Fact.Upkeep.GoesLate:
+				return late + n.Fact.Upkeep.Order
 			}
-			return 0
+			return n.Fact.Upkeep.Order
 		}
 	}
 	if limit := explicitLimit(v, seen); limit == nil || seen.countDown() < limit.Most {

@@ -109,6 +109,21 @@ func Find(pid int) Process {
 // Runs reports whether the process is still running.
 func (p Process) Runs() bool { return p.PID != 0 && Find(p.PID) == p }
 
+// Parent returns the PID of a process's parent, or 0.
+func Parent(pid int) int {
+	stat, _ := statOf(pid) // after an error, the PID is 0
+	return stat.PPID
+}
+
+// Launches reports whether a process does nothing but wait for a JVM that it has started. Servers in Java often have such a launcher.
+func Launches(launcher, pid int) bool {
+	if program, _ := Program(pid); filepath.Base(program) != "java" || Parent(pid) != launcher {
+		return false
+	}
+	all, err := procfs.AllProcs()
+	return err == nil && !slices.ContainsFunc(all, func(p procfs.Proc) bool { return p.PID != pid && Parent(p.PID) == launcher })
+}
+
 // Gone reports whether no process has a PID. It is cheaper than Find.
 func Gone(pid int) bool { return pid > 0 && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) }
 
@@ -329,7 +344,7 @@ func identity(pid int) string {
 	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 	args := strings.Split(string(line), "\x00")
 	for i := 1; i < len(args); i++ {
-		if slices.Contains([]string{"-cp", "-classpath", "--class-path", "--add-opens", "--add-exports"}, args[i]) {
+		if slices.Contains([]string{"-cp", "-classpath", "--class-path", "--module-path", "--add-modules", "--add-opens", "--add-exports"}, args[i]) {
 			i++
 		} else if !strings.HasPrefix(args[i], "-") {
 			return name + " " + args[i]

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,8 +22,28 @@ const dataRole = "the role data"
 var agreements = []driver.Agreement{
 	{Kind: record.HarmAgainstData, Settings: []string{dataRole}, Effect: "it would refuse to start with the shards on its disk",
 		Way: "move its shards to other nodes first"},
-	{Kind: record.HarmAgainstMembers, Settings: []string{"cluster.name", "discovery.type", "plugins.security.disabled"}, Effect: "it would not rejoin its cluster",
-		Way: "it needs a stop of the whole cluster"},
+	{Kind: record.HarmAgainstMembers, Settings: []string{"cluster.name", "discovery.type", openSearch.off[0], elasticsearch.off[0], elasticsearch.tlsPrefix("transport") + "enabled"},
+		Effect: "it would not rejoin its cluster",
+		Way:    "it needs a stop of the whole cluster"},
+}
+
+// unlisted matches the settings that the server may not list, because they are secret, or have a name of the user's in them.
+var unlisted = regexp.MustCompile(`^(node\.attr|plugins|xpack)\.`)
+
+// sharedSettings returns the settings of agreements that the server has, each with its default.
+func (s *nodeSettings) sharedSettings() [][2]string {
+	p, discovery := s.product, "zen"
+	if major(s.version) >= 8 {
+		discovery = "multi-node"
+	}
+	all := [][2]string{{"cluster.name", p.id}, {"discovery.type", discovery}}
+	if !p.transportTLS {
+		all = append(all, [2]string{p.tlsPrefix("transport") + "enabled", "false"})
+	}
+	if major(s.version) >= p.onByDefault { // before, the default depends on the licence
+		all = append(all, [2]string{p.off[0], strconv.FormatBool(p.off[1] == "false")})
+	}
+	return all
 }
 
 // judgeEdit compares an edited file with the running server.
@@ -36,22 +57,22 @@ func (o *opensearch) judgeEdit(ctx context.Context, p *driver.Prediction, l *nee
 			p.Changes = append(p.Changes, record.SettingChange{Name: name, Before: before, After: after, File: at.File, Line: at.Line})
 		}
 	}
-	for _, setting := range [][2]string{{"cluster.name", "opensearch"}, {"discovery.type", "zen"}, {"plugins.security.disabled", "false"}} {
+	for _, setting := range s.sharedSettings() {
 		name, usual := setting[0], setting[1]
 		before, _ := own.Settings[name].(string)
 		compare(name, name, cmp.Or(before, usual), cmp.Or(s.values[name].Text, usual))
 	}
-	if roles, set := s.values["node.roles"]; set && own.has("data") && o.cached.Load().hasShardsOn(id) {
-		compare(dataRole, "node.roles", "true", strconv.FormatBool(slices.Contains(strings.Split(strings.ReplaceAll(roles.Text, " ", ""), ","), "data")))
+	if roles, set := s.values["node.roles"]; set && own.storesShards() && o.cached.Load().hasShardsOn(id) {
+		next := node{Roles: strings.Split(strings.ReplaceAll(roles.Text, " ", ""), ",")}
+		compare(dataRole, "node.roles", "true", strconv.FormatBool(next.storesShards()))
 	}
 	p.JudgeAgreements(facts, agreements...)
 
 	var known struct{ Defaults map[string]any }
-	_ = o.get(ctx, "/_cluster/settings?flat_settings&local=true&include_defaults", &known) // without the list, no name counts as mistyped
+	_ = o.getLocal(ctx, "/_cluster/settings?flat_settings&include_defaults", &known) // without the list, no name counts as mistyped
 	names := slices.Concat(slices.Collect(maps.Keys(known.Defaults)), slices.Collect(maps.Keys(own.Settings)))
 	for _, name := range slices.Sorted(maps.Keys(s.values)) {
-		// The list lacks the settings that are secret, or have a name of the user's in them.
-		if len(known.Defaults) > 0 && !slices.Contains(names, name) && !strings.HasPrefix(name, "node.attr.") && !strings.HasPrefix(name, "plugins.") {
+		if len(known.Defaults) > 0 && !slices.Contains(names, name) && !unlisted.MatchString(name) {
 			at := needs.Place{File: s.values[name].File, Line: s.values[name].Line}
 			if fault := needs.UnknownOption(at, name, names, fmt.Sprintf("line %d of %s has a setting that the server does not know", at.Line, at.File)); fault.Fatal {
 				l.Faults = append(l.Faults, fault)
@@ -83,7 +104,10 @@ func (s *nodeSettings) conflicts() (faults []needs.Fault) {
 		reject("cluster.initial_cluster_manager_nodes", "on a single node")
 		reject("cluster.initial_master_nodes", "on a single node")
 	}
-	if _, set := s.values["node.roles"]; set {
+	for _, name := range s.removedBy(major(s.version)) {
+		reject(name, "in this version")
+	}
+	if _, set := s.values["node.roles"]; set && major(s.version) < 8 {
 		for _, old := range []string{"node.master", "node.data", "node.ingest"} {
 			reject(old, "beside node.roles")
 		}

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -35,7 +34,7 @@ const (
 type layer struct {
 	Enable *string `json:"cluster.routing.allocation.enable,omitempty"`
 	Lease  string  `json:"cluster.metadata.replicante-allocation,omitempty"`
-	// Archived names the settings that OpenSearch has archived because it no longer knows them.
+	// Archived names the settings that the server has archived because it no longer knows them.
 	Archived []string `json:"-"`
 }
 
@@ -144,18 +143,22 @@ func (s settings) archived() (cause, request string) {
 	return "", ""
 }
 
-// judgeArchived reports that Prepare would fail. OpenSearch refuses every change of the settings while one is archived.
+// judgeArchived reports that Prepare would fail. The server refuses every change of the settings while one is archived.
 func judgeArchived(a *answers, f *driver.Facts) {
 	if cause, request := a.State.Settings.archived(); cause != "" && a.Own.storesShards() {
 		why := reason.New(record.ReasonSettingInTheWay, "%s", cause).On("archived")
 		f.Mark(driver.Unsafe, why.Advise("remove it with %s", request))
-		f.NeedsOperator(driver.Unsafe, reason.Errorf("the setting %w", why).Advise("OpenSearch no longer uses it. To remove all such settings, send %s.", request))
+		f.NeedsOperator(driver.Unsafe, reason.Errorf("the setting %w", why).Advise("The server no longer uses it. To remove all such settings, send %s.", request))
 	}
 }
 
 // readSettings reads this node's copy of the settings, or else asks the manager.
 func (o *opensearch) readSettings(ctx context.Context, local bool) (s settings, err error) {
-	err = o.get(ctx, "/_cluster/settings?flat_settings&local="+strconv.FormatBool(local), &s)
+	get := o.get
+	if local {
+		get = o.getLocal
+	}
+	err = get(ctx, "/_cluster/settings?flat_settings", &s)
 	return s, err
 }
 
@@ -231,7 +234,7 @@ func (o *opensearch) CleanUp(ctx context.Context) error {
 	return o.endLease(ctx, func(l *lease) bool { return l.Process == seen.Process && l.Until.Equal(seen.Until) })
 }
 
-// endLease asks the manager first, because OpenSearch has no conditional update of settings.
+// endLease asks the manager first, because the API has no conditional update of settings.
 func (o *opensearch) endLease(ctx context.Context, meant func(*lease) bool) error {
 	now, err := o.readSettings(ctx, false)
 	if l := now.lease(); err == nil && l != nil && meant(l) {

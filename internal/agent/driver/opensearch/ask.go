@@ -45,10 +45,25 @@ func (n node) has(roles ...string) bool {
 
 func (n node) mayManage() bool { return n.has("cluster_manager", "master") }
 
-func (n node) storesShards() bool { return n.has("data", "search", "warm") }
+func (n node) storesShards() bool {
+	return n.has("data", "search", "warm") || n.has(elasticsearch.tiers...)
+}
 
-func (n node) supported() bool {
-	return strings.HasPrefix(n.Version, "2.") || strings.HasPrefix(n.Version, "3.")
+func (n node) product() *product { return productOf(n.Version) }
+
+func (n node) supported() bool { return n.product().supported.MatchString(n.Version) }
+
+// order returns record.Upkeep.Order. Shards move from hot to cold tiers, and never to an older version, so the coldest tier goes first. A
+// node of several tiers goes between them, and nodes without data go last.
+func (n node) order() int {
+	tiers := n.product().tiers
+	coldest, hottest := len(tiers), len(tiers)
+	for i, tier := range tiers {
+		if n.has(tier) {
+			coldest, hottest = min(coldest, i), i
+		}
+	}
+	return coldest + hottest
 }
 
 // revision identifies a cluster state. A node that loses its manager changes its copy of the state without a new UUID.
@@ -114,9 +129,15 @@ func (o *opensearch) readOwn(ctx context.Context, fields ...string) (id string, 
 	var answer struct{ Nodes map[string]node }
 	err = o.get(ctx, "/_nodes/_local/jvm,settings?flat_settings&filter_path="+filter("nodes.*.", append(fields, "version", "roles", "jvm.start_time_in_millis")...), &answer)
 	for id, own := range answer.Nodes {
+		o.version.Store(&own.Version)
 		return id, own, err
 	}
 	return "", own, cmp.Or(err, errors.New("the server does not describe its own node"))
+}
+
+// getLocal is get for this node's own copy of the cluster state. The path has a query.
+func (o *opensearch) getLocal(ctx context.Context, path string, into any) error {
+	return o.get(ctx, path+localQuery(*cmp.Or(o.version.Load(), new(""))), into)
 }
 
 // readNodes returns the nodes that answer in time.
@@ -136,11 +157,11 @@ func (o *opensearch) readState(ctx context.Context) (*state, error) {
 	fields := strings.Join([]string{"cluster_name,cluster_uuid,state_uuid,master_node,blocks.global,blocks.indices.**." + diskBlock,
 		filter("nodes.*.", "name", "ephemeral_id", "transport_address"), filter("*.snapshots.", "snapshot", "start_time_millis"),
 		filter("routing_table.**.", "state", "primary", "node", "searchOnly", "reason", "delayed", "details", "type")}, ",")
-	if err := o.get(ctx, "/_cluster/state/version,master_node,nodes,routing_table,blocks,customs?local&filter_path="+fields, s); err != nil {
+	if err := o.getLocal(ctx, "/_cluster/state/version,master_node,nodes,routing_table,blocks,customs?filter_path="+fields, s); err != nil {
 		return nil, err
 	}
 	// A pattern that matches no index keeps the server from encoding all mappings.
-	if err := o.get(ctx, "/_cluster/state/metadata/no-such-index*?local&filter_path=metadata.cluster_coordination", s); err != nil {
+	if err := o.getLocal(ctx, "/_cluster/state/metadata/no-such-index*?filter_path=metadata.cluster_coordination", s); err != nil {
 		return nil, err
 	}
 	var err error
@@ -154,7 +175,7 @@ func (o *opensearch) ask(ctx context.Context) (a answers, err error) {
 	}
 	o.ownID.Store(new(a.ID))
 	var now revision
-	if err := o.get(ctx, "/_cluster/state/version,master_node?local", &now); err != nil {
+	if err := o.getLocal(ctx, "/_cluster/state/version,master_node?filter_path=state_uuid,master_node", &now); err != nil {
 		return a, err
 	}
 	a.State = o.cached.Load()
@@ -181,7 +202,7 @@ func (o *opensearch) ask(ctx context.Context) (a answers, err error) {
 // explanation says why a copy is not assigned.
 type explanation struct {
 	Lasting  bool   // true if the cluster's layout or its versions leave no node for the copy
-	Obstacle string // otherwise OpenSearch's word for the cause, or the error of the request
+	Obstacle string // otherwise the server's word for the cause, or the error of the request
 	Advice   string `json:",omitempty"` // the advice of that error
 }
 
@@ -204,7 +225,8 @@ func (o *opensearch) explainMissing(ctx context.Context, a *answers) {
 }
 
 // permanentDeciders refuse a node because of the cluster's layout or its versions. Others, such as disk_threshold, show a fault.
-var permanentDeciders = []string{"same_shard", "node_version", "filter", "awareness", "shards_limit", "target_pool", "search_replica_allocation"}
+var permanentDeciders = []string{"same_shard", "node_version", "filter", "awareness", "shards_limit", "target_pool", "search_replica_allocation",
+	"index_version", "data_tier", "dedicated_frozen_node"}
 
 // allocation is the answer of /_cluster/allocation/explain.
 type allocation struct {

@@ -19,9 +19,9 @@ import (
 func (l *lab) Clients() []drivertest.Client {
 	var urls []string
 	for _, address := range l.addresses {
-		urls = append(urls, "http://"+address)
+		urls = append(urls, map[bool]string{false: "http://", true: "https://"}[l.secured]+address)
 	}
-	client, err := official.NewClient(official.Config{Addresses: urls})
+	client, err := official.NewClient(official.Config{Addresses: urls, Username: "admin", Password: drivertest.Password, Transport: l.client.Transport})
 	l.Must(err)
 	return []drivertest.Client{{Name: "opensearch-go", Write: func(ctx context.Context, n int) error {
 		time.Sleep(100 * time.Millisecond) // faster clients would leave a starting JVM no processor time

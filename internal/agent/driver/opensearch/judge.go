@@ -15,28 +15,28 @@ import (
 	"github.com/replicante-io/playbooks/record"
 )
 
-// allNodes is the one shard that the driver reports. OpenSearch moves its own shards at any time, so any two nodes may share data.
+// allNodes is the one shard that the driver reports. The cluster moves its own shards at any time, so any two nodes may share data.
 const allNodes = "nodes"
 
 // judge turns the answers of one status check into facts.
 func judge(a answers) (f driver.Facts) {
 	if !a.Own.supported() {
-		return driver.NotSupported(reason.New(record.ReasonUnsupported, "this server has the version %.20q, and the driver supports only OpenSearch 2 and 3", a.Own.Version))
+		return driver.NotSupported(reason.New(record.ReasonUnsupported, "this server has the version %.20q, and the driver supports only OpenSearch 2 and 3, and Elasticsearch 7.17, 8 and 9", a.Own.Version))
 	}
-	s := a.State
+	s, p := a.State, a.Own.product()
 	f.Info = agent.Info{Status: wire.StatusHealthy, StoreID: s.name(a.ID), StoreVersion: a.Own.Version, StartID: strconv.FormatInt(a.Own.JVM.Started, 10),
 		Attributes: map[string]any{"cluster_name": s.ClusterName, "roles": strings.Join(a.Own.Roles, ",")}}
-	f.SetProduct("OpenSearch", driver.Release(a.Own.Version))
-	f.MemberID, f.GoesLate = a.ID, a.Own.mayManage()
+	f.SetProduct(p.name, driver.Release(a.Own.Version))
+	f.MemberID, f.GoesLate, f.Order = a.ID, a.Own.mayManage(), a.Own.order()
 	if s.Manager == "" {
-		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNoLeader, "it knows no cluster manager"))
-		f.Mark(driver.Unsafe, reason.New(record.ReasonNoLeader, "without a cluster manager, the state of the other nodes is unknown"))
+		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonNoLeader, "it knows no %s", p.manager))
+		f.Mark(driver.Unsafe, reason.New(record.ReasonNoLeader, "without a %s, the state of the other nodes is unknown", p.manager))
 		f.WritesDown(a.whyNoManager())
 		return f
 	}
 	f.Role, f.Marks = "SECONDARY", []string{s.ClusterUUID}
 	if s.Manager == a.ID {
-		f.Role, f.Side = record.RolePrimary, sideOf(s)
+		f.Role, f.Side = record.RolePrimary, sideOf(s, p)
 	}
 	f.Shards = []agent.Shard{{ID: allNodes, MinHealthyCopies: len(s.Nodes) - 1}}
 	judgeNodes(&a, &f)
@@ -61,11 +61,11 @@ func judge(a answers) (f driver.Facts) {
 }
 
 // sideOf counts the cluster's name as an origin, because a node that bootstraps a new cluster gets a new UUID.
-func sideOf(s *state) *record.Side {
+func sideOf(s *state, p *product) *record.Side {
 	side := &record.Side{Shard: allNodes, Size: len(s.Nodes), Origins: []string{s.ClusterUUID},
-		Repair: "Stop OpenSearch on the node, and move its data directory away. In its configuration, remove cluster.initial_cluster_manager_nodes, " +
-			"and list the other nodes in discovery.seed_hosts. Then start it."}
-	if s.ClusterName != "opensearch" && s.ClusterName != "docker-cluster" { // unrelated clusters share these defaults
+		Repair: "Stop " + p.name + " on the node, and move its data directory away. In its configuration, remove " + p.firstManagers +
+			", and list the other nodes in discovery.seed_hosts. Then start it."}
+	if s.ClusterName != p.id && s.ClusterName != "docker-cluster" { // unrelated clusters share these defaults
 		side.Origins = append(side.Origins, s.ClusterName)
 	}
 	return side
@@ -90,16 +90,17 @@ func judgeNodes(a *answers, f *driver.Facts) {
 		f.NotKnown("the list of voters", "")
 	case len(others) >= majority || !slices.Contains(voters, a.ID):
 	case len(others) == len(voters)-1:
-		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "without it, the cluster cannot elect a manager, and takes no writes"))
+		f.Mark(driver.Downtime, reason.New(record.ReasonNoSpare, "without it, the cluster cannot elect a %s, and takes no writes", a.Own.product().manager))
 	default:
-		f.Mark(driver.Unsafe, reason.New(record.ReasonQuorumAtRisk, "a cluster manager needs %d of %d votes, and only %d would be left", majority, len(voters), len(others)).
+		f.Mark(driver.Unsafe, reason.New(record.ReasonQuorumAtRisk, "a %s needs %d of %d votes, and only %d would be left",
+			a.Own.product().manager, majority, len(voters), len(others)).
 			About(a.down(voters)...).Lacking(min(majority, len(voters)-1)-len(others)))
 	}
 }
 
 // whyNoManager names the voters that an election lacks, if there are any.
 func (a *answers) whyNoManager() *reason.Reason {
-	voters := a.State.Metadata.Coordination.Voters
+	voters, manager := a.State.Metadata.Coordination.Voters, strings.TrimPrefix(a.Own.product().manager, "cluster ")
 	var missing []error
 	for _, id := range voters {
 		member := reason.Down(a.State.name(id))
@@ -112,12 +113,12 @@ func (a *answers) whyNoManager() *reason.Reason {
 	}
 	majority := len(voters)/2 + 1
 	if lacks := majority - (len(voters) - len(missing)); lacks > 0 && len(missing) > 0 && len(a.Answering) > 0 {
-		return reason.New(record.ReasonNoQuorum, "The cluster has no manager. An election needs %d of %d voters, and this node has no contact with %s.",
-			majority, len(voters), reason.Join(missing, ", ")).Lacking(lacks).
-			Advise("Bring back the missing nodes, or repair the network. The cluster then elects a manager by itself.")
+		return reason.New(record.ReasonNoQuorum, "The cluster has no %s. An election needs %d of %d voters, and this node has no contact with %s.",
+			manager, majority, len(voters), reason.Join(missing, ", ")).Lacking(lacks).
+			Advise("Bring back the missing nodes, or repair the network. The cluster then elects a %s by itself.", manager)
 	}
-	return reason.New(record.ReasonNoLeader, "The cluster has no manager.").
-		Advise("An election usually takes a few seconds. It needs a majority of the nodes that can be managers.")
+	return reason.New(record.ReasonNoLeader, "The cluster has no %s.", manager).
+		Advise("An election usually takes a few seconds. It needs a majority of the nodes that can be %ss.", manager)
 }
 
 // down returns those of the other nodes that do not answer.

@@ -59,7 +59,7 @@ func TestFactsFollowFromAnswers(t *testing.T) {
 		"a disk above the low watermark": {edit: `{"AboveWatermark": true}`, want: want{UnsafeToStop: "above the low watermark"}, writes: "up", lasting: "Make room"},
 		"an archived setting": {edit: `{"State": {"Settings": {"persistent": {"archived.old": "1"}}}}`, want: want{UnsafeToStop: `archived.old blocks…"persistent"`}, writes: "up",
 			lasting: "archived.*"},
-		"Elasticsearch": {edit: `{"Own": {"version": "8.15.0"}}`, want: want{Unsupported: "only OpenSearch 2 and 3"}},
+		"an old Elasticsearch": {edit: `{"Own": {"version": "7.10.2"}}`, want: want{Unsupported: "only OpenSearch 2 and 3"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			a := recorded.Load[answers](t, "mixed")

@@ -30,10 +30,13 @@ func TestMain(m *testing.M) { drivertest.Main(m) }
 // The versions that tools/test-deps installs. Only version 2 has the security plugin.
 const two, three = "2.19", "3.5"
 
+// The versions of Elasticsearch, which all have security. laterEight was released after nine.
+const seven, eight, laterEight, nine = "7.17.29", "8.19.2", "8.19.21", "9.1.3"
+
 // The roles of a node.
 const both, dataOnly = "cluster_manager, data", "data"
 
-// lab is an OpenSearch cluster with the index "numbers". The lab's own client does not use the driver.
+// lab is a cluster with the index "numbers". The lab's own client does not use the driver.
 type lab struct {
 	*drivertest.Lab
 	version   string
@@ -60,6 +63,9 @@ func (l *lab) installation(version string) (home string, jvm drivertest.JVM) {
 
 // command returns the command that starts a server. It saves the start script's two extra JVMs.
 func (l *lab) command(name, version string) []string {
+	if l.isElastic() {
+		return l.elasticCommand(name, version)
+	}
 	home, jvm := l.installation(version)
 	manager := map[string]string{two: "allow", three: "disallow"}[version]
 	return l.Unprivileged(jvm.Command(l.Lab, "-Xms512m", "-Xmx512m", "-Djava.security.manager="+manager,
@@ -97,7 +103,7 @@ func (l *lab) start(roles ...string) *lab {
 	var seeds, managers []string
 	for i, role := range roles {
 		seeds, l.addresses = append(seeds, testenv.FreeAddress(l)), append(l.addresses, testenv.FreeAddress(l))
-		if role == both {
+		if strings.Contains(role, "cluster_manager") {
 			managers = append(managers, fmt.Sprint("os-", i+1))
 		}
 	}
@@ -112,7 +118,7 @@ func (l *lab) start(roles ...string) *lab {
 		if l.secured {
 			config, datastore = config+l.secure(name+"/config/"), datastore+", user: replicante, "+l.Secured()
 		}
-		l.WriteFile(name+"/config/opensearch.yml", config)
+		l.WriteFile(l.file(name), l.spell(config))
 		l.WriteFile(name+"/config/log4j2.properties", "appender.c.type=Console\nappender.c.name=c\nrootLogger.level=info\nrootLogger.appenderRef.c.ref=c\n")
 		l.Own(filepath.Join(l.Dir, name))
 		l.Server(&drivertest.Server{Name: name, Command: l.command(name, l.version), Datastore: datastore})
@@ -120,19 +126,39 @@ func (l *lab) start(roles ...string) *lab {
 	l.do("GET", fmt.Sprint("/_cluster/health?wait_for_nodes=", len(roles)), "")
 	l.addIndex("numbers", `"number_of_shards": 3, "number_of_replicas": 1`)
 	l.awaitGreen("numbers")
+	if l.isElastic() {
+		l.addElasticUser()
+		return l
+	}
 	_, jvm := l.installation(l.version)
 	jvm.SaveClasses(l.Lab)
 	return l
+}
+
+// file returns the path of a server's file in the lab.
+func (l *lab) file(name string) string {
+	return name + "/config/" + map[bool]string{false: "opensearch", true: "elasticsearch"}[l.isElastic()] + ".yml"
+}
+
+// spell returns a text with the product's word for the elected node.
+func (l *lab) spell(text string) string {
+	if l.isElastic() {
+		return strings.NewReplacer("cluster_manager", "master", "cluster-manager", "master").Replace(text)
+	}
+	return text
 }
 
 // secure writes the files of the security plugin, and returns its settings. The driver's user gets only the rights that repliagent check prints.
 func (l *lab) secure(dir string) (settings string) {
 	hash, err := bcrypt.GenerateFromPassword([]byte(drivertest.Password), bcrypt.MinCost)
 	l.Must(err)
+	if l.isElastic() {
+		return l.secureElastic(dir, hash)
+	}
 	for file, content := range map[string]string{
 		"config":         "config: {dynamic: {authc: {basic: {http_enabled: true, order: 0, http_authenticator: {type: basic, challenge: true}, authentication_backend: {type: intern}}}}}",
 		"internal_users": fmt.Sprintf("admin: {hash: %q, opendistro_security_roles: [all_access]}\nreplicante: {hash: %[1]q, opendistro_security_roles: [replicante]}", hash),
-		"roles":          "replicante: {cluster_permissions: " + permissions + "}", "roles_mapping": "", "action_groups": "", "tenants": "", "nodes_dn": "", "whitelist": "", "allowlist": "",
+		"roles":          "replicante: {cluster_permissions: [" + permissions + "]}", "roles_mapping": "", "action_groups": "", "tenants": "", "nodes_dn": "", "whitelist": "", "allowlist": "",
 	} {
 		l.WriteFile(dir+"opensearch-security/"+file+".yml", "_meta: {type: "+strings.ReplaceAll(file, "_", "")+", config_version: 2}\n"+content)
 	}
@@ -235,14 +261,14 @@ func (l *lab) WrittenOn(ctx context.Context, s *drivertest.Server) (map[int]bool
 
 // Primaries returns the elected manager.
 func (l *lab) Primaries(ctx context.Context) []*drivertest.Server {
-	name, _ := l.try(ctx, "GET", "/_cat/cluster_manager?h=node&cluster_manager_timeout=2s", "")
+	name, _ := l.try(ctx, "GET", l.spell("/_cat/cluster_manager?h=node&cluster_manager_timeout=2s"), "")
 	return slices.DeleteFunc(slices.Clone(l.Servers), func(s *drivertest.Server) bool { return s.Name != name })
 }
 
 // Elections counts the managers that have applied a cluster state of their own.
 func (l *lab) Elections(context.Context) (count int, err error) {
 	for _, s := range l.Servers {
-		count += len(regexp.MustCompile(`(?m)^cluster-manager node changed .* current \[\{`+s.Name+`\}`).FindAllString(s.Log(), -1))
+		count += len(regexp.MustCompile(l.spell(`(?m)^cluster-manager node changed .* current \[\{`)+s.Name+`\}`).FindAllString(s.Log(), -1))
 	}
 	if count == 0 {
 		return 0, errors.New("no log tells of an election")

@@ -8,7 +8,7 @@ var dialect = logcause.Dialect{
 	Ready:        []string{"Node*] started"},
 	Stopped:      []string{"Node*] closed"},
 	AboutClients: []string{"r.suppressed"},
-	Echoes:       []string{"OpenSearch did not exit normally"},
+	Echoes:       []string{"OpenSearch did not exit normally", "Elasticsearch did not exit normally", "Elasticsearch died while starting up", "Elasticsearch exited unexpectedly"},
 	FatalSigns: logcause.Signs{
 		logcause.OpenFilesLimit: {"max file descriptors * is too low"},
 		logcause.BadSetting:     {"SettingsException", "unknown setting ["},

@@ -1,4 +1,4 @@
-// Package opensearch is the driver of OpenSearch 2 and 3. It talks only to its own node's REST API.
+// Package opensearch is the driver of OpenSearch and Elasticsearch. It talks only to its own node's REST API.
 package opensearch
 
 import (
@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -23,18 +24,14 @@ import (
 )
 
 // Kind describes the driver.
-var Kind = driver.Kind{Name: "opensearch", Address: "127.0.0.1:9200", LocalLogin: true, Programs: []string{"org.opensearch.bootstrap.OpenSearch"},
+var Kind = driver.Kind{Name: "opensearch", Address: "127.0.0.1:9200", LocalLogin: true, Programs: []string{openSearch.mainClass, elasticsearch.mainClass},
+	Logins:  []driver.LoginVariables{{Password: "ELASTIC_PASSWORD", DefaultUser: "elastic"}},
 	LogName: regexp.MustCompile(`\.log$`), Log: dialect, UnfitPlugins: unfitPackaged,
 	Options: []string{"allocation_timeout"}, Elects: true, PeersVerify: true, Rights: rights, Open: open,
 	Individual: []string{"shards", "network.host", "network.bind_host", "network.publish_host", "http.port", "transport.port", "discovery.seed_hosts"}}
 
-// permissions are the rights that the driver needs from the security plugin.
-const permissions = `["cluster:monitor/state", "cluster:monitor/nodes/info", "cluster:monitor/allocation/explain", "cluster:admin/settings/update"]`
-
 func rights(c driver.Config) string {
-	return fmt.Sprintf(`# only with the security plugin
-PUT _plugins/_security/api/roles/replicante {"cluster_permissions": %s}
-PUT _plugins/_security/api/internalusers/%s {"password": "PASSWORD", "opendistro_security_roles": ["replicante"]}`, permissions, cmp.Or(c.User, "replicante"))
+	return strings.ReplaceAll(openSearch.rights+"\n"+elasticsearch.rights, "USER", cmp.Or(c.User, "replicante"))
 }
 
 type opensearch struct {
@@ -44,6 +41,7 @@ type opensearch struct {
 	allocationTimeout time.Duration
 	cached            atomic.Pointer[state]
 	ownID             atomic.Pointer[string]
+	version           atomic.Pointer[string]  // as readOwn has last seen it
 	secureTransport   atomic.Bool             // set by Predict
 	explained         map[shardID]explanation // for the cached state; only Status uses it
 	disk              diskVerdict             // only Status uses it
@@ -73,7 +71,7 @@ func (o *opensearch) Close() { o.client.CloseIdleConnections() }
 func (o *opensearch) Status(ctx context.Context) (f driver.Facts, err error) {
 	a, err := o.ask(ctx)
 	if refused, is := errors.AsType[*refusal](err); is && refused.uninitialized {
-		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "its security plugin has not read its configuration from the cluster yet"))
+		f.Degrade(wire.StatusJoining, reason.New(record.ReasonStarting, "it cannot check logins until it has read its users from the cluster"))
 		return f, nil
 	}
 	if err != nil {
@@ -84,6 +82,9 @@ func (o *opensearch) Status(ctx context.Context) (f driver.Facts, err error) {
 
 // Peers reports which nodes answer this server. The driver itself connects to no other node.
 func (o *opensearch) Peers(ctx context.Context) (map[string]error, error) {
+	if _, _, err := o.readOwn(ctx); err != nil {
+		return nil, err
+	}
 	s, err := o.readState(ctx)
 	if err != nil {
 		return nil, err
@@ -104,20 +105,23 @@ const (
 	maxAnswer   = 64 << 20 // enough for the routing table of about 500,000 shard copies
 )
 
+// uninitialized matches the answers of a server that keeps its users in an index, and cannot read that yet.
+var uninitialized = regexp.MustCompile(`Security not initialized|cannot read from the \[\w*\] index|\.security-\d|failed to (authenticate|retrieve password hash)`)
+
 // refusal is a response with a status other than 200.
 type refusal struct {
 	code          int
-	kind          string // the type of OpenSearch's exception; its reason may quote settings
+	kind          string // the type of the server's exception; its reason may quote settings
 	uninitialized bool
 }
 
 func (r *refusal) Error() string {
-	return fmt.Sprintf("OpenSearch answers %d (%.80s)", r.code, cmp.Or(r.kind, http.StatusText(r.code)))
+	return fmt.Sprintf("the server answers %d (%.80s)", r.code, cmp.Or(r.kind, http.StatusText(r.code)))
 }
 
 // explained adds the key and the advice of a missing right.
 func (r *refusal) explained() error {
-	if r.kind != "security_exception" {
+	if r.code == http.StatusUnauthorized || r.kind != "security_exception" {
 		return r
 	}
 	return reason.New(record.ReasonMissingRight, "%w", r).Advise("repliagent check lists the required privileges")
@@ -162,6 +166,6 @@ func (o *opensearch) exchange(request *http.Request, into any) error {
 	}
 	var problem struct{ Error struct{ Type string } }
 	_ = json.Unmarshal(text, &problem) // the security plugin answers with plain text
-	refused := &refusal{answer.StatusCode, problem.Error.Type, bytes.Contains(text, []byte("Security not initialized"))}
+	refused := &refusal{answer.StatusCode, problem.Error.Type, answer.StatusCode == http.StatusServiceUnavailable && uninitialized.Match(text)}
 	return refused.explained()
 }

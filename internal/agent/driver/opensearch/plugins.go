@@ -15,11 +15,11 @@ const pluginDescriptor = "plugin-descriptor.properties"
 
 // pluginNeeds matches the server's version in a plugin's descriptor. A tilde also allows other patch releases, and a caret other minor
 // releases. A range in brackets does not match, so such a plugin refuses no upgrade.
-var pluginNeeds = regexp.MustCompile(`(?m)^(?:opensearch\.version|dependencies)\s*=[^\d\[(\n]*?([~^]?)(\d{1,9}\.\d{1,9}\.\d{1,9})`)
+var pluginNeeds = regexp.MustCompile(`(?m)^(?:(?:open|elastic)search\.version|dependencies)\s*=[^\d\[(\n]*?([~^]?)(\d{1,9}\.\d{1,9}\.\d{1,9})`)
 
 // unfitPackaged implements driver.Kind.UnfitPlugins.
 func unfitPackaged(name, version string) ([]string, error) {
-	if name != "opensearch" {
+	if name != productOf(release.Plain(version)).id {
 		return nil, nil
 	}
 	return unfitPlugins(machine.System(), filepath.Join("/usr/share", name, "plugins"), version)

@@ -15,6 +15,7 @@ func TestAPluginFitsOnlyTheVersionsOfItsDescriptor(t *testing.T) {
 	}{
 		{"opensearch.version=2.19.1", "2.19.2-1", false},
 		{"opensearch.version=2.19.1", "2.19.1-2", true},
+		{"elasticsearch.version=8.19.2", "8.19.3", false},
 		{`dependencies={ opensearch: "~2.18.0" }`, "2.18.1", true},
 		{`dependencies={ opensearch: "~2.18.0" }`, "2.19.0", false},
 		{`dependencies={ opensearch: "^2.18.0" }`, "2.19.0", true},

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,51 +18,17 @@ import (
 	"github.com/replicante-io/playbooks/internal/agent/needs"
 )
 
-// nodeSettings are those of opensearch.yml and of the command line.
-type nodeSettings struct {
-	home, dir string // OpenSearch's own directory, and that of its files
-	values    map[string]flatyaml.Value
-}
-
-func (s *nodeSettings) file() string { return filepath.Join(s.dir, "opensearch.yml") }
-
-// readNodeSettings returns nil if the command line does not name the files. After an error, the result has no values.
-func readNodeSettings(p *needs.Process) (s *nodeSettings, err error) {
-	s = &nodeSettings{home: p.Next.Flag("-Dopensearch.path.home"), dir: p.Next.Path(p.Next.Flag("-Dopensearch.path.conf"))}
-	if s.dir == "" {
-		return nil, driver.UnableError("the agent does not find the server's files on its command line")
-	}
-	text, _, err := p.View.ReadFile(s.file())
-	if err != nil {
-		return s, err
-	}
-	if s.values, err = flatyaml.Parse(s.file(), text); err != nil {
-		return s, &invalidFile{flatyaml.LineOf(err)}
-	}
-	for i, arg := range p.Next.Args {
-		if setting, given := strings.CutPrefix(arg, "-E"); given || i > 0 && p.Next.Args[i-1] == "-E" {
-			name, value, _ := strings.Cut(setting, "=")
-			s.values[name] = flatyaml.Value{Text: value}
-		}
-	}
-	return s, nil
-}
-
-type invalidFile struct{ line int }
-
-func (*invalidFile) Error() string { return "the file is not valid YAML" }
-
 // Predict implements driver.Predictor. It lists what the server's file needs, and compares only the settings in agreements.
 func (o *opensearch) Predict(ctx context.Context, restart driver.Restart) (p driver.Prediction, _ error) {
 	process, err := o.config.Process(ctx, restart.Facts.PID)
 	if err != nil {
 		return p, err
 	}
-	s, err := readNodeSettings(process)
+	s, err := readNodeSettings(ctx, process, restart.Facts.StoreVersion)
 	if s == nil {
 		return p, err
 	}
-	l := needs.List{Process: process, Memory: driver.JavaHeap(process.Next), Wrappers: []needs.Wrapper{{Mark: "bin/systemd-entrypoint"}, {Mark: "bin/opensearch"}},
+	l := needs.List{Process: process, Memory: driver.JavaHeap(process.Next), Wrappers: []needs.Wrapper{{Mark: "bin/systemd-entrypoint"}, {Mark: "bin/" + s.product.id}},
 		Files: []string{s.file(), filepath.Join(s.dir, "jvm.options"), filepath.Join(s.dir, "jvm.options.d/*.options")}}
 	l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "file"}, Path: s.file(), What: "its configuration file"})
 	if invalid, is := errors.AsType[*invalidFile](err); is && process.Edited(s.file()) {
@@ -80,35 +47,23 @@ func (o *opensearch) Predict(ctx context.Context, restart driver.Restart) (p dri
 	}
 	p.NoteEdits(process, l.Files)
 	p.Needs, p.Files = []needs.List{l}, l.Files
-	noteProgram(&p, &l, s.home, restart.Facts.StoreVersion)
+	o.noteProgram(ctx, &p, &l, s)
 	return p, nil
 }
 
-func (s *nodeSettings) at(name string) needs.Place {
-	return needs.Place{Setting: name, File: s.values[name].File, Line: s.values[name].Line}
-}
-
-// paths returns the paths in a setting, or the fallback. It leaves out a path with a variable.
-func (s *nodeSettings) paths(name, base, fallback string) (paths []string) {
-	for path := range strings.SplitSeq(cmp.Or(s.values[name].Text, fallback), ",") {
-		path = strings.TrimSpace(path)
-		if path != "" && !strings.Contains(path, "${") {
-			paths = append(paths, needs.Launch{Dir: base}.Path(path))
-		}
-	}
-	return paths
-}
+// nodeLock matches the lock in a data directory, which Elasticsearch 8 has moved up.
+var nodeLock = regexp.MustCompile(`^(.*?)(?:/nodes/\d+)?/node\.lock$`)
 
 func (s *nodeSettings) addNeeds(l *needs.List) {
 	dirs, used := s.paths("path.data", s.home, "data"), ""
 	files, _ := machine.OpenFiles(l.PID, 1000)
 	for _, file := range files {
-		if dir, _, found := strings.Cut(file.Path, "/nodes/"); found && filepath.Base(file.Path) == "node.lock" && len(dirs) == 1 && l.Edited(s.file()) {
-			used = dir
+		if found := nodeLock.FindStringSubmatch(file.Path); found != nil && len(dirs) == 1 && l.Edited(s.file()) {
+			used = found[1]
 		}
 	}
 	for _, dir := range dirs {
-		l.Data = append(l.Data, needs.Data{Place: s.at("path.data"), Dir: dir, Marker: "nodes", InUse: used, Part: len(dirs) > 1})
+		l.Data = append(l.Data, needs.Data{Place: s.at("path.data"), Dir: dir, Marker: dataMarker(s.version), InUse: used, Part: len(dirs) > 1})
 		l.Want(s.at("path.data"), dir, needs.Directory)
 	}
 	for _, dir := range s.paths("path.logs", s.home, "") {
@@ -128,16 +83,27 @@ func (s *nodeSettings) addNeeds(l *needs.List) {
 			l.Kernel = []needs.KernelSetting{{Name: "vm.max_map_count", Least: 262144}}
 		}
 	}
+	s.addKeys(l)
+}
+
+func (s *nodeSettings) addKeys(l *needs.List) {
+	p := s.product
+	// The launcher makes a keystore that is missing. The server then lacks the passwords of its keys.
+	if keystore := filepath.Join(s.dir, p.id+".keystore"); !l.View.Missing(keystore) {
+		l.Paths = append(l.Paths, needs.Path{Place: needs.Place{Setting: "keystore"}, Path: keystore, Fatal: p.needsFiles, What: "its keystore"})
+	}
 	for _, layer := range []string{"transport", "http"} {
-		prefix := "plugins.security.ssl." + layer + "."
 		if !s.secures(layer) {
 			continue
 		}
-		file := func(name string) string { return append(s.paths(prefix+name, s.dir, ""), "")[0] }
-		for _, name := range []string{"pemcert_filepath", "pemkey_filepath", "pemtrustedcas_filepath", "keystore_filepath", "truststore_filepath"} {
-			l.Paths = append(l.Paths, needs.Path{Place: s.at(prefix + name), Path: file(name), Fatal: name == "pemkey_filepath"})
+		prefix := p.tlsPrefix(layer)
+		for _, name := range append([]string{p.certificate, p.key}, p.otherFiles...) {
+			for _, path := range s.paths(prefix+name, s.dir, "") {
+				l.Paths = append(l.Paths, needs.Path{Place: s.at(prefix + name), Path: path, Fatal: name == p.key || p.needsFiles})
+			}
 		}
-		l.Keys = append(l.Keys, needs.KeyPair{Place: s.at(prefix + "pemkey_filepath"), Key: file("pemkey_filepath"), Certificate: file("pemcert_filepath")})
+		file := func(name string) string { return append(s.paths(prefix+name, s.dir, ""), "")[0] }
+		l.Keys = append(l.Keys, needs.KeyPair{Place: s.at(prefix + p.key), Key: file(p.key), Certificate: file(p.certificate)})
 	}
 }
 
@@ -150,14 +116,7 @@ func (s *nodeSettings) checksItsMachine() bool {
 	})
 }
 
-// secures reports whether the security plugin uses TLS for the layer "http" or "transport".
-func (s *nodeSettings) secures(layer string) bool {
-	value := func(name string) string { return s.values["plugins.security.ssl."+layer+"."+name].Text }
-	enabled := cmp.Or(value("enabled"), strconv.FormatBool(layer == "transport"))
-	return s.values["plugins.security.disabled"].Text != "true" && enabled == "true" && value("pemcert_filepath")+value("keystore_filepath") != ""
-}
-
-// Certificates includes the port for the other nodes, if the security plugin gives that TLS. The nodes then verify each other.
+// Certificates includes the port for the other nodes, if that has TLS. The nodes then verify each other.
 func (o *opensearch) Certificates(ctx context.Context) []driver.Presented {
 	asking, cancel := driver.PeerContext(ctx)
 	defer cancel()

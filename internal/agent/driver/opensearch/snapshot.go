@@ -39,5 +39,5 @@ func (*opensearch) Review(before, after driver.Snapshot) []record.Harm {
 		return nil
 	}
 	return []record.Harm{{Kind: record.HarmLosesData, Setting: "path.data", Cause: "The node has started without its data directory, and has a new ID.",
-		Advice: "Check path.data in opensearch.yml, and check that the data volume is mounted."}}
+		Advice: "Check path.data in the server's file, and check that the data volume is mounted."}}
 }

@@ -22,7 +22,7 @@ func judgeUnassigned(a *answers, shards []shard, f *driver.Facts) {
 		case why.Obstacle == "disk_threshold":
 			f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonDiskFull, "a copy of %s stays unassigned, because a disk is too full", s.id()).On(lowWatermark).Advise(makeRoom))
 		case why.Obstacle == "max_retry":
-			f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonUnassigned, "OpenSearch has given up assigning a copy of %s", s.id()).On(why.Obstacle).
+			f.NeedsOperator(driver.Unsafe, reason.New(record.ReasonUnassigned, "the cluster has given up assigning a copy of %s", s.id()).On(why.Obstacle).
 				Advise("GET _cluster/allocation/explain shows the failure. Remove its cause, and send POST _cluster/reroute?retry_failed."))
 		case !a.lacksCopy(s) && !a.inTransition():
 			unplaced = append(unplaced, s.index)

@@ -120,7 +120,7 @@ func (h *Host) Of(ctx context.Context, pid int) (supervisor.Supervisor, error) {
 	if name == "" || h.Boot() == nil {
 		return nil, nil
 	}
-	if u, err := h.Systemd.Unit(ctx, name); err != nil || u.PID != pid {
+	if u, err := h.Systemd.Unit(ctx, name); err != nil || u.PID != pid && !machine.Launches(u.PID, pid) {
 		return nil, err
 	}
 	return h.unit(name), nil

@@ -1,0 +1,84 @@
+//go:build outside
+
+package opensearch
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/replicante-io/playbooks/record"
+	"github.com/replicante-io/playbooks/tests/drivertest"
+	"github.com/replicante-io/playbooks/tests/testenv"
+)
+
+func TestElasticsearchIsRestartedWithoutALoss(t *testing.T) {
+	t.Parallel()
+	for _, version := range testenv.Versions(seven, eight, nine) {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			drivertest.Run(t, drivertest.Topology{Name: "Elasticsearch " + version, Elections: 1, FailsOver: true, Measured: version == seven,
+				MoreFindings: drivertest.KillTwoVoters(0, record.FindingWritesDown),
+				Start:        func(in *drivertest.Lab) drivertest.Cluster { return elastic(in, version).start(both, both, both) }})
+		})
+	}
+}
+
+func TestElasticsearchGoesFrom8To9TierByTier(t *testing.T) {
+	t.Parallel()
+	const hot = "data_hot, data_content"
+	l := elastic(drivertest.NewLab(t), eight).start("cluster_manager, "+hot, hot, "data_warm", "data_cold")
+	f := l.Attach()
+	defer f.ShowIfFailed()
+	f.AwaitHealthy()
+	stopped := make(chan string, len(l.Servers))
+	for _, s := range l.Servers {
+		s.Command = l.command(s.Name, nine)
+		s.OnStop(func() { stopped <- s.Name })
+	}
+	writer := drivertest.StartWriter(l, 200*time.Millisecond)
+	defer writer.Stop()
+	f.AwaitDone(restart(f, "-p", "batch=4").ID)
+	if order := []string{<-stopped, <-stopped, <-stopped, <-stopped}; !slices.Equal(order, []string{"os-4", "os-3", "os-2", "os-1"}) {
+		t.Errorf("want cold, warm, hot, and then the master; got %v", order)
+	}
+	for _, s := range l.Servers {
+		if n := f.Node(s); n.StoreVersion != nine || n.Upkeep.Product != "Elasticsearch 9.1" || strings.Contains(s.Log(), "[?local]") {
+			t.Errorf("want %s on version 9, without a deprecated request; got %s", s.Name, n.Upkeep.Product)
+		}
+	}
+	l.Must(l.Paused(t.Context()))
+	l.wantAll(writer)
+}
+
+func TestWhatKeepsElasticsearchFromStartingIsNamed(t *testing.T) {
+	t.Parallel()
+	for _, version := range testenv.Versions(nine, eight) {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := elastic(drivertest.NewLab(t), version).start(both, dataOnly)
+			s, file := l.Servers[1], filepath.Join(l.Dir, l.file("os-2"))
+			l.Command("sed", "-i", "$anode.attr.zone: a\\nthread_pool.write.queue_size: 500\\nxpack.security.audit.enabled: false", file)
+			l.Command("cp", "-p", file, file+".sound")
+			for _, c := range [][2]string{
+				{"s/^node.roles.*/node.roles: [master]/", "the shards on its disk"},
+				{"$anode.master: true", "in this version"},
+				{"$abootstrap.memory_lok: false", "Write bootstrap.memory_lock"},
+				{"s/transport.ssl.certificate:.*/transport.ssl.certificate: gone/", "xpack.security.transport.ssl.certificate"},
+			} {
+				l.AwaitSound(s)
+				l.Command("sed", "-i", c[0], file)
+				l.WantDoomed(s, c[1])
+				l.Command("cp", file+".sound", file)
+				l.Must(s.Start())
+			}
+			l.AwaitSound(s)
+			l.Command("sed", "-i", "s/transport.ssl.enabled: true/transport.ssl.enabled: false/", file)
+			if printed, code := l.InspectServer(s); code != 2 || !strings.Contains(printed, "would not rejoin") {
+				t.Errorf("want a refusal of a transport without TLS; got %d:\n%s", code, printed)
+			}
+		})
+	}
+}
