@@ -25,6 +25,7 @@ type history struct {
 	PrimaryMode driver.HandOverMode `json:"primary_duty,omitempty"` // see serverStatus
 	TookWrites  bool                `json:"took_writes,omitempty"`  // see writesMemory
 	Durable     bool                `json:"durable,omitempty"`      // see driver.Facts
+	Elects      bool                `json:"elects,omitempty"`       // see record.Upkeep; it is set if that depends on the topology
 	Membership  membership          `json:"membership,omitzero"`
 	Edits       savedEdits          `json:"edits,omitzero"`
 	// Logs and CompanionLogs let the next agent read the logs of a process that is down.

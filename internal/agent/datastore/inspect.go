@@ -83,7 +83,7 @@ func (d *Datastore) Inspect(ctx context.Context) (found Inspection, err error) {
 		return o.Key == record.ReasonMissingRight || o.CauseID() == d.kind.Volatile && d.file.Accepts(config.AcceptVolatileData)
 	})
 	info, upkeep := status.Info, status.Reported
-	upkeep.Driver, upkeep.Elects = d.kind.Name, d.kind.Elects
+	upkeep.Driver, upkeep.Elects = d.kind.Name, d.kind.Elects || status.Elects
 	upkeep.NextStart, upkeep.Certificates = d.predictions.report(&status)
 	if upkeep.NextStart != nil {
 		upkeep.NextStart.Pending = false // no later prediction follows, and NotChecked names what is in doubt

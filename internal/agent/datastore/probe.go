@@ -67,7 +67,7 @@ func (d *Datastore) Probe(ctx context.Context) (agent.Info, error) {
 // upkeep completes the driver's report with what the agent knows of its file and the machine.
 func (d *Datastore) upkeep(ctx context.Context, status *serverStatus) *record.Upkeep {
 	u, packages := status.Reported, d.packages.State(ctx)
-	u.Driver, u.Elects, u.Marks = d.kind.Name, d.kind.Elects, d.marks(status)
+	u.Driver, u.Elects, u.Marks = d.kind.Name, d.kind.Elects || status.history.Elects, d.marks(status)
 	u.Members, u.MemberCount = nearMembers(status.MemberID, status.Members), len(status.Members)
 	u.UnfinishedPackages, u.NeedsReboot, u.Updates = packages.Unfinished, packages.NeedsReboot, d.updates.Latest()
 	u.WatchesFiles, u.RestartUnknown = len(d.file.WatchFiles) > 0, status.files.Unknown

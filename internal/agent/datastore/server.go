@@ -223,7 +223,7 @@ func (s *server) check(ctx context.Context) (status serverStatus, err error) {
 			s.aliases = aliases(&status.Facts, s.config.Address)
 		}
 		s.applyHistory(&status, lagUnknown, time.Now())
-		s.history.Durable = durable
+		s.history.Durable, s.history.Elects = durable, status.Elects
 	}
 	s.down = status.Status == wire.StatusUnavailable
 	status.primaryMode = s.primaryMode

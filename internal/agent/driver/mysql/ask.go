@@ -34,10 +34,10 @@ type answers struct {
 	Errant         string    `json:",omitempty"` // the GTID of a transaction that the primary never had
 	Missed         gap       `json:",omitzero"`
 	NextRelay      nextRelay `json:",omitempty"`
-	Restoring      bool      `json:",omitempty"` // true if Finish has yet to start the replication threads after a restart
+	Restoring      bool      `json:",omitempty"` // true if Finish has yet to start its replication, or its Group Replication
 
-	// For a Galera node:
-	Nodes   []reply     `json:",omitempty"` // the other nodes of this node's last primary component, except nodes without an address
+	// For a Galera node, or a member of a group:
+	Nodes   []reply     `json:",omitempty"` // the other members of its last primary component or its roster, except nodes without an address
 	NodeLag measuredLag `json:",omitzero"`
 	Absent  []reply     `json:",omitempty"` // the nodes that may have a primary component without this node
 }
@@ -67,6 +67,8 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 		m.adoptNextAddress(ctx, a.Own)
 		err = m.askGalera(ctx, &a)
 		a.Absent, a.LogSpan = m.askAbsent(ctx, a.Own), m.retention.measureCache(a.Own, a.Nodes, now)
+	case a.Own.isGroup():
+		err = m.askGroup(ctx, &a, now)
 	case a.Own.link() == nil:
 		if a.Replicas, err = a.Own.replicas(ctx); err == nil {
 			a.Former, err = m.askFormerSource(ctx, &a)
@@ -86,7 +88,11 @@ func (m *mysql) ask(ctx context.Context, now time.Time) (a answers, err error) {
 	if len(a.Hops) > 0 {
 		a.LogSpan = m.retention.measureLogs(ctx, a.Sources[0].Server, a.Hops[0].LogEnd, now)
 	}
-	if !a.Activity.Visible && !a.Own.isGalera() && a.Own.link() == nil {
+	if peers := a.onlinePeers(); len(peers) > 0 {
+		end, _ := peers[0].logEnd(ctx) // without it, only the expiry counts
+		a.LogSpan = m.retention.measureLogs(ctx, peers[0], end, now)
+	}
+	if !a.Activity.Visible && !a.Own.isClustered() && a.Own.link() == nil {
 		a.LogEnd, _ = a.Own.logEnd(ctx) // a primary needs no binary log
 	}
 	return a, err
@@ -231,7 +237,7 @@ func (m *mysql) askAbsent(ctx context.Context, own *server) []reply {
 	return m.askNodes(ctx, m.relatives.Load().absentNodes(own))
 }
 
-// askNodes reads other Galera nodes concurrently.
+// askNodes reads other members concurrently.
 func (m *mysql) askNodes(ctx context.Context, addresses []string) []reply {
 	ctx, cancel := driver.PeerContext(ctx)
 	defer cancel()

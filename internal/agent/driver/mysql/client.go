@@ -17,7 +17,9 @@ import (
 
 // The settings and counters that the driver reads. A server ignores the names that it does not know.
 const (
-	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'group_replication_group_name',
+	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'offline_mode',
+		'group_replication_group_name', 'group_replication_bootstrap_group', 'group_replication_start_on_boot',
+		'group_replication_single_primary_mode', 'group_replication_member_weight',
 		'server_uuid', 'server_uid', 'gtid_mode', 'binlog_expire_logs_seconds', 'max_binlog_total_size', 'binlog_space_limit',
 		'binlog_expire_logs_auto_purge', 'binlog_storage_engine', 'log_slave_updates', 'log_replica_updates', 'wsrep_sst_method', 'wsrep_provider_options',
 		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',
@@ -58,6 +60,9 @@ func readServer(ctx context.Context, client querier, address string) (*server, e
 	}
 	maps.Copy(s.Variables, counters)
 	s.Links, err = s.readLinks(ctx)
+	if err == nil && s.isGroup() {
+		s.Group, err = s.readGroup(ctx)
+	}
 	return s, s.reconnectIfDenied(err)
 }
 

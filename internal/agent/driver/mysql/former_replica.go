@@ -51,7 +51,7 @@ func (h *history) noteSource(a answers) {
 	switch {
 	case a.Own.link() != nil:
 		h.source = driver.Source{Address: a.Own.sourceAddress(), StartID: a.Own.startID()}
-	case a.Own.isGalera() || a.Former != nil && a.Former.Promoted():
+	case a.Own.isClustered() || a.Former != nil && a.Former.Promoted():
 		h.source = driver.Source{}
 	}
 }

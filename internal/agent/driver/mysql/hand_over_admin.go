@@ -205,6 +205,8 @@ func (m *mover) inSession(ctx context.Context, begin func(context.Context, *serv
 			return err
 		case own.unsupported() != "":
 			return new(handover.Refusal("it %s", own.unsupported()).Advise(withoutHandOver))
+		case own.isGroup():
+			return new(handover.Refusal("it is a member of Group Replication, which has a hand-over of its own").Advise(withoutHandOver))
 		case own.isGalera():
 			return new(handover.Refusal("it is a Galera node, which has no role to hand over").Advise(withoutHandOver))
 		}

@@ -26,7 +26,7 @@ const (
 // options are the parts of the configuration that affect the facts.
 type options struct {
 	shard  string
-	size   int // the size of a Galera cluster; 0 if not configured
+	size   int // the size of a Galera cluster or a group; 0 if not configured
 	maxLag time.Duration
 }
 
@@ -52,12 +52,14 @@ func judge(a answers, o options, h *history, now time.Time) (f driver.Facts) {
 		f.Attributes["flavor"] = "mariadb"
 	}
 	f.SetProduct(own.choose("MariaDB", "MySQL"), driver.Release(own.version()))
-	f.MemberID, f.PlainReplication = own.id(), !own.isGalera()
-	// A Galera node joins only through a member that has all writes.
-	f.Durable = own.isGalera() || own.number("sync_binlog") == 1 && own.number("innodb_flush_log_at_trx_commit") == 1
+	f.MemberID, f.PlainReplication = own.id(), !own.isClustered()
+	// A member of a cluster joins only through a member that has all writes.
+	f.Durable = own.isClustered() || own.number("sync_binlog") == 1 && own.number("innodb_flush_log_at_trx_commit") == 1
 	switch {
 	case own.isGalera():
 		judgeGalera(a, o, h.failing.Observe(own.Variables["wsrep_cluster_status"] == "Disconnected", own.startID(), now), &f)
+	case own.isGroup():
+		judgeGroup(a, o, h, now, &f)
 	case own.link() == nil:
 		judgePrimary(a, h, now, &f)
 	default:
@@ -154,7 +156,7 @@ func judgeReplica(a answers, maxLag time.Duration, h *history, now time.Time, f 
 		f.Members = append(f.Members, record.Member{ID: source.id(), Address: chain[i].sourceAddress()})
 	}
 	top := chain[len(chain)-1]
-	f.Marks = []string{top.mark(), top.galeraMark()}
+	f.Marks = []string{top.mark(), cmp.Or(top.galeraMark(), top.Variables[groupName])}
 	if f.Status == wire.StatusHealthy {
 		judgeLag(a, chain, maxLag, f)
 	}

@@ -128,7 +128,7 @@ func TestAServerIsJudgedByItsReplication(t *testing.T) {
 
 		{"old MariaDB", "primary", changes{setOwn("version", "10.5.8-MariaDB")}, want{Unsupported: "has version 10.5.8"}},
 		{"old MySQL as the source", "replica", changes{setSource("version", "8.0.21")}, want{Unsupported: "its source…has version 8.0.21"}},
-		{"Group Replication", "primary", changes{setOwn("group_replication_group_name", "g")}, want{Unsupported: "Group Replication"}},
+		{"an old group", "primary", changes{setOwn(groupName, "g"), setOwn("version", "8.0.28")}, want{Unsupported: "8.0.29 for Group Replication"}},
 		{"two sources", "replica", changes{func(a *answers) { a.Own.Links = slices.Repeat(a.Own.Links, 2) }}, want{Unsupported: "2 sources"}},
 		{"ring", "chain", changes{setOwn("server_id", "1")}, want{Unsupported: "form a loop"}},
 	} {

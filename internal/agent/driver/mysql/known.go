@@ -44,6 +44,11 @@ var (
 	knownOfGalera = []knownValues{
 		{values: oneOf("Primary", "[Nn]on-Primary", "Disconnected"), required: []string{"wsrep_cluster_status"}},
 	}
+	knownOfGroup  = []knownValues{{values: onOrOff, required: []string{singlePrimary, groupAtStart, groupBootstrap, "offline_mode"}}}
+	knownOfMember = []knownValues{
+		{values: oneOf(online, recovering, unreachable, offline, failed), required: []string{"member_state"}},
+		{values: oneOf("PRIMARY", "SECONDARY", ""), required: []string{"member_role"}},
+	}
 	// Outside a primary component, a node is unhealthy and unsafe to stop whatever these fields say.
 	knownOfComponent = []knownValues{
 		{values: oneOf("Initialized", "Joining(: .*)?", "Joined", "Synced", "Donor/Desynced", "Inconsistent", "Destroyed", "Disconnect(ed|ing)"),
@@ -76,6 +81,11 @@ func (s *server) judgeValues(suffix string, f *driver.Facts) {
 		check(s.Variables, knownOfComponent)
 	case s.isGalera():
 		check(s.Variables, knownOfGalera)
+	case s.isGroup():
+		check(s.Variables, knownOfGroup)
+		for _, m := range s.view() {
+			check(fields{"member_state": m.State, "member_role": m.Role}, knownOfMember)
+		}
 	}
 }
 

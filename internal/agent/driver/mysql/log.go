@@ -9,7 +9,7 @@ var dialect = logcause.Dialect{
 	Stopping:     []string{": Normal shutdown", "Received SHUTDOWN from user"},
 	Stopped:      []string{": Shutdown complete"},
 	AboutClients: []string{"Aborted connection", "[Warning]*Access denied for user"},
-	Survived:     []string{"Version: '*socket: ", "Slave I/O", "Slave SQL", "Replica I/O", "Replica SQL"},
+	Survived:     []string{"Version: '*socket: ", "Slave I/O", "Slave SQL", "Replica I/O", "Replica SQL", "Plugin group_replication reported"},
 	Echoes: []string{"[Server] Aborting", "[ERROR] Aborting", "registration as a STORAGE ENGINE failed", "Plugin initialization aborted",
 		"Unknown/unsupported storage engine: InnoDB"},
 	// Galera prints the exit status of a script as if it were an error of the operating system.

@@ -1,4 +1,4 @@
-// Package mysql is the driver of MySQL and MariaDB: replication, and MariaDB's Galera.
+// Package mysql is the driver of MySQL and MariaDB: replication, MySQL's Group Replication, and MariaDB's Galera.
 package mysql
 
 import (
@@ -30,7 +30,7 @@ var Kind = driver.Kind{Name: "mysql", Address: "127.0.0.1:3306", Socket: socketN
 	Options: []string{"shard", "size"}, Moves: true, Rights: rights, IsFull: isFull, StartTLS: startTLS, Open: open, ReleaseIn: releaseIn,
 	Rewrites: []string{"mysqld-auto.cnf", "grastate.dat", "gvwstate.dat", "master.info"},
 	Individual: []string{"clients", "replicas", "primary", "receive_queue", settingSource, "server_id", "port", "bind_address",
-		"admin_port", "extra_port", "mysqlx_port", "report_port"}}
+		"admin_port", "extra_port", "mysqlx_port", "report_port", "group_replication_local_address", "group_replication_group_seeds", memberWeight}}
 
 // socketName leaves out mysqlx.sock, which speaks another protocol.
 var socketName = regexp.MustCompile(`^(.*[^x]|x?)\.sock$|^[^.]*$|\.sock[^/]+$`)
@@ -42,6 +42,12 @@ const (
 	mysqlRights  = "GRANT REPLICATION CLIENT, REPLICATION SLAVE, REPLICATION_SLAVE_ADMIN, SYSTEM_VARIABLES_ADMIN ON *.* TO ACCOUNT;\n" +
 		"GRANT SELECT (thread_id, processlist_host) ON performance_schema.threads TO ACCOUNT;\n" +
 		"GRANT SELECT ON performance_schema.user_variables_by_thread TO ACCOUNT;"
+	// CONNECTION_ADMIN admits the driver to a member that has turned offline_mode on after an error.
+	groupRights = "GRANT REPLICATION CLIENT, GROUP_REPLICATION_ADMIN, CONNECTION_ADMIN ON *.* TO ACCOUNT;\n" +
+		"GRANT SELECT ON performance_schema.replication_group_members TO ACCOUNT;\n" +
+		"GRANT SELECT ON performance_schema.replication_group_member_stats TO ACCOUNT;\n" +
+		"GRANT SELECT ON performance_schema.replication_connection_status TO ACCOUNT;\n" +
+		"GRANT SELECT (channel_name, user) ON performance_schema.replication_connection_configuration TO ACCOUNT;"
 )
 
 // The optional grants, with which the driver sees backups, dumps and locks.
@@ -58,6 +64,7 @@ const defaultUser = "replicante"
 func rights(c driver.Config) string {
 	return strings.ReplaceAll("CREATE USER ACCOUNT IDENTIFIED BY 'PASSWORD';\n-- MariaDB with replication\n"+mariaRights+
 		"\n-- MariaDB with Galera\n"+galeraRights+"\n-- MySQL; the last two lines find replicas that have no report_host\n"+mysqlRights+
+		"\n-- MySQL with Group Replication\n"+groupRights+
 		"\n-- optional, to see backups, dumps and locks; PROCESS also shows the statements of other users\n"+optionalRights+"\n-- optional, only on MySQL\n"+mysqlLockRights+
 		"\n"+mysqlFilterRights,
 		"ACCOUNT", "'"+cmp.Or(c.User, defaultUser)+"'@'%'") + handOverRights(c.HandOver)
@@ -66,17 +73,19 @@ func rights(c driver.Config) string {
 type mysql struct {
 	driver.Base
 	config  driver.Config
-	size    int // the configured size of a Galera cluster; 0 if the option is not set
+	size    int // the configured size of a Galera cluster or a group; 0 if the option is not set
 	clients driver.Pool[*sql.DB]
 	mover   mover
 
 	relatives      atomic.Pointer[relatives] // only Status replaces the value
+	roster         atomic.Pointer[roster]    // likewise
 	listener       atomic.Pointer[listener]
 	unverifiedCert atomic.Pointer[x509.Certificate] // see Certificates
 
 	// Only Status and Joining use the remaining fields, and they never run concurrently.
 	trackers      [longestChain]driver.LagTracker[position] // one tracker for each server in the replication chain, starting with this server
 	galeraTracker driver.LagTracker[int64]
+	groupTracker  driver.LagTracker[[]string]
 	component     component
 	activity      activityReader
 	errant        errantWatch
@@ -87,6 +96,7 @@ type mysql struct {
 
 var (
 	_ driver.Predictor    = (*mysql)(nil)
+	_ driver.Switcher     = (*mysql)(nil)
 	_ driver.Mover        = (*mysql)(nil)
 	_ driver.MemberFinder = (*mysql)(nil)
 	_ driver.GapKeeper    = (*mysql)(nil)
@@ -98,7 +108,7 @@ func open(c driver.Config) (driver.Driver, error) {
 	if text, set := c.Options["size"]; set {
 		size, err := strconv.Atoi(text)
 		if err != nil || size < 1 {
-			return nil, fmt.Errorf("option size must be the number of members of the Galera cluster, not %q", text)
+			return nil, fmt.Errorf("option size must be the number of members of the Galera cluster or the group, not %q", text)
 		}
 		m.size = size
 	}
@@ -149,8 +159,11 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	if own.isGalera() {
-		addresses, _ := own.galeraPeers()
+	if own.isClustered() {
+		addresses := roster{}.with(own, 0, time.Now()).addresses()
+		if own.isGalera() {
+			addresses, _ = own.galeraPeers()
+		}
 		peers := driver.Try(addresses, func(address string) error {
 			_, err := m.read(ctx, address)
 			if deniesAccess(err) {
@@ -158,7 +171,7 @@ func (m *mysql) Peers(ctx context.Context) (map[string]error, error) {
 			}
 			return err
 		})
-		if slices.Contains(own.galeraMembers(), noAddress) {
+		if own.isGalera() && slices.Contains(own.galeraMembers(), noAddress) {
 			peers[noAddress] = reason.Errorf("a Galera node does not report its client address").
 				Advise("set wsrep_node_incoming_address in each node's file")
 		}

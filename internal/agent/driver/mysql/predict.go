@@ -68,7 +68,7 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 	if next.plugins, err = next.own.readPlugins(ctx, next.variables); err != nil {
 		return none, err
 	}
-	if !next.own.isGalera() {
+	if !next.own.isClustered() {
 		next.replicas, _ = next.own.replicas(ctx) // the status check reports an error
 	}
 	next.neighbours = sync.OnceValue(func() neighbours { return m.askNeighbours(ctx, next.own, next.replicas) })
@@ -102,6 +102,9 @@ func (m *mysql) Predict(ctx context.Context, restart driver.Restart) (none drive
 		return predicted, nil
 	}
 	next.markLostPlugins(ctx)
+	if next.own.isGroup() {
+		next.judgeGroupStart(ctx, &predicted, restart.Facts)
+	}
 	harms, lost := next.judgeLostPlugins(ctx)
 	predicted.Harms = slices.Concat(predicted.Harms, unreadable, harms)
 	if len(harms) == 0 { // otherwise the plugin is the cause
@@ -249,7 +252,7 @@ func (n *nextStart) valueOf(name string) (value driver.Value, known bool) {
 // restores reports whether Finish gives a variable its current value again.
 func (n *nextStart) restores(name string) bool {
 	guard := newWords.Replace(name)
-	if n.own.isGalera() || !slices.Contains(protectiveSettings, guard) {
+	if n.own.isClustered() || !slices.Contains(protectiveSettings, guard) {
 		return false
 	}
 	writablePrimary := n.own.link() == nil && !n.own.isReadOnly()

@@ -71,7 +71,7 @@ func (n *nextStart) judgeReadOnly(report *record.StartReport) {
 	warn := func(text string) { report.NotChecked = agent.JoinReasons(text, report.NotChecked) }
 	byCommand := func(name string) bool { return n.variables[name].origin != fromStart }
 	switch {
-	case own.isGalera() || !own.isMaria() && n.startsWith(superReadOnly):
+	case own.isClustered() || !own.isMaria() && n.startsWith(superReadOnly):
 	case n.startsWith(readOnly):
 		if own.is(superReadOnly) && (unknown == nil || byCommand(superReadOnly)) {
 			warn("administrators can write just after the start, unless an option file sets " + superReadOnly)

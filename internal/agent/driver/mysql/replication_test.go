@@ -3,7 +3,6 @@
 package mysql
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -275,15 +274,6 @@ func TestRingsAndSeveralSourcesAreRefused(t *testing.T) {
 			fleet.Refuses("form a loop")
 		}
 	})
-}
-
-func TestGroupReplicationIsRefused(t *testing.T) {
-	t.Parallel()
-	in := drivertest.NewLab(t)
-	l := replicated(in, mySQL(t, "8.4"), true, fmt.Sprintf("plugin_load_add=group_replication.so\ngroup_replication_start_on_boot=OFF\n"+
-		"group_replication_group_name=8a94f357-aab4-11df-86ab-c80aa9429562\ngroup_replication_local_address=127.0.0.1:%d", in.Port()))
-	l.nodes[0].do("SET GLOBAL group_replication_bootstrap_group = ON; START GROUP_REPLICATION")
-	l.nodes[0].watch().sees("unsupported=(it is a member of Group Replication")
 }
 
 func TestAServerWithoutReplicasIsAlone(t *testing.T) {

@@ -59,6 +59,9 @@ func (m *mysql) Prepare(ctx context.Context, notes driver.Notes) error {
 	// Other servers get a short timeout, because the deadline of ctx can be hours away.
 	asking, cancel := context.WithTimeout(ctx, 4*time.Second)
 	defer cancel()
+	if own.isGroup() {
+		return m.prepareMember(ctx, own, notes)
+	}
 	if own.isGalera() {
 		m.adoptNextAddress(ctx, own)
 		if own.isLastNode() && findOtherComponent(own, m.askAbsent(asking, own)) == nil {
@@ -95,6 +98,9 @@ func (m *mysql) fenced() bool { return m.config.Fenced != nil && m.config.Fenced
 // Finish restores the state that Prepare saved, once the server has restarted. It leaves a fenced server to the hand-over, which gives
 // that server all settings of its next role.
 func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
+	if notes.Get(noteMember) != "" {
+		return m.rejoin(ctx, notes)
+	}
 	was, err := notedState(notes)
 	if err != nil || was == nil || m.fenced() {
 		return err

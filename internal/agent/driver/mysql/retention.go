@@ -85,6 +85,9 @@ func shortLog(a answers) *reason.Reason {
 	case a.Own.isGalera():
 		return reason.New(record.ReasonMayNotCatchUp, "the other nodes cache the writes of less than %s, so it may need a full state transfer after a stop", span).
 			On("gcache").Advise("raise gcache.size in wsrep_provider_options, or wait for a time with fewer writes")
+	case a.Own.isGroup():
+		return reason.New(record.ReasonMayNotCatchUp, "another member keeps binary logs for less than %s, so it may need a new copy after a stop", span).
+			On("binary logs").Advise("raise binlog_expire_logs_seconds on all members")
 	}
 	return reason.New(record.ReasonMayNotCatchUp, "its source %s keeps binary logs for less than %s, so it may need a new copy after a stop", reason.Named(a.Own.sourceAddress()), span).
 		On("binary logs").Advise("raise binlog_expire_logs_seconds on that server, or the limit of the logs' total size")

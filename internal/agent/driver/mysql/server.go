@@ -41,6 +41,7 @@ type querier interface {
 type server struct {
 	Variables fields   // system variables (settings) and status variables (counters)
 	Links     []fields `json:",omitempty"` // the rows of SHOW REPLICA STATUS, one per source
+	Group     *group   `json:",omitempty"` // nil unless the server is a member of Group Replication
 	// EmptyAddressAt is the line of an option file that sets an empty gcomm://, if the agent has found that line. See adoptNextAddress.
 	EmptyAddressAt string   `json:",omitempty"`
 	names          []string // the names of the settings, as this server spells them
@@ -70,7 +71,7 @@ func (s *server) number(name string) int64 { return s.Variables.number(name) }
 
 // link returns the server's replication status, or nil if the server has no source or is unsupported.
 func (s *server) link() fields {
-	if len(s.Links) != 1 || s.isGalera() {
+	if len(s.Links) != 1 || s.isClustered() {
 		return nil
 	}
 	return s.Links[0]
@@ -81,8 +82,10 @@ func (s *server) unsupported() string {
 	switch {
 	case s.isMaria() && !s.atLeast(10, 5, 9), !s.isMaria() && !s.atLeast(8, 0, 22):
 		return "has version " + s.version() + ", and the driver needs MariaDB 10.5.9 or MySQL 8.0.22"
-	case s.Variables["group_replication_group_name"] != "":
-		return "is a member of Group Replication, which the driver does not support"
+	case s.isGroup() && !s.atLeast(8, 0, 29): // before, a change of the primary has no timeout
+		return "has version " + s.version() + ", and the driver needs MySQL 8.0.29 for Group Replication"
+	case len(s.Links) > 0 && s.isGroup():
+		return "is a member of Group Replication and also an asynchronous replica, as in a ClusterSet, which the driver does not support"
 	case s.isGalera() && !s.isMaria():
 		return "runs Galera on MySQL, and the driver supports Galera only on MariaDB"
 	case len(s.Links) > 1:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
@@ -16,12 +17,15 @@ const (
 	factGaleraSize = "galera_size"
 	factGaleraUUID = "galera_uuid" // set only in a primary component
 	factGaleraView = "galera_view" // counts the changes of membership since the bootstrap, starting at 1
-	factLSN        = "lsn"         // InnoDB's log sequence number, which only grows
-	factCheckpoint = "checkpoint"  // the log sequence number that the next start reaches unless it has lost data
-	factSources    = "sources"     // the marks of the servers from which this server replicates, directly or not
-	factRelatives  = "relatives"   // the marks of this server, of its sources, and of the direct replicas of all these servers
-	factFilters    = "filters"     // the names of the replication filters that were set by command
-	factApplies    = "applies"     // set unless the SQL thread is stopped without an error
+	factInGroup    = "in_group"    // set if the server has the name of a group
+	factFounded    = "founded"     // see group.Founded
+	factGroupSize  = "group_size"
+	factLSN        = "lsn"        // InnoDB's log sequence number, which only grows
+	factCheckpoint = "checkpoint" // the log sequence number that the next start reaches unless it has lost data
+	factSources    = "sources"    // the marks of the servers from which this server replicates, directly or not
+	factRelatives  = "relatives"  // the marks of this server, of its sources, and of the direct replicas of all these servers
+	factFilters    = "filters"    // the names of the replication filters that were set by command
+	factApplies    = "applies"    // set unless the SQL thread is stopped without an error
 )
 
 // settingSource is the name under which a snapshot lists the address of a replica's source.
@@ -47,6 +51,10 @@ func (m *mysql) Snapshot(ctx context.Context) (none driver.Snapshot, err error) 
 	s := driver.Snapshot{Settings: all.settings()}
 	if own.isGalera() { // a state transfer may replace a node's files, so the log sequence number proves nothing
 		s.Facts = fields{factGaleraSize: own.Variables["wsrep_cluster_size"], factGaleraUUID: own.galeraMark(), factGaleraView: counters["wsrep_cluster_conf_id"]}
+		return s, nil
+	}
+	if own.isGroup() { // so may a clone
+		s.Facts = fields{factInGroup: "true", factFounded: own.Group.Founded, factGroupSize: strconv.Itoa(len(own.view()))}
 		return s, nil
 	}
 	s.Facts = fields{factLSN: cmp.Or(counters["innodb_lsn_current"], counters["innodb_redo_log_current_lsn"]),
@@ -98,7 +106,7 @@ func (m *mysql) askRelatives(ctx context.Context, own *server) fields {
 func marksOf(servers []*server) string {
 	var marks []string
 	for _, s := range servers {
-		marks = append(marks, cmp.Or(s.galeraMark(), s.mark()))
+		marks = append(marks, cmp.Or(s.galeraMark(), s.Variables[groupName], s.mark()))
 	}
 	return strings.Join(marks, " ")
 }
@@ -106,7 +114,7 @@ func marksOf(servers []*server) string {
 // Review implements driver.Snapshotter.
 func (*mysql) Review(before, after driver.Snapshot) []record.Harm {
 	was, is := fields(before.Facts), fields(after.Facts)
-	harms := reviewGalera(was, is)
+	harms := append(reviewGalera(was, is), reviewGroup(was, is)...)
 	if lsn := is.number(factLSN); lsn > 0 && lsn < was.number(factCheckpoint) {
 		harms = append(harms, record.Harm{Kind: record.HarmLosesData, Setting: "datadir",
 			Cause:  "The server has started with empty or older data: InnoDB's log sequence number is lower than before the stop.",

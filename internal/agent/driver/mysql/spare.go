@@ -73,7 +73,7 @@ func acknowledges(replica, source *server) bool {
 // mayBeNeeded reports whether the source may depend on this replica. A Galera source never does.
 // An unhealthy replica matters only if it still acknowledges commits.
 func mayBeNeeded(replica, source *server, healthy bool) bool {
-	return !source.isGalera() && (healthy || acknowledges(replica, source))
+	return !source.isClustered() && (healthy || acknowledges(replica, source))
 }
 
 // judgeSpare checks that the source has enough other healthy replicas while this replica is down.

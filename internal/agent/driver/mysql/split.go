@@ -65,6 +65,8 @@ func (s *server) identity() string {
 func judgeSide(a answers, f *driver.Facts) {
 	switch own, shard := a.Own, f.Shards[0].ID; {
 	case own.isReadOnly(), own.link() != nil:
+	case own.isGroup():
+		f.Side = own.groupSide(shard)
 	case !own.isGalera():
 		f.Side = &record.Side{Shard: shard, ID: own.identity(), Size: 1 + len(a.Replicas), Repair: repairReplica,
 			Origins: append([]string{own.identity()}, a.FormerSources...)}

@@ -16,7 +16,7 @@ const acceptPassiveStart = "passive_start"
 
 // revision returns driver.Facts.Revision. It covers the state that commands set.
 func (s *server) revision() string {
-	state := []any{s.isReadOnly(), s.is(superReadOnly), s.is(semiSyncSource), s.is(semiSyncReplica), s.threads()}
+	state := []any{s.isReadOnly(), s.is(superReadOnly), s.is(semiSyncSource), s.is(semiSyncReplica), s.threads(), s.is(groupAtStart)}
 	for _, name := range filterNames {
 		state = append(state, s.filter(name))
 	}
@@ -54,6 +54,13 @@ func (n *nextStart) unattendedFaults(f driver.Facts, accepted []string) (faults 
 		return faults
 	}
 	const afterCrash, orAccept = "after a crash, ", "; if you intend that, add " + acceptPassiveStart + " to datastore.accept"
+	if own.isGroup() {
+		if n.startsOff(groupAtStart) {
+			warn(groupAtStart, "it would not join its group by itself, so the agent does that after a stop by a run, and nobody does after a crash",
+				"run SET PERSIST "+groupAtStart+" = ON"+orAccept)
+		}
+		return faults
+	}
 	for _, name := range []string{superReadOnly, readOnly} {
 		if _, exists := n.variables[name]; exists && own.link() == nil && !own.isReadOnly() && n.startsWith(name) {
 			warn(name, afterCrash+"it would start read-only because of "+n.source(name)+", although it takes writes now", "turn "+name+" off there"+orAccept)

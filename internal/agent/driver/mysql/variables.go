@@ -54,7 +54,8 @@ var (
 	enumerations = regexp.MustCompile(`^(binlog_(format|checksum|error_action|row_image|row_metadata)|(character_set|collation)_\w+|` +
 		`default_(tmp_)?storage_engine|enforce_gtid_consistency|event_scheduler|gtid_mode|innodb_(flush_method|doublewrite|change_buffering)|` +
 		`log_(output|timestamps)|(replica|slave)_(exec_mode|parallel_type)|rpl_semi_sync_\w+_wait_point|sql_mode|time_zone|tls_version|` +
-		`transaction_isolation|bind_address|wsrep_cluster_name|innodb_(temp_)?data_file_path)$`)
+		`transaction_isolation|bind_address|wsrep_cluster_name|innodb_(temp_)?data_file_path|` +
+		`group_replication_(group_name|group_seeds|local_address|consistency|exit_state_action|ssl_mode|communication_stack|view_change_uuid))$`)
 	publicTypes = regexp.MustCompile(`^((UNSIGNED )?(BIG)?INT( UNSIGNED)?|DOUBLE|BOOLEAN|ENUM|SET)$`)
 	// plainAddress matches a Galera address without options, which may be free text.
 	plainAddress = regexp.MustCompile(`^gcomm://([\w.:\[\]-]|, ?)*$`)
@@ -72,9 +73,10 @@ func (all variables) export(name, value string) driver.Value {
 // settings leaves out the variables that the server changes by itself.
 func (all variables) settings() driver.Settings {
 	galeraCounts := all["wsrep_on"].value == "ON" && all["wsrep_auto_increment_control"].value == "ON"
+	inGroup := all[groupName].value != ""
 	settings := driver.Settings{}
 	for name, v := range all {
-		if notSettings.MatchString(name) || galeraCounts && strings.HasPrefix(name, "auto_increment_") {
+		if notSettings.MatchString(name) || (galeraCounts || inGroup) && strings.HasPrefix(name, "auto_increment_") || inGroup && (name == readOnly || name == superReadOnly) {
 			continue
 		}
 		settings[name] = all.export(name, v.value)

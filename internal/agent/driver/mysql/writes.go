@@ -27,6 +27,7 @@ func judgeWrites(a answers, h *writesHistory, hasLed bool, now time.Time, f *dri
 	switch own := a.Own; {
 	case own.isGalera():
 		h.judgeComponent(a, now, f)
+	case own.isGroup(): // see judgeGroup
 	case own.link() == nil && own.isReadOnly() && !hasLed:
 		f.WritesDown(reason.New(record.ReasonReadOnly, "The server is read-only, and has neither a source nor replicas.").
 			Advise("If it was a replica, it has lost its source or its data. Otherwise find out why read_only is on."))
@@ -75,7 +76,7 @@ func (h *writesHistory) judgeUpstream(a answers, now time.Time, f *driver.Facts)
 	case top.Refused && top.Address == h.primary && !below.link().is("replica_io_running"):
 		f.WritesDown(reason.New(record.ReasonPrimaryLost, "The primary %s is down.", reason.Down(top.Address)).Advise("Writes resume when that server is back."))
 	case top.checkSourceOf(below) != nil, h.isStranded(top.Server, top.Address):
-	case top.Server.link() == nil && !top.Server.isGalera():
+	case top.Server.link() == nil && !top.Server.isClustered():
 		h.primary = top.Address
 		return h.judgeCommits(top.Server, now, f)
 	}
@@ -85,7 +86,7 @@ func (h *writesHistory) judgeUpstream(a answers, now time.Time, f *driver.Facts)
 // isStranded reports whether the server at the top of a replica's chain is read-only, and is not the primary that the replica has known.
 // It may be a replica that has lost its source.
 func (h *writesHistory) isStranded(top *server, address string) bool {
-	return top.link() == nil && !top.isGalera() && top.isReadOnly() && h.primary != "" && h.primary != address
+	return top.link() == nil && !top.isClustered() && top.isReadOnly() && h.primary != "" && h.primary != address
 }
 
 // judgeComponent judges a Galera cluster, which takes writes as long as any node does.
