@@ -43,7 +43,7 @@ func (n *nextStart) judgeGroupStart(ctx context.Context, p *driver.Prediction, f
 			harm(record.HarmAgainstMembers, name, "Only a command has set "+name+", so it would not find its group after its start.", "Set it with SET PERSIST.")
 		}
 	}
-	rows, err := own.query(ctx, "SELECT 1 FROM performance_schema.replication_connection_configuration WHERE channel_name = 'group_replication_recovery' AND user <> ''")
+	rows, err := own.query(ctx, "SELECT 1 FROM mysql.slave_master_info WHERE channel_name = 'group_replication_recovery' AND user_name <> ''")
 	if err != nil {
 		p.AddNotChecked("the driver may not read whether the login for distributed recovery is stored")
 	} else if len(rows) == 0 {

@@ -191,7 +191,11 @@ func TestAGroupsLostMajorityIsOneFindingAndIsLeftToAPerson(t *testing.T) {
 	if l.nodes[1].memberState(t.Context()) != offline {
 		t.Error("want the agents to leave the members alone")
 	}
-	l.nodes[0].do("SET GLOBAL group_replication_force_members = '%s'; SET GLOBAL group_replication_force_members = ''", l.group[0])
+	l.nodes[0].do("SET GLOBAL group_replication_force_members = '%s'", l.group[0])
+	wait.For(t, "the forced membership has ended", func() error {
+		_, err := l.nodes[0].root.ExecContext(t.Context(), "SET GLOBAL group_replication_force_members = ''")
+		return err
+	})
 	l.nodes[1].join()
 	l.nodes[2].join()
 	f.AwaitHealthy()

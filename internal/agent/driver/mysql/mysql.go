@@ -47,7 +47,7 @@ const (
 		"GRANT SELECT ON performance_schema.replication_group_members TO ACCOUNT;\n" +
 		"GRANT SELECT ON performance_schema.replication_group_member_stats TO ACCOUNT;\n" +
 		"GRANT SELECT ON performance_schema.replication_connection_status TO ACCOUNT;\n" +
-		"GRANT SELECT (channel_name, user) ON performance_schema.replication_connection_configuration TO ACCOUNT;"
+		"GRANT SELECT (channel_name, user_name) ON mysql.slave_master_info TO ACCOUNT;"
 )
 
 // The optional grants, with which the driver sees backups, dumps and locks.

@@ -49,7 +49,7 @@ type variables map[string]variable
 var (
 	// notSettings matches the variables that hold the server's state, describe its program, or trigger an operation.
 	notSettings = regexp.MustCompile(`^(gtid_(executed|purged|owned|binlog_state|\w+_pos)|wsrep_start_position|sql_\w+_skip_counter|` +
-		`system_time_zone|version(_\w+)?|(innodb|wsrep_patch)_version|build_id|innodb_\w+_(now|abort)|innodb_monitor_reset(_all)?)$`)
+		`system_time_zone|version(_\w+)?|(innodb|wsrep_patch)_version|build_id|innodb_\w+_(now|abort)|innodb_monitor_reset(_all)?|group_replication_(bootstrap_group|force_members))$`)
 	// enumerations matches the enumerations, addresses and other public values that a server reports as strings. MySQL reports all enumerations that way.
 	enumerations = regexp.MustCompile(`^(binlog_(format|checksum|error_action|row_image|row_metadata)|(character_set|collation)_\w+|` +
 		`default_(tmp_)?storage_engine|enforce_gtid_consistency|event_scheduler|gtid_mode|innodb_(flush_method|doublewrite|change_buffering)|` +
@@ -154,7 +154,7 @@ func (s *server) readMySQLVariables(ctx context.Context) (variables, error) {
 			continue
 		case row["variable_source"] == "PERSISTED":
 			v.origin = fromPersisted
-		case row["variable_source"] == "DYNAMIC" && row["set_user"] != "": // without a user, the server itself has set the variable
+		case row["variable_source"] == "DYNAMIC" && row["set_user"] != "" && row["set_user"] != "mysql.session": // otherwise the server or a plugin has set it
 			if v.origin, err = s.dynamicOrigin(ctx, name); err != nil {
 				return nil, err
 			}

@@ -29,8 +29,9 @@ func (l *lab) elasticCommand(name, version string) []string {
 	dir := filepath.Join(l.Dir, name)
 	l.WriteFile(name+"/config/jvm.options", strings.Join([]string{"-Xms400m", "-Xmx400m", "-Xmn64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
 		"-XX:CompileThresholdScaling=5", "-XX:-UsePerfData", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote", "-XX:-AlwaysPreTouch",
-		"-Djava.io.tmpdir=" + dir}, "\n"))
-	return l.Unprivileged("env", "ES_JAVA_HOME="+filepath.Join(java, "../.."), "ES_PATH_CONF="+dir+"/config", "ES_TMPDIR="+dir, "HOME="+dir,
+		"-Djava.io.tmpdir=" + dir + "/tmp"}, "\n"))
+	l.Own(filepath.Dir(l.WriteFile(name+"/tmp/empty", "")))
+	return l.Unprivileged("env", "ES_JAVA_HOME="+filepath.Join(java, "../.."), "ES_PATH_CONF="+dir+"/config", "ES_TMPDIR="+dir+"/tmp", "HOME="+dir+"/tmp",
 		"CLI_JAVA_OPTS=-XX:TieredStopAtLevel=1", script)
 }
 

@@ -111,7 +111,7 @@ func (l *lab) start(roles ...string) *lab {
 	l.Own(l.Dir)
 	for i, role := range roles {
 		name, port := fmt.Sprint("os-", i+1), func(address string) string { return strings.TrimPrefix(address, "127.0.0.1:") }
-		config := common + fmt.Sprintf("node.name: %s\npath: {data: %s/%[1]s/data, logs: %[2]s/%[1]s, repo: %[2]s/snapshots}\nnode.roles: [%s]\nhttp.port: %s\n"+
+		config := common + fmt.Sprintf("node.name: %s\npath: {data: %s/%[1]s/data, logs: %[2]s/%[1]s/logs, repo: %[2]s/snapshots}\nnode.roles: [%s]\nhttp.port: %s\n"+
 			"transport.port: %s\ndiscovery.seed_hosts: %s\ncluster.initial_cluster_manager_nodes: %s\n",
 			name, l.Dir, role, port(l.addresses[i]), port(seeds[i]), strings.Join(seeds, ","), strings.Join(managers, ","))
 		datastore := fmt.Sprintf("driver: opensearch, address: '%s', options: {%s}", l.addresses[i], l.options)
