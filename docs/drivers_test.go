@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	driverPages = []string{"redis", "sentinel", "postgresql", "patroni", "mongodb", "etcd", "mysql", "galera", "kafka", "opensearch"}
+	driverPages = []string{"redis", "sentinel", "postgresql", "patroni", "mongodb", "etcd", "mysql", "group-replication", "galera", "kafka", "opensearch", "elasticsearch"}
 	// readingPages describe datastores that have no driver.
 	readingPages = []string{"cassandra", "rabbitmq", "zookeeper"}
 )

@@ -44,6 +44,7 @@ var topologies = []topology{
 	{name: "PostgreSQL, repmgr", page: "postgresql", driver: "postgresql", product: "postgresql", primary: "by your action†"},
 	{name: "Patroni", page: "patroni", driver: "patroni", product: "patroni", container: restarted},
 	{name: "MySQL, replication", page: "mysql", driver: "mysql", product: "mysql", plain: true},
+	{name: "MySQL Group Replication", page: "group-replication", driver: "mysql", product: "mysql"},
 	{name: "MariaDB, replication", page: "mysql", driver: "mysql", product: "mariadb", plain: true, container: inspected},
 	{name: "MariaDB Galera", page: "galera", driver: "mysql", product: "mariadb", primary: noPrimary},
 	{name: "MongoDB, replica set", page: "mongodb", driver: "mongodb", product: "mongodb", container: "tested"},
@@ -51,6 +52,7 @@ var topologies = []topology{
 	{name: "etcd", page: "etcd", driver: "etcd", product: "etcd", container: restarted},
 	{name: "Kafka", page: "kafka", driver: "kafka", product: "kafka", primary: election, withoutRoot: "only as Kafka's user; " + untested},
 	{name: "OpenSearch", page: "opensearch", driver: "opensearch", product: "opensearch", primary: election},
+	{name: "Elasticsearch", page: "elasticsearch", driver: "opensearch", product: "elasticsearch", primary: election},
 	{name: "Cassandra", page: "cassandra", driver: "service", primary: noPrimary},
 	{name: "RabbitMQ", page: "rabbitmq", driver: "service", primary: noPrimary},
 	{name: "ZooKeeper", page: "zookeeper", driver: "service", primary: election},
@@ -130,7 +132,7 @@ func (row topology) handOver(source driverSource) string {
 		return "[once set up](../tasks/hand-over.md)†"
 	case row.plain:
 		return "no†"
-	case source.asserts("Switcher"):
+	case source.asserts("Switcher") && row.primary == "":
 		return "yes"
 	}
 	return row.primary

@@ -195,11 +195,8 @@ func consume(ctx context.Context, brokers kgo.Opt) (numbers []int, err error) {
 	return numbers, err
 }
 
-func TestOpenSearchGoesFrom2To3(t *testing.T) {
-	s := boot(t, 3, "opensearch", "opensearch-2.19", "opensearch-3.5")
-	s.publish("opensearch", "2", "3")
-	s.everywhere("install_series opensearch 2; start_opensearch")
-	s.join("orders", "--driver opensearch --address 127.0.0.1:9200 --packages opensearch"+allowed, s.nodes...)
+// searchClient creates an index in OpenSearch or Elasticsearch, and returns its client.
+func (s *site) searchClient() client {
 	call := func(ctx context.Context, method, path, body string) (text []byte, err error) {
 		for _, address := range s.addresses(":9200") {
 			request, _ := http.NewRequestWithContext(ctx, method, "http://"+address+path, strings.NewReader(body))
@@ -237,9 +234,50 @@ func TestOpenSearchGoesFrom2To3(t *testing.T) {
 			}
 			return numbers, err
 		}}
-	_, err := call(t.Context(), "PUT", "/numbers", `{"settings": {"number_of_shards": 3, "max_result_window": 100000}}`)
+	_, err := call(s.Context(), "PUT", "/numbers", `{"settings": {"number_of_shards": 3, "max_result_window": 100000}}`)
 	s.must(err)
-	s.whileWriting(c, func() {
+	return c
+}
+
+func TestElasticsearchGoesFrom7To8AndNotTo9(t *testing.T) {
+	s := boot(t, 3, "elasticsearch", "elasticsearch-7.17.29", "elasticsearch-8.19.2", "elasticsearch-8.19.21", "elasticsearch-9.1.3")
+	s.publish("elasticsearch", "7.17.29", "8.19.2", "8.19.21", "9.1.3")
+	s.everywhere("install_series elasticsearch 7.17.29; start_elasticsearch")
+	s.join("orders", "--packages elasticsearch"+allowed, s.nodes...)
+	const plan, file = "replictl plan builtin.upgrade-series -c orders ", "/etc/store/elasticsearch.yml"
+	m := s.nodes[2]
+	s.whileWriting(s.searchClient(), func() {
+		s.addRepository("elasticsearch", "8.19.2")
+		s.want(s.show(s.core, plan+"-p from=7 -p to=9"), "refused", "pgrade to 8 first")
+		s.want(s.show(s.core, plan+"-p from=7 -p to=8"), "refused", "another default for xpack.security.enabled")
+		s.everywhere("echo 'xpack.security.enabled: false' >>" + file)
+		s.do(m, "echo 'node.ingest: false' >>"+file)
+		s.want(s.show(s.core, plan+"-p from=7 -p to=8"), "refused", "no longer knows node.ingest")
+		s.do(m, "sed -i /node.ingest/d "+file)
+		s.upgrade("7.17", "8", "the first node's start")
+
+		s.want(s.show(m, "repliagent inspect"), "Elasticsearch 8.19", "store")
+		s.addRepository("elasticsearch", "8.19.21")
+		s.want(s.show(s.core, "replictl run start builtin.upgrade -c orders -p first_settle=1s -p settle=1s --yes --wait | tail -n 20"), "DONE")
+		s.want(s.version(m.Name), "8.19.21")
+		s.want(s.show(s.core, plan+"-p from=8 -p to=9"), "refused", "created before Elasticsearch 8: numbers")
+	})
+	block, _ := http.NewRequestWithContext(t.Context(), "PUT", "http://"+s.addresses(":9200")[0]+"/numbers/_block/write", nil)
+	answer, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(block)
+	s.must(err)
+	s.must(answer.Body.Close())
+	s.want(s.show(s.core, plan+"-p from=8 -p to=9"), ": ready")
+	s.do(m, "install_series elasticsearch 9.1.3")
+	s.want(s.show(s.core, "replictl plan "+restart), "refused", "9.1.3 was released before 8.19.21")
+	s.do(m, "systemctl restart store; timeout 240 sh -c 'until systemctl -q is-failed store; do sleep 1; done'")
+}
+
+func TestOpenSearchGoesFrom2To3(t *testing.T) {
+	s := boot(t, 3, "opensearch", "opensearch-2.19", "opensearch-3.5")
+	s.publish("opensearch", "2", "3")
+	s.everywhere("install_series opensearch 2; start_opensearch")
+	s.join("orders", "--driver opensearch --address 127.0.0.1:9200 --packages opensearch"+allowed, s.nodes...)
+	s.whileWriting(s.searchClient(), func() {
 		s.addRepository("opensearch", "3")
 		m := s.nodes[2]
 		s.do(m, "mkdir /usr/share/opensearch/plugins/added; echo opensearch.version=2.19.1 >/usr/share/opensearch/plugins/added/plugin-descriptor.properties")

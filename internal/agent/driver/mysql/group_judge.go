@@ -15,7 +15,7 @@ import (
 const (
 	lastMember = "it is the last member of its group, and the group would not start again without a bootstrap"
 	// joinTime is how long a server tries to join its group at its start.
-	joinTime = 90 * time.Second
+	joinTime = time.Minute
 
 	restoreMajority = "If the missing members still run, repair the network. Members that were stopped or have crashed cannot join a group without a majority. " +
 		"Then make sure that no other part of the group takes writes, and restore the group from the member with the most transactions: " +
@@ -42,9 +42,10 @@ func judgeGroup(a answers, o options, h *history, now time.Time, f *driver.Facts
 		return
 	}
 	if !own.hasMajority() {
-		judgeOutsider(a, stuck, f)
+		judgeOutsider(a, h.joined == own.startID(), stuck, f)
 		return
 	}
+	h.joined = own.startID()
 	if size == 1 {
 		f.Mark(driver.Unsupported, reason.New(record.ReasonUnsupported, lastMember).On("last node").Advise("add two more members"))
 		return
@@ -88,9 +89,10 @@ func (a *answers) rivalGroup() *reply {
 }
 
 // judgeOutsider judges a member that is in no group, or in one without a majority.
-func judgeOutsider(a answers, stuck time.Duration, f *driver.Facts) {
+func judgeOutsider(a answers, hadJoined bool, stuck time.Duration, f *driver.Facts) {
 	own, state := a.Own, a.Own.self().State
-	starting := state == offline && own.is(groupAtStart) && time.Duration(own.number("uptime"))*time.Second < joinTime
+	// The uptime includes a recovery or an upgrade of the data, so it only rules out a start long ago.
+	starting := state == offline && !hadJoined && own.is(groupAtStart) && stuck < joinTime && own.number("uptime") < int64(time.Hour.Seconds())
 	if !anyMajority(own.Variables[groupName], a.Nodes) && (len(a.Nodes) > 0 || own.self().takesPart()) && !slices.ContainsFunc(a.Nodes, reply.hidesState) {
 		lost := func(cause string) *reason.Reason {
 			var down []reason.Member

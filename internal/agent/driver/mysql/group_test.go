@@ -43,7 +43,7 @@ func TestAGroupsFaultsAreSeenAndLoseNothing(t *testing.T) {
 	start := func(l *drivertest.Lab) drivertest.Direct { return grouped(l, mySQL(t, "8.4"), "", "", "") }
 	primary := func(tr *trial) *node { return tr.Cluster.(*groupLab).nodeOf(tr.Primary) }
 	drivertest.RunFaults(t, []drivertest.Fault{
-		{Name: "a member has left", Start: start, Names: []string{"needs 2 other members"}, Inject: func(tr *trial) func() error {
+		{Name: "a member has left", Start: start, Names: []string{"db-3", "it is not in its group"}, Inject: func(tr *trial) func() error {
 			other := tr.Cluster.(*groupLab).nodes[2]
 			other.do("STOP GROUP_REPLICATION")
 			return func() error { other.join(); return nil }

@@ -36,6 +36,7 @@ type history struct {
 	source      driver.Source
 	siblings    siblings
 	writes      writesHistory
+	joined      string               // the start ID of the last process that was seen in its group
 	failing     driver.Stall[string] // how long the server has failed to connect to the other members in the same way
 }
 

@@ -35,21 +35,14 @@ func (l *lab) elasticCommand(name, version string) []string {
 		"CLI_JAVA_OPTS=-XX:TieredStopAtLevel=1", script)
 }
 
-// secureElastic writes the files of the administrator and of TLS, and returns the settings.
+// secureElastic writes the files of the users and of TLS, and returns the settings. The driver gets the role that repliagent check prints.
 func (l *lab) secureElastic(dir string, hash []byte) (settings string) {
-	l.WriteFile(dir+"users", fmt.Sprintf("admin:%s\n", hash))
-	l.WriteFile(dir+"users_roles", "superuser:admin\n")
+	l.WriteFile(dir+"users", fmt.Sprintf("admin:%s\nreplicante:%[1]s\n", hash))
+	l.WriteFile(dir+"users_roles", "superuser:admin\nreplicante:replicante\n")
+	l.WriteFile(dir+"roles.yml", regexp.MustCompile(`(?m)^replicante: .*`).FindString(rights(driver.Config{})))
 	for key, file := range map[string]string{"certificate": l.TLS.CertFile, "key": l.TLS.KeyFile, "certificate_authorities": l.TLS.CAFile} {
 		l.Command("cp", file, dir+key)
 		settings += fmt.Sprintf("  http.ssl.%s: %[1]s\n  transport.ssl.%[1]s: %[1]s\n", key)
 	}
 	return "xpack.security:\n  enabled: true\n  http.ssl.enabled: true\n  transport.ssl.enabled: true\n" + settings
-}
-
-// addElasticUser sends the requests that repliagent check prints, so the driver's user is in the security index.
-func (l *lab) addElasticUser() {
-	for _, request := range regexp.MustCompile(`(?m)^PUT (_security/\S+) (.*)`).FindAllStringSubmatch(rights(driver.Config{}), -1) {
-		l.do("PUT", "/"+request[1], strings.Replace(request[2], "PASSWORD", drivertest.Password, 1))
-	}
-	l.do("GET", "/_cluster/health?wait_for_no_initializing_shards=true", "")
 }

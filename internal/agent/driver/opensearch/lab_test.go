@@ -126,12 +126,10 @@ func (l *lab) start(roles ...string) *lab {
 	l.do("GET", fmt.Sprint("/_cluster/health?wait_for_nodes=", len(roles)), "")
 	l.addIndex("numbers", `"number_of_shards": 3, "number_of_replicas": 1`)
 	l.awaitGreen("numbers")
-	if l.isElastic() {
-		l.addElasticUser()
-		return l
+	if !l.isElastic() {
+		_, jvm := l.installation(l.version)
+		jvm.SaveClasses(l.Lab)
 	}
-	_, jvm := l.installation(l.version)
-	jvm.SaveClasses(l.Lab)
 	return l
 }
 

@@ -72,9 +72,9 @@ PUT _plugins/_security/api/internalusers/USER {"password": "PASSWORD", "opendist
 
 var elasticsearch = &product{id: "elasticsearch", name: "Elasticsearch", mainClass: "org.elasticsearch.bootstrap.Elasticsearch", property: "es", variable: "ES",
 	manager: "master", firstManagers: "cluster.initial_master_nodes", supported: regexp.MustCompile(`^(7\.17|8|9)\.`),
-	rights: `# Elasticsearch, unless security is off
-PUT _security/role/replicante {"cluster": [` + elasticPermissions + `]}
-PUT _security/user/USER {"password": "PASSWORD", "roles": ["replicante"]}`,
+	rights: `# Elasticsearch, unless security is off: on each node, add the first line to roles.yml, and run the second
+replicante: {cluster: [` + elasticPermissions + `]}
+elasticsearch-users useradd USER -p PASSWORD -r replicante`,
 	tiers: []string{"data_frozen", "data_cold", "data_warm", "data_hot", "data_content", "data"},
 	gates: []gate{{"8", "7.17"}, {"9.0", "8.18"}, {"9", "8.19"}}, keepsReadOnly: 9, byDate: true,
 	removed: map[int]*regexp.Regexp{

@@ -70,16 +70,29 @@ start_kafka() {
 
 forward() { systemd-run -q --socket-property "ListenStream=$1" /usr/lib/systemd/systemd-socket-proxyd "$2"; }
 
-# Unless its transport is on a loopback address, OpenSearch demands higher limits than a container may have.
-start_opensearch() {
+# configure_search PRODUCT MANAGER writes the files of OpenSearch or Elasticsearch. Unless the transport is on a loopback address, these demand
+# higher limits than a container may have.
+configure_search() {
   local peer own=127.0.1.${ADDRESS##*.}
   forward "$ADDRESS:9301" "$own:9300"
   for peer in "${peers[@]}"; do [[ $peer == "$ADDRESS" ]] || forward "127.0.1.${peer##*.}:9300" "$peer:9301"; done
   printf '%s\n' "node.name: $ADDRESS" "http.host: [$ADDRESS, 127.0.0.1]" "transport.host: $own" 'path: {data: /var/lib/store/data, logs: /var/lib/store}' \
-    "discovery.seed_hosts: $(each '127.0.1.%s%.0s')" "cluster.initial_cluster_manager_nodes: $(each '%.0s%s')" 'cluster.routing.allocation.disk.threshold_enabled: false' \
-    >/etc/store/opensearch.yml
+    "discovery.seed_hosts: $(each '127.0.1.%s%.0s')" "cluster.initial_$2_nodes: $(each '%.0s%s')" 'cluster.routing.allocation.disk.threshold_enabled: false' \
+    >"/etc/store/$1.yml"
   printf '%s\n' appender.c.type=Console appender.c.name=c rootLogger.level=info rootLogger.appenderRef.c.ref=c >/etc/store/log4j2.properties
+}
+
+start_opensearch() {
+  configure_search opensearch cluster_manager
   unit store /usr/share/opensearch/bin/opensearch
+}
+
+start_elasticsearch() {
+  configure_search elasticsearch master
+  printf '%s\n' -Xms400m -Xmx400m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-AlwaysPreTouch >/etc/store/jvm.options
+  mkdir /etc/systemd/system/store.service.d
+  printf '%s\n' '[Service]' 'Environment=ES_PATH_CONF=/etc/store ES_JAVA_HOME=/usr/share/elasticsearch/jdk' KillMode=process >/etc/systemd/system/store.service.d/env.conf
+  unit store /usr/share/elasticsearch/bin/elasticsearch
 }
 
 # unpack_redis SERIES makes /opt/SERIES, as from a tarball.

@@ -51,6 +51,10 @@ case $product in
     script opensearch "$java $quick -Xms512m -Xmx512m -Dlog4j2.disable.jmx=true -Dlog4j.shutdownHookEnabled=false -Dio.netty.noUnsafe=true \
       -Dopensearch.path.home=/usr/share/opensearch -Dopensearch.path.conf=/etc/store -Dopensearch.distribution.type=tar \
       -cp '/usr/share/opensearch/lib/*' org.opensearch.bootstrap.OpenSearch" ;;
+  elasticsearch) # with Elastic's own scripts
+    version=$series
+    cp -r "$stores/elasticsearch-$version"/{bin,lib,modules,plugins} "$home"
+    ln -s "$stores/openjdk-$([[ $version == 7.* ]] && echo 17 || echo 25)/lib/jvm" "$home/jdk" ;;
 esac
 
 printf 'Package: %s\nVersion: %s\nArchitecture: all\nMaintainer: nobody <nobody@example.org>\nDescription: a datastore\n' "$product" "$version" >"$root/DEBIAN/control"
