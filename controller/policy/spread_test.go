@@ -156,3 +156,11 @@ func TestANodeThatGoesLateComesJustBeforeThePrimary(t *testing.T) {
 	w.set("node-2", func(n *record.Node) { n.Upkeep.GoesLate = true })
 	w.wantRestarts("3, 4, 2, 1")
 }
+
+func TestNodesFollowTheirOrderBeforeAndAfterThoseThatGoLate(t *testing.T) {
+	w := votingCluster(t, "restart", 1, 5)
+	w.set("node-2", func(n *record.Node) { n.Upkeep.GoesLate, n.Upkeep.Order = true, 1 })
+	w.set("node-3", func(n *record.Node) { n.Upkeep.GoesLate = true })
+	w.set("node-4", func(n *record.Node) { n.Upkeep.Order = record.MaxOrder })
+	w.wantRestarts("5, 4, 3, 2, 1")
+}

@@ -12,6 +12,7 @@ func TestANewDriverKnowsWhatThePreviousOneKnew(t *testing.T) {
 	now := time.Now()
 	first := &mysql{component: component{"a:1", []string{"b:1"}}, activity: activityReader{startID: "7", lastDump: 42}}
 	first.relatives.Store(&relatives{Sources: []string{"s"}})
+	first.roster.Store(&roster{"u2": {"m2", testTime}})
 	first.history = history{hadReplicas: now, siblings: siblings{"1", map[string]sibling{
 		"2": {member: member{ID: "2"}, received: now}, "3": {member: member{ID: "3"}, received: now.Add(-time.Minute)},
 		"4": {member: member{ID: "4"}, received: now.Add(-2 * replicaMemoryTTL)}}}}
