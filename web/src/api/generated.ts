@@ -1195,6 +1195,7 @@ export interface Upkeep {
   needs_restart?: string
   neighbours?: Neighbour[]
   next_start?: NextStart
+  order?: number
   other_work?: OtherWork[]
   product?: string
   reasons?: Reason[]
