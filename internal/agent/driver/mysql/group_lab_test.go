@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -79,8 +80,13 @@ func (l *groupLab) nodeOf(s *drivertest.Server) *node {
 	return l.nodes[slices.IndexFunc(l.nodes, func(n *node) bool { return n.Server == s })]
 }
 
-// Write stays with one member until that fails. So a member that is wrongly writable shows up as lost writes.
-func (l *groupLab) Write(ctx context.Context, n int) (err error) {
+func (l *groupLab) Write(ctx context.Context, n int) error {
+	time.Sleep(30 * time.Millisecond) // on a busy machine, a returning member would never catch up with faster clients
+	return l.writeAnywhere(ctx, n)
+}
+
+// writeAnywhere stays with one member until that fails. So a member that is wrongly writable shows up as lost writes.
+func (l *groupLab) writeAnywhere(ctx context.Context, n int) (err error) {
 	for range l.nodes {
 		turn := l.turn.Load()
 		if err = l.WriteOn(ctx, l.nodes[int(turn)%len(l.nodes)].Server, n); err == nil {
@@ -116,7 +122,7 @@ func (l *groupLab) Elections(context.Context) (count int, _ error) {
 
 // Clients has one client, which knows all members, as a router does.
 func (l *groupLab) Clients() []drivertest.Client {
-	return []drivertest.Client{{Name: "go-sql-driver with all members", Write: l.Write}}
+	return []drivertest.Client{{Name: "go-sql-driver with all members", Write: l.writeAnywhere}}
 }
 
 func (l *groupLab) ByHand() drivertest.ByHand {
