@@ -121,7 +121,7 @@
         - store
 
 - lane: verify
-  limit: 138m # of the 150 minutes of make verify; the two lanes above need about 12 with a warm build cache
+  limit: 158m # of the 170 minutes of make verify; the two lanes above need about 12 with a warm build cache
   parts:
     # Clusters of JVMs. With this share, no two of these parts run at once; their servers would starve and hold elections.
     - {part: kafka, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/kafka]}
