@@ -232,7 +232,7 @@
     - {part: redis, budget: 26m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [internal/agent/driver/redis]}
     - {part: patroni, budget: 22m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/patroni]}
     - {part: mysql, budget: 15m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/mysql]}
-    - {part: mysql-group, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=4], tests: [internal/agent/driver/mysql/group_test.go]}
+    - {part: mysql-group, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/mysql/group_test.go]}
     - {part: mongodb, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=5], tests: [internal/agent/driver/mongodb]}
     - {part: postgresql, budget: 12m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=8], tests: [internal/agent/driver/postgresql]}
     - part: plain-primaries
