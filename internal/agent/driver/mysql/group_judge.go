@@ -9,6 +9,7 @@ import (
 	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
+	"github.com/replicante-io/playbooks/internal/release"
 	"github.com/replicante-io/playbooks/record"
 )
 
@@ -189,9 +190,13 @@ func judgeRole(own *server, stuck time.Duration, f *driver.Facts) {
 	case own.is(singlePrimary) && !own.isReadOnly():
 		f.Degrade(wire.StatusUnhealthy, reason.New(record.ReasonRoleConflict, "it is a secondary, and is not read-only").Advise("run SET GLOBAL super_read_only = ON on it"))
 	}
-	older := own.viewWhere(func(m groupMember) bool { return driver.Release(m.Version) == driver.Release(own.self().Version) })
-	if len(older) == 1 && own.mayLead(own.self()) && len(own.view()) > 1 {
-		f.Mark(record.ObstacleRisk, reason.New(record.ReasonTooOld, "all other members run a later release series, so it can join them again only after its upgrade"),
+	// A group admits no member below its lowest version. From 8.0.35 on, only the series counts.
+	admitting := own.viewWhere(func(m groupMember) bool {
+		mine := own.self().Version
+		return !release.Older(mine, m.Version) || own.atLeast(8, 0, 35) && driver.Release(m.Version) == driver.Release(mine)
+	})
+	if len(admitting) == 1 && len(own.view()) > 1 {
+		f.Mark(record.ObstacleRisk, reason.New(record.ReasonOtherSeries, "all other members run a later version, so it can join them again only after its upgrade"),
 			record.ActionRestart, record.ActionReboot, record.ActionLeave)
 	}
 }

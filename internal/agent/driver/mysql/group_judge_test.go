@@ -85,6 +85,8 @@ func TestAMemberIsJudgedByItsGroup(t *testing.T) {
 		{"it is cut off", 3, changes{func(a *answers) { a.Own.Group.View[1].State, a.Own.Group.View[2].State = unreachable, unreachable }}, "no_leader", "", ""},
 		{"another does not see it yet", 3, changes{func(a *answers) { a.Nodes[0].Server.Group.View[0].State = recovering }}, "not_listed(m2)", "", ""},
 		{"it has not applied its queue", 3, changes{func(a *answers) { a.NodeLag.Behind = "behind" }}, "lag", "", ""},
+		{"the others have a later patch", 2, changes{seenAs(1, func(m *groupMember) { m.Version = "8.4.3" })}, "", "", ""},
+		{"the others have a later series", 2, changes{seenAs(1, func(m *groupMember) { m.Version = "9.1.0" })}, "", "other_series", ""},
 		{"it was stopped", 3, changes{outside(offline)}, "not_member", "", ""},
 		{"it has just started", 3, changes{outside(offline), setOwn("uptime", "200")}, "not_joined", "", ""},
 		{"it has bootstrapped", 3, changes{func(a *answers) {
