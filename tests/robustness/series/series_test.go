@@ -256,7 +256,7 @@ func TestElasticsearchGoesFrom7To8AndNotTo9(t *testing.T) {
 		s.do(m, "sed -i /node.ingest/d "+file)
 		s.upgrade("7.17", "8", "the first node's start")
 
-		s.want(s.show(m, "repliagent inspect"), "Elasticsearch 8.19", "store")
+		s.want(s.show(m, "repliagent inspect"), "Elasticsearch 8.19", "its unit")
 		s.addRepository("elasticsearch", "8.19.21")
 		s.want(s.show(s.core, "replictl run start builtin.upgrade -c orders -p first_settle=1s -p settle=1s --yes --wait | tail -n 20"), "DONE")
 		s.want(s.version(m.Name), "8.19.21")
