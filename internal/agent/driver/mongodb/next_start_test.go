@@ -15,6 +15,7 @@ import (
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/machine"
+	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -67,6 +68,19 @@ func TestAPredictionKnowsTheKeysAndTheLiveSettingsOfAMember(t *testing.T) {
 		})
 	}
 	want("nothing has changed", "")
+
+	const slow = "operationProfiling.slowOpThresholdMs"
+	l.do(s, &root, "profile", 0, bson.M{"slowms": 250})
+	l.WriteFile("mongo-1.conf", "operationProfiling: {slowOpThresholdMs: 250}\n")
+	want("a right is missing", "the driver's user needs find on admin.system.profile to see whether a command has already set the slow-query threshold"+
+		slow+" "+record.SettingDefault+">250")
+	l.do(l.Servers[0], &root, "grantPrivilegesToRole", "replicante",
+		bson.M{"privileges": bson.A{bson.M{"resource": bson.M{"db": "admin", "collection": "system.profile"}, "actions": bson.A{"find"}}}})
+	want("the threshold is saved", "")
+	l.WriteFile("mongo-1.conf", "systemLog: {verbosity: 0}\n")
+	want("the threshold is not saved", slow+" 250>100")
+	l.do(s, &root, "profile", 0, bson.M{"slowms": 100})
+
 	l.do(s, &root, "setParameter", 1, bson.M{"cursorTimeoutMillis": 5000})
 	want("a parameter is not saved", "setParameter.cursorTimeoutMillis 5000>600000")
 	l.do(s, &root, "setParameter", 1, bson.M{"wiredTigerEngineRuntimeConfig": "cache_size=512M"})

@@ -161,3 +161,22 @@ func TestAGaleraClusterWithoutWritesIsSeen(t *testing.T) {
 	second.Kill()
 	w.sees(writesDown, "is in a primary component")
 }
+
+func TestAReplicaNamesALimitOfItsAccount(t *testing.T) {
+	t.Parallel()
+	eachFlavor(t, func(in *drivertest.Lab, f flavor) {
+		l := replicated(in, f, true, "", "read_only")
+		primary, replica := l.nodes[0], l.nodes[1]
+		below := replica.watch()
+
+		primary.do("ALTER USER copier WITH MAX_CONNECTIONS_PER_HOUR 1")
+		replica.do("STOP REPLICA; START REPLICA") // uses the one login of this hour
+		below.sees(healthy)
+		replica.do("STOP REPLICA; START REPLICA")
+		below.sees("error 1226", "the account has reached a limit")
+
+		primary.do("ALTER USER copier WITH MAX_CONNECTIONS_PER_HOUR 0")
+		replica.do("STOP REPLICA; START REPLICA")
+		below.sees(healthy)
+	})
+}
