@@ -352,6 +352,7 @@
       tags: [outside]
       env: *matrix
       flags: [-p=1, -parallel=1, -run=IsRestartedWithoutALoss|BehindPgBouncer|FiguresOfAHandOver]
+      tests: [internal/agent/driver/mysql/hand_over_figures_test.go, internal/agent/driver/postgresql/hand_over_figures_test.go]
       repeats: [internal/agent/driver/..., tests/systemd]
 
 # These tests write files of the repository, and check nothing that other tests do not.

@@ -19,7 +19,7 @@ import (
 const (
 	settingNames = `'version', 'server_id', 'hostname', 'port', 'read_only', 'super_read_only', 'offline_mode',
 		'group_replication_group_name', 'group_replication_bootstrap_group', 'group_replication_start_on_boot',
-		'group_replication_single_primary_mode', 'group_replication_member_weight',
+		'group_replication_single_primary_mode', 'group_replication_member_weight', 'group_replication_consistency',
 		'server_uuid', 'server_uid', 'gtid_mode', 'binlog_expire_logs_seconds', 'max_binlog_total_size', 'binlog_space_limit',
 		'binlog_expire_logs_auto_purge', 'binlog_storage_engine', 'log_slave_updates', 'log_replica_updates', 'wsrep_sst_method', 'wsrep_provider_options',
 		'rpl_semi_sync_master_enabled', 'rpl_semi_sync_master_timeout', 'rpl_semi_sync_master_wait_no_slave', 'rpl_semi_sync_master_wait_for_slave_count',

@@ -17,11 +17,12 @@ import (
 
 // The variables of Group Replication.
 const (
-	groupName      = "group_replication_group_name"
-	groupBootstrap = "group_replication_bootstrap_group"
-	groupAtStart   = "group_replication_start_on_boot"
-	singlePrimary  = "group_replication_single_primary_mode"
-	memberWeight   = "group_replication_member_weight"
+	groupName        = "group_replication_group_name"
+	groupBootstrap   = "group_replication_bootstrap_group"
+	groupAtStart     = "group_replication_start_on_boot"
+	singlePrimary    = "group_replication_single_primary_mode"
+	groupConsistency = "group_replication_consistency"
+	memberWeight     = "group_replication_member_weight"
 )
 
 // The states of a member.

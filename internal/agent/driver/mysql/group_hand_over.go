@@ -8,18 +8,20 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
 	"github.com/replicante-io/playbooks/internal/agent/reason"
 	"github.com/replicante-io/playbooks/internal/failpoint"
+	"github.com/replicante-io/playbooks/internal/retry"
 	"github.com/replicante-io/playbooks/record"
 )
 
 // This file takes a member out of its group, and brings it back. The driver never forces a membership, and never bootstraps.
 
 const (
-	// openSeconds is how long a hand-over waits for open transactions. The server then closes their connections. New ones fail meanwhile.
+	// openSeconds is how long a hand-over waits for open transactions. Their connections are then closed.
 	openSeconds = 5
 	// catchUpTime is how long a successor may take to apply what the primary has, while writes go on.
 	catchUpTime = 3 * time.Second
@@ -27,6 +29,8 @@ const (
 	changeTime = time.Minute
 	// maxJoins is how often the driver lets one process join. Each attempt makes the group change its view.
 	maxJoins = 3
+
+	listsRights = "repliagent check lists the required privileges"
 
 	noteMember = "member" // the start ID before the stop of a member that should join its group again
 	noteJoins  = "joins"  // a start ID, and how often that process was told to join
@@ -46,7 +50,7 @@ func (m *mysql) SwitchOver(ctx context.Context, _ driver.Notes, to string) error
 	failpoint.Point(failpoint.HandingOver)
 	ctx, cancel := context.WithTimeout(ctx, changeTime)
 	defer cancel()
-	err = own.exec(ctx, "SELECT group_replication_set_as_primary(?, ?)", successor.uuid(), openSeconds)
+	err = own.passRole(ctx, successor)
 	failpoint.Point(failpoint.HandingOver)
 	const cannotBegin, refused = 1123, 3910
 	switch {
@@ -62,6 +66,41 @@ func (m *mysql) SwitchOver(ctx context.Context, _ driver.Notes, to string) error
 		}
 		return nil
 	}))
+}
+
+// passRole runs the group's command on its primary.
+//
+// The command's own timeout makes this server reject all new transactions until every member has confirmed the change, even those of its
+// applier. If the successor takes a write before that, this server leaves the group with an error. All consistency levels but EVENTUAL hold
+// such a write back. With EVENTUAL the agent therefore keeps the time, and writes go on while the group waits.
+func (s *server) passRole(ctx context.Context, successor *server) error {
+	if successor.Variables[groupConsistency] != "EVENTUAL" {
+		return s.exec(ctx, "SELECT group_replication_set_as_primary(?, ?)", successor.uuid(), openSeconds)
+	}
+	waiting, ended := context.WithCancel(ctx)
+	var closer sync.WaitGroup
+	defer closer.Wait()
+	defer ended()
+	closer.Go(func() {
+		for pause := openSeconds * time.Second; retry.Sleep(waiting, pause); pause = time.Second / 4 {
+			sessions, _ := s.idleTransactions(waiting) // after a failure here or below, the group waits on
+			for _, session := range sessions {
+				_ = s.kill(waiting, session.number("id"))
+			}
+		}
+	})
+	return s.exec(ctx, "SELECT group_replication_set_as_primary(?)", successor.uuid())
+}
+
+// idleTransactions lists the clients that are between two statements of a transaction older than openSeconds.
+func (s *server) idleTransactions(ctx context.Context) ([]fields, error) {
+	const picoseconds = 1e12
+	sessions, err := s.query(ctx, "SELECT processlist_id AS id FROM performance_schema.events_transactions_current JOIN performance_schema.threads USING (thread_id) "+
+		"WHERE state = 'ACTIVE' AND timer_wait >= ? AND processlist_command = 'Sleep'", openSeconds*picoseconds)
+	if isMissingRight(err) {
+		return nil, reason.New(record.ReasonMissingRight, "the driver's user cannot see open transactions: %w", err).Advise(listsRights)
+	}
+	return sessions, err
 }
 
 // CheckHandOver implements driver.Switcher.
@@ -84,6 +123,9 @@ func (m *mysql) chooseSuccessor(ctx context.Context, wanted string) (own, succes
 		return own, nil, nil
 	}
 	if err := own.checkGroupAdmin(ctx); err != nil {
+		return nil, nil, err
+	}
+	if _, err := own.idleTransactions(ctx); err != nil {
 		return nil, nil, err
 	}
 	if away := own.viewWhere(func(m groupMember) bool { return m.State != online }); len(away) > 0 {
@@ -124,7 +166,7 @@ func (s *server) checkGroupAdmin(ctx context.Context) error {
 			}
 		}
 	}
-	return cmp.Or[error](err, reason.New(record.ReasonMissingRight, "the driver's user lacks %s", right).On(right).Advise("repliagent check lists the required privileges"))
+	return cmp.Or[error](err, reason.New(record.ReasonMissingRight, "the driver's user lacks %s", right).On(right).Advise(listsRights))
 }
 
 // prepareMember is Prepare for a member of a group. A member that somebody has taken out of its group is not brought back.

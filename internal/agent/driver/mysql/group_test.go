@@ -3,6 +3,7 @@
 package mysql
 
 import (
+	"database/sql"
 	"slices"
 	"strings"
 	"testing"
@@ -56,25 +57,57 @@ func TestAGroupsFaultsAreSeenAndLoseNothing(t *testing.T) {
 	}...)
 }
 
-func TestAnOpenTransactionDoesNotHoldAGroupsHandOverUp(t *testing.T) {
+func TestNoSlowMemberOrOpenTransactionSpoilsAGroupsHandOver(t *testing.T) {
 	t.Parallel()
-	l := grouped(drivertest.NewLab(t), mySQL(t, "8.4"), "", "", memberWeight+"=90")
-	w := l.nodes[0].watch()
-	w.sees(healthy, spare, "role=PRIMARY")
-	open, err := l.nodes[0].app.BeginTx(t.Context(), nil)
-	l.Must(err)
-	_, err = open.ExecContext(t.Context(), "INSERT INTO shop.written VALUES (1)")
-	l.Must(err)
-	l.Must(w.Driver.(*mysql).HandOver(t.Context(), w))
-	if open.Commit() == nil || !slices.Equal(l.Primaries(t.Context()), l.Servers[2:]) {
-		t.Error("want the transaction ended, and the member with the highest weight as the primary")
-	}
+	for _, version := range []string{"8.0", "8.4"} { // their defaults of group_replication_consistency differ
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			l := grouped(drivertest.NewLab(t), mySQL(t, version), memberWeight+"=80", "", memberWeight+"=90\nperformance_schema_consumer_events_stages_current=ON")
+			handOver := func(from *node, n int) (*sql.Tx, <-chan error) {
+				w := from.watch()
+				w.sees(healthy, spare, "role=PRIMARY")
+				open, err := from.app.BeginTx(t.Context(), nil)
+				l.Must(err)
+				_, err = open.ExecContext(t.Context(), "INSERT INTO shop.written VALUES (?)", n)
+				l.Must(err)
+				ended := make(chan error, 1)
+				go func() { ended <- w.Driver.(*mysql).HandOver(t.Context(), w) }()
+				return open, ended
+			}
 
-	t.Log("a member that is expelled turns offline_mode on, and the driver still sees it")
-	n := l.nodes[1]
-	n.do("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; INSERT INTO shop.written VALUES (2); SET sql_log_bin = 1; SET GLOBAL super_read_only = ON")
-	l.nodes[2].do("INSERT INTO shop.written VALUES (2)")
-	n.watch().sees("it has left its group after an error")
+			open, ended := handOver(l.nodes[0], 1)
+			l.Must(<-ended)
+			if open.Commit() == nil || !slices.Equal(l.Primaries(t.Context()), l.Servers[2:]) {
+				t.Error("want the transaction ended, and the member with the highest weight as the primary")
+			}
+
+			t.Log("a client writes to the new primary before a slow member has heard of it")
+			open, ended = handOver(l.nodes[2], 2)
+			wait.Until(t, "the group waits for the transaction", func() bool {
+				return l.nodes[2].root.QueryRowContext(t.Context(), "SELECT 1 FROM performance_schema.events_stages_current "+
+					"WHERE event_name LIKE '%waiting for pending transactions%'").Scan(new(int)) == nil
+			})
+			thaw := l.nodes[1].Freeze()
+			slow := time.AfterFunc(3*time.Second, thaw) // the group would expel it after 10 s
+			defer slow.Stop()
+			_ = open.Rollback() // on a busy machine, the timeout may have ended it
+			wait.For(t, "the new primary takes a write", func() error { return l.WriteOn(t.Context(), l.Servers[0], 3) })
+			l.Must(<-ended)
+			wait.Until(t, "the old primary has the write, or has left", func() bool {
+				return l.nodes[2].memberState(t.Context()) != online ||
+					l.nodes[2].root.QueryRowContext(t.Context(), "SELECT 1 FROM shop.written WHERE n = 3").Scan(new(int)) == nil
+			})
+			if state := l.nodes[2].memberState(t.Context()); state != online {
+				t.Fatalf("want the old primary to stay in its group; it is %s", state)
+			}
+
+			t.Log("a member that has left after an error turns offline_mode on in 8.4, and the driver still sees it")
+			n := l.nodes[1]
+			n.do("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; INSERT INTO shop.written VALUES (4); SET sql_log_bin = 1; SET GLOBAL super_read_only = ON")
+			l.nodes[0].do("INSERT INTO shop.written VALUES (4)")
+			n.watch().sees("it has left its group after an error")
+		})
+	}
 }
 
 func TestAGroupsLastOldPrimaryLeavesInAnUpgrade(t *testing.T) {

@@ -47,6 +47,8 @@ const (
 		"GRANT SELECT ON performance_schema.replication_group_members TO ACCOUNT;\n" +
 		"GRANT SELECT ON performance_schema.replication_group_member_stats TO ACCOUNT;\n" +
 		"GRANT SELECT ON performance_schema.replication_connection_status TO ACCOUNT;\n" +
+		"GRANT SELECT (thread_id, state, timer_wait) ON performance_schema.events_transactions_current TO ACCOUNT;\n" +
+		"GRANT SELECT (thread_id, processlist_id, processlist_command) ON performance_schema.threads TO ACCOUNT;\n" +
 		"GRANT SELECT (channel_name, user_name) ON mysql.slave_master_info TO ACCOUNT;"
 )
 
