@@ -4,6 +4,7 @@ package redis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
@@ -72,16 +75,41 @@ func TestFiguresOfFifteenShardsBesideAnsible(t *testing.T) {
 	b := startBench(t, 15, 1, 15*time.Second)
 	defer b.ShowIfFailed()
 
-	var ours, theirs outcomes
+	var ours, theirs, together, yielding outcomes
 	request := record.RunRequest{Playbook: "builtin.restart", Cluster: drivertest.ClusterID, Params: record.Document{"batch": int64(15), "first_settle": "5s"}}
 	for pair := range 3 {
 		b.measure(&ours, fmt.Sprintf("pair %d, run", pair+1), func() { b.AwaitDone(b.StartRun(request).ID) })
 		b.measure(&theirs, fmt.Sprintf("pair %d, play", pair+1), func() { b.awaitPlay(b.startPlay("--extra-vars", "settle=5")) })
+		b.measure(&together, fmt.Sprintf("pair %d, by hand", pair+1), func() { b.restartSecondariesTogether() })
+		b.measure(&yielding, fmt.Sprintf("pair %d, with nice", pair+1), func() { b.restartSecondariesTogether("nice", "-n", "19") })
 	}
 	figures.Add(t,
 		figures.Compared("restart of a Redis Cluster of 30 nodes with `batch=15` and 5 s of `settle`, compared with Ansible", "s", ours.seconds, theirs.seconds),
 		figures.Compared("longest pause of writes to one of its 15 shards", "ms", ours.pauses, theirs.pauses),
+		figures.Compared("the same pause, compared with restarting only the 15 secondaries together by hand", "ms", ours.pauses, together.pauses),
+		figures.Compared("that restart by hand under `nice -n 19`, compared with Ansible", "ms", yielding.pauses, theirs.pauses),
 		figures.Row{What: "acknowledged writes lost in its 15 shards", Ours: ours.losses(), Other: theirs.losses()})
+}
+
+// restartSecondariesTogether shows what simultaneous starts cost the primaries on the same cores. As in a run, there are two waves of them.
+func (b *bench) restartSecondariesTogether(wrapper ...string) {
+	primaries := b.redis.Primaries(b.T.Context())
+	for range 2 {
+		var wave errgroup.Group
+		for _, s := range b.redis.servers {
+			if !slices.Contains(primaries, s) {
+				wave.Go(func() error {
+					command := s.Command
+					defer func() { s.Command = command }()
+					s.Command = slices.Concat(wrapper, command)
+					return errors.Join(s.Stop(), s.Start())
+				})
+			}
+		}
+		b.Must(wave.Wait())
+		time.Sleep(5 * time.Second) // the run's settle time
+		b.AwaitHealthy()
+	}
 }
 
 func TestFiguresOfTheWaitBetweenNodesAndOfIdleAgents(t *testing.T) {
