@@ -344,7 +344,7 @@
       cores: 1000 # alone on any machine
       tags: [soak]
       flags: [-p=1]
-      tests: [cmd/replibench, internal/agent/driver/redis]
+      tests: [cmd/replibench, internal/agent/driver/redis, tests/page]
 
     - part: figures-drivers
       budget: 2h

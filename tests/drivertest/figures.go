@@ -66,10 +66,17 @@ type sample struct {
 	lost   int
 }
 
-// figures measures the cost of a status check, and what clients notice of a rolling restart, beside the floor.
+// figures measures the cost of a status check and of repliagent inspect, and what clients notice of a rolling restart, beside the floor.
 func (tr *trial) figures() {
 	name := tr.topology.Name + ", version " + tr.Nodes()[0].StoreVersion
 	figures.Add(tr.T, figures.Row{What: name + ": processor time of a status check", Ours: figures.Spread("ms", tr.statusCheckCost().Seconds()*1000)})
+	var inspections []float64
+	for range figures.Pairs {
+		began := time.Now()
+		tr.inspect(tr.Lab.Servers[0])
+		inspections = append(inspections, time.Since(began).Seconds())
+	}
+	figures.Add(tr.T, figures.Row{What: name + ": `repliagent inspect`", Ours: figures.Spread("s", inspections...)})
 	if !tr.topology.Measured {
 		return
 	}
