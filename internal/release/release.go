@@ -98,7 +98,11 @@ func (r Release) Series() string {
 
 // OtherSeries reports whether two releases are known to be of different series or products.
 func (r Release) OtherSeries(other Release) bool {
-	return r.Series() != "" && other.Series() != "" && (r.Series() != other.Series() || r.Name() != other.Name())
+	if r == other { // the usual case, which the leader meets for each node whenever it judges a cluster
+		return false
+	}
+	own, others := r.Series(), other.Series()
+	return own != "" && others != "" && (own != others || r.Name() != other.Name())
 }
 
 // Name returns the product's name for people, such as MongoDB.
