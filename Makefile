@@ -271,5 +271,5 @@ bench: build ## benchmark runs on a simulated fleet, with and without limits, ag
 	@for store in $(STORES); do for n in $(NODES); do \
 		bin/replibench run --limits --pairs 3 --nodes $$n $${store:+--store "$$store"} || exit; done; done
 
-figures: ## measure the figures in docs/performance.md; takes up to an hour (needs an idle machine with 16 GiB, and 'tools/test-deps mongo redis ansible'); ARGS="-run Takeover"
+figures: ## measure the figures in docs/performance.md; takes about an hour (needs an idle machine with 16 GiB, and 'tools/test-deps mongo redis ansible chromium'); ARGS="-run Takeover"
 	@tools/figures $(ARGS)

@@ -344,7 +344,9 @@
       cores: 1000 # alone on any machine
       tags: [soak]
       flags: [-p=1]
-      tests: [cmd/replibench, internal/agent/driver/redis, tests/page]
+      tests: [cmd/replibench, internal/agent/driver/redis]
+
+    - {part: figures-waits, budget: 10m, cores: 1000, tags: [soak], tests: [tests/page]}
 
     - part: figures-drivers
       budget: 2h
