@@ -402,9 +402,8 @@ func (c *Client) Replicas(ctx context.Context) ([]Leader, error) {
 	return answer.Items, err
 }
 
-// maxPage is the page size. It keeps a page of node records to a few megabytes, even though each record may contain the output tails
-// of several commands.
-const maxPage = 500
+// maxPage is the most items that the API puts on a page. It ends a page of large items earlier.
+const maxPage = 1000
 
 // maxItems is the maximum length of a list. Reading a longer list fails.
 const maxItems = 100_000
