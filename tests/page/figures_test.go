@@ -54,7 +54,7 @@ func delays(t *testing.T, s size) (all []delay) {
 		var documents []string
 		for i := first; i < first+100; i++ {
 			documents = append(documents, fmt.Sprintf("apiVersion: replicante.io/v1\nkind: Schedule\nmetadata: {name: s%d}\n"+
-				"spec: {playbook: sleeper, cluster: shop-%d, cron: '%d %d * * %d', time_zone: Europe/Rome}\n", i, i%s.clusters, i%60, i%7, i%5))
+				"spec: {playbook: sleeper, cluster: shop-%05d, cron: '%d %d * * %d', time_zone: Europe/Rome}\n", i, i%s.clusters+1, i%60, i%7, i%5))
 		}
 		in.Apply(strings.Join(documents, "---\n"))
 	}
