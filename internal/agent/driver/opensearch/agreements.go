@@ -115,5 +115,5 @@ func (s *nodeSettings) conflicts() (faults []needs.Fault) {
 	for _, name := range []string{"index.number_of_shards", "index.number_of_replicas", "index.refresh_interval", "index.max_result_window"} {
 		reject(name, "in the file of a node")
 	}
-	return faults
+	return append(faults, s.watermarkConflict()...)
 }

@@ -17,8 +17,9 @@ import (
 const diskInterval = 30 * time.Second
 
 const (
-	lowWatermark = "cluster.routing.allocation.disk.watermark.low"
-	makeRoom     = "Make room, or raise " + lowWatermark + ". GET _cat/allocation shows how full each disk is."
+	watermarkPrefix = "cluster.routing.allocation.disk.watermark."
+	lowWatermark    = watermarkPrefix + "low"
+	makeRoom        = "Make room, or raise " + lowWatermark + ". GET _cat/allocation shows how full each disk is."
 )
 
 // diskVerdict is the manager's last answer about this node's disk.

@@ -65,6 +65,7 @@ func TestWhatKeepsElasticsearchFromStartingIsNamed(t *testing.T) {
 			for _, c := range [][2]string{
 				{"s/^node.roles.*/node.roles: [master]/", "the shards on its disk"},
 				{"$anode.master: true", "in this version"},
+				{"$a" + watermarkPrefix + "flood_stage: 1gb", "all in bytes"},
 				{"$abootstrap.memory_lok: false", "Write bootstrap.memory_lock"},
 				{"s/transport.ssl.certificate:.*/transport.ssl.certificate: gone/", "xpack.security.transport.ssl.certificate"},
 			} {

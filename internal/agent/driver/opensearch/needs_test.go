@@ -62,6 +62,8 @@ func TestASettingThatOpenSearchRejectsIsNamed(t *testing.T) {
 		{"$adiscovery.type: single-node", "on a single node"},
 		{"$anode.master: true", "beside node.roles"},
 		{"$aindex.number_of_replicas: 1", "in the file of a node"},
+		{"$a" + lowWatermark + ": 97%", "in that order"},
+		{"$a" + watermarkPrefix + "flood_stage: 1gb", "all in bytes"},
 		{"$abootstrap.memory_lok: false", "Write bootstrap.memory_lock"},
 	} {
 		l.AwaitSound(s)
