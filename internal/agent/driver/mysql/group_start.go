@@ -35,7 +35,7 @@ func (n *nextStart) judgeGroupStart(ctx context.Context, p *driver.Prediction, f
 		harm(record.HarmOwnCluster, groupBootstrap, "With "+n.source(groupBootstrap)+", it would bootstrap a group of its own."+alone, "Turn that option off.")
 	case n.startsOff(groupAtStart) && startsWritable:
 		harm(record.HarmWritableReplica, groupAtStart, "With "+groupAtStart+" off, it would start outside its group, and writable."+alone,
-			"Run SET PERSIST "+groupAtStart+" = ON. Or run SET PERSIST_ONLY "+superReadOnly+" = ON, and the agent lets it join after its start.")
+			"Run SET PERSIST "+groupAtStart+" = ON. Or run SET PERSIST_ONLY "+superReadOnly+" = ON, and a run lets it join after its start.")
 	}
 	p.JudgeAgreements(f, groupAgreements...)
 	for _, name := range []string{"group_replication_group_seeds", "group_replication_local_address"} {

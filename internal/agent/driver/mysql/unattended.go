@@ -56,7 +56,7 @@ func (n *nextStart) unattendedFaults(f driver.Facts, accepted []string) (faults 
 	const afterCrash, orAccept = "after a crash, ", "; if you intend that, add " + acceptPassiveStart + " to datastore.accept"
 	if own.isGroup() {
 		if n.startsOff(groupAtStart) {
-			warn(groupAtStart, "it would not join its group by itself, so the agent does that after a stop by a run, and nobody does after a crash",
+			warn(groupAtStart, "it would not join its group by itself, so a run lets it join after stopping it, and nobody does after a crash",
 				"run SET PERSIST "+groupAtStart+" = ON"+orAccept)
 		}
 		return faults
