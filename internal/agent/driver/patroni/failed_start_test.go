@@ -53,7 +53,7 @@ func TestALeadersFailedRestartNamesItsCauseAndTheFailover(t *testing.T) {
 	f.Read(&run, "run", "get", "last")
 	f.AwaitState(run.ID, record.RunFailed)
 	got := strings.Join(strings.Fields(f.Try("", nil, "run", "get", "last").Stdout), " ")
-	if !strings.Contains(got, "failed over to "+l.members[1].Name) || !strings.Contains(got, "Its log reports a missing file") {
+	if !strings.Contains(got, "failed over to "+l.members[1].Name) || !strings.Contains(got, "log reports a missing file") {
 		t.Errorf("want the failover and the cause; got %s", got)
 	}
 }
