@@ -18,8 +18,8 @@ const (
 	// joinTime is how long a server tries to join its group at its start.
 	joinTime = time.Minute
 
-	restoreMajority = "If the missing members still run, repair the network. Otherwise it is not enough to start them, because nobody can join a group without a majority. " +
-		"Also make sure that no other part of the group takes writes, and restore the group from the member with the most transactions: " +
+	restoreMajority = "If the missing members still run, repair the network. If they are down, starting them is not enough, because nobody can join a group without a majority. " +
+		"In that case, make sure that no other part of the group takes writes, and restore the group from the member with the most transactions: " +
 		"with forceQuorumUsingPartitionOf or group_replication_force_members while a member is still ONLINE, and otherwise with " +
 		"rebootClusterFromCompleteOutage or a bootstrap. The agents do neither."
 	repairMember = "Run STOP GROUP_REPLICATION and SET GLOBAL super_read_only = ON on the node, and turn " + groupBootstrap + " off. " +
