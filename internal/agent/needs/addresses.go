@@ -154,7 +154,7 @@ func describeAddress(a Address, fault *addressFault) *failure {
 		f.advice = "add the address to the machine again, or correct the setting"
 		return f
 	}
-	f.Place = cmp.Or(a.PortPlace, a.Place)
+	f.Place, f.written = cmp.Or(a.PortPlace, a.Place), true
 	f.cause = fmt.Sprintf("the setting %s names port %d, on which another process listens", f.Place, a.Port)
 	f.advice, f.detail = "choose another port, or stop that process", describeHolder(netip.AddrPortFrom(fault.ip.Addr, uint16(a.Port)))
 	return f

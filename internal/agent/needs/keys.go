@@ -25,7 +25,7 @@ func (c *checker) checkKeys() {
 		key, hasKey := parseKey(keyText)
 		fits := func(one *x509.Certificate) bool { return key.Equal(one.PublicKey) }
 		changed := slices.MaxFunc([]time.Time{c.inside.Changed(pair.Key), c.inside.Changed(pair.Certificate)}, time.Time.Compare)
-		f := failure{Place: pair.Place, changed: changed.After(c.Started), fatal: pair.Fatal && time.Since(changed) > renewalTime,
+		f := failure{Place: pair.Place, changed: changed.After(c.Started), fatal: pair.Fatal && time.Since(changed) > renewalTime, written: true,
 			detail: "The key is in " + pair.Key + ", and the certificate is in " + pair.Certificate + "."}
 		if len(chain) > 0 {
 			c.result.Chains = append(c.result.Chains, chain)

@@ -126,6 +126,26 @@ func TestAFailedNeedRefusesOnlyIfTheFailureIsCertain(t *testing.T) {
 	}
 }
 
+func TestAStartScriptCorrectsNoSetting(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*server)
+		want   string
+	}{
+		"no unit":                {func(s *server) { s.Definition = nil }, "refuses"},
+		"the user's own restart": {func(s *server) { s.options.OwnRestart = true }, "refuses"},
+		"a manager":              {func(s *server) { s.Managed = true }, "warns"},
+		"a helper of the unit": {func(s *server) {
+			s.Definition.Before = []supervisor.Command{{Key: "ExecStartPre", Role: supervisor.Helps, Program: "/bin/sh", Args: []string{"render"}}}
+		}, "warns"},
+	} {
+		s := startServer(t)
+		s.Faults = []Fault{{Place: setting, Cause: "the server rejects it", Fatal: true, Proven: true}}
+		if c.change(s); s.outcome() != c.want {
+			t.Errorf("%s: want %q; got %+v", name, c.want, s.check())
+		}
+	}
+}
+
 func TestEachKindOfAccessAsksForWhatTheStartDoes(t *testing.T) {
 	s := startServer(t)
 	s.write("open", "", 0o644)

@@ -42,7 +42,7 @@ func (c *checker) checkMemory() {
 		f.advice, f.detail = "raise vm.nr_hugepages, or lower the setting", "The huge pages add up to "+size(pool)+"."
 	case m.Bytes > number(info.MemTotalBytes)+number(info.SwapTotalBytes):
 		f.cause, f.fatal = needs+"the machine has less memory and swap", m.Fatal && kernelSetting("vm.overcommit_memory") != "1"
-		f.detail = "The machine has " + size(number(info.MemTotalBytes)+number(info.SwapTotalBytes)) + "."
+		f.written, f.detail = true, "The machine has "+size(number(info.MemTotalBytes)+number(info.SwapTotalBytes))+"."
 	case !m.HugePages && kernelSetting("vm.overcommit_memory") == "2" && m.Bytes > number(info.CommitLimitBytes):
 		f.cause, f.fatal, f.changed = needs+"the kernel grants less with vm.overcommit_memory = 2", m.Fatal, true
 		f.advice, f.detail = "lower the setting, or raise vm.overcommit_ratio", "CommitLimit is "+size(number(info.CommitLimitBytes))+"."

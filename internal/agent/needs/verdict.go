@@ -21,7 +21,7 @@ import (
 // Options say what the agent's file says about the node.
 type Options struct {
 	Boot supervisor.Boot // nil if the machine has no service manager
-	// OwnRestart is true if a command of the user restarts the server. It might repair anything.
+	// OwnRestart is true if a command of the user restarts the server. It might prepare the machine.
 	OwnRestart bool
 	// ManualStart and VolatileData accept a server that is started by hand, and data that a reboot removes.
 	ManualStart, VolatileData bool
@@ -178,6 +178,8 @@ type failure struct {
 	bySupervisor bool
 	// mendable is true if a directory is missing, or rights are.
 	mendable bool
+	// written is true if the fault is in the settings, or in the content of a file that they name.
+	written bool
 	// losesData is true if the next start would lack data. A command that might repair things does not make up for that.
 	losesData bool
 	// ofData is explained at Fault.
@@ -236,12 +238,13 @@ func (c *checker) report(verdict Verdict, f failure) {
 	c.result.Findings = append(c.result.Findings, Finding{verdict, f.Setting, f.cause, f.advice, f.detail, c.Companion != ""})
 }
 
-// mayBeRepaired reports whether the next start runs a command that this package does not know.
+// mayBeRepaired reports whether the next start runs an unknown command that could end a failure. A script that starts a server may make
+// files, and set rights and limits, but is not taken to correct what somebody has written. A unit's helper may exist just to write the settings.
 func (c *checker) mayBeRepaired(f failure) bool {
 	if container := c.Container(); container != nil { // a user's command has no way into it
 		return container.Prepares && f.mendable
 	}
-	return c.Definition == nil || c.options.OwnRestart ||
+	return (c.Definition == nil || c.options.OwnRestart) && !f.written ||
 		slices.ContainsFunc(c.helpers, func(h supervisor.Command) bool { return h.Role != supervisor.Starts || !f.bySupervisor })
 }
 
@@ -288,7 +291,7 @@ func (c *checker) checked(what string) {
 func (c *checker) checkFaults() {
 	for _, f := range c.Faults {
 		if !f.AtBoot {
-			c.fail(failure{Place: f.Place, cause: f.Cause, advice: f.Advice, detail: f.Detail, fatal: f.Fatal, ofData: f.OfData, changed: f.Proven})
+			c.fail(failure{Place: f.Place, cause: f.Cause, advice: f.Advice, detail: f.Detail, fatal: f.Fatal, ofData: f.OfData, changed: f.Proven, written: true})
 		}
 	}
 }
