@@ -74,7 +74,7 @@ func (m *mysql) SwitchOver(ctx context.Context, _ driver.Notes, to string) error
 // applier. If the successor takes a write before that, this server leaves the group with an error. All consistency levels but EVENTUAL hold
 // such a write back. With EVENTUAL the agent therefore keeps the time, and writes go on while the group waits.
 func (s *server) passRole(ctx context.Context, successor *server) error {
-	if successor.Variables[groupConsistency] != "EVENTUAL" {
+	if !successor.isEventual() {
 		return s.exec(ctx, "SELECT group_replication_set_as_primary(?, ?)", successor.uuid(), openSeconds)
 	}
 	waiting, ended := context.WithCancel(ctx)
@@ -91,6 +91,8 @@ func (s *server) passRole(ctx context.Context, successor *server) error {
 	})
 	return s.exec(ctx, "SELECT group_replication_set_as_primary(?)", successor.uuid())
 }
+
+func (s *server) isEventual() bool { return s.Variables[groupConsistency] == "EVENTUAL" }
 
 // idleTransactions lists the clients that are between two statements of a transaction older than openSeconds.
 func (s *server) idleTransactions(ctx context.Context) ([]fields, error) {
@@ -125,9 +127,6 @@ func (m *mysql) chooseSuccessor(ctx context.Context, wanted string) (own, succes
 	if err := own.checkGroupAdmin(ctx); err != nil {
 		return nil, nil, err
 	}
-	if _, err := own.idleTransactions(ctx); err != nil {
-		return nil, nil, err
-	}
 	if away := own.viewWhere(func(m groupMember) bool { return m.State != online }); len(away) > 0 {
 		return nil, nil, reason.New(record.ReasonHandOverRefused, "the group changes its primary only while all members are ONLINE, and %s is %s", reason.Unfit(away[0].Address), away[0].State)
 	}
@@ -149,10 +148,16 @@ func (m *mysql) chooseSuccessor(ctx context.Context, wanted string) (own, succes
 			return err
 		})
 	})
-	if at := slices.Index(caughtUp, nil); at >= 0 {
-		return own, candidates[at], nil
+	at := slices.Index(caughtUp, nil)
+	if at < 0 {
+		return nil, nil, caughtUp[0]
 	}
-	return nil, nil, caughtUp[0]
+	if candidates[at].isEventual() {
+		if _, err := own.idleTransactions(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
+	return own, candidates[at], nil
 }
 
 // checkGroupAdmin fails unless the driver's user may change the primary, and start or stop Group Replication.

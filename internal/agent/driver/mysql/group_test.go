@@ -101,6 +101,30 @@ func TestNoSlowMemberOrOpenTransactionSpoilsAGroupsHandOver(t *testing.T) {
 				t.Fatalf("want the old primary to stay in its group; it is %s", state)
 			}
 
+			if version == "8.0" {
+				t.Log("the agent may not close an administrator's transaction, so the group waits for it")
+				open, err := l.nodes[0].root.BeginTx(t.Context(), nil)
+				l.Must(err)
+				_, err = open.ExecContext(t.Context(), "INSERT INTO shop.written VALUES (5)")
+				l.Must(err)
+				committed := make(chan error, 1)
+				defer time.AfterFunc((openSeconds+3)*time.Second, func() { committed <- open.Commit() }).Stop()
+				for _, from := range []*node{l.nodes[0], l.nodes[2]} {
+					w := from.watch()
+					w.sees(healthy, spare, "role=PRIMARY")
+					l.Must(w.Driver.(*mysql).HandOver(t.Context(), w))
+				}
+				l.Must(<-committed)
+			}
+
+			t.Log("only the agent's own closing of transactions needs the right to see them")
+			l.nodes[0].do("REVOKE SELECT (thread_id, state, timer_wait) ON performance_schema.events_transactions_current FROM replicante")
+			w := l.nodes[0].watch()
+			w.sees(healthy, "role=PRIMARY")
+			if err := w.Driver.(*mysql).CheckHandOver(t.Context()); (err != nil) != (version == "8.0") {
+				t.Errorf("want a refusal only with EVENTUAL; got %v", err)
+			}
+
 			t.Log("a member that has left after an error turns offline_mode on in 8.4, and the driver still sees it")
 			n := l.nodes[1]
 			n.do("SET GLOBAL super_read_only = OFF; SET sql_log_bin = 0; INSERT INTO shop.written VALUES (4); SET sql_log_bin = 1; SET GLOBAL super_read_only = ON")
