@@ -158,6 +158,3 @@ func Diff(before, after Settings) (changes []record.SettingChange) {
 	}
 	return changes
 }
-
-// StopTime is how long a restart or a reboot may keep a server away. The log from which it catches up should span that.
-const StopTime = 5 * time.Minute

@@ -43,7 +43,7 @@ type answers struct {
 	StandInsBehind []string      `json:",omitempty"`
 	Work           work          `json:",omitzero"`
 	GivenUp        bool          `json:",omitempty"` // true if this replica has long failed to follow a sound leader
-	Span           time.Duration `json:",omitempty"` // see pg.SpanMeter
+	Span           time.Duration `json:",omitempty"` // see driver.SpanMeter
 	// Limits and LeaderLimits are set only while the replay is paused.
 	Limits, LeaderLimits map[string]int64 `json:",omitempty"`
 }

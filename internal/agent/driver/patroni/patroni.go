@@ -57,7 +57,7 @@ type patroni struct {
 	started  string // see noteEdits
 	recalled bool   // true while edits comes from the previous agent
 	writes   writesMemory
-	span     pg.SpanMeter
+	span     driver.SpanMeter
 	stall    driver.Stall[string] // of a replica that does not follow
 	known    map[string]*known    // by member name
 	listens  string               // the address of PostgreSQL; "" until it is known

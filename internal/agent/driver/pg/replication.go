@@ -2,7 +2,6 @@ package pg
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/driver"
@@ -22,38 +21,9 @@ func WhichLags(written, received, replayed int64) string {
 	return "; its replay keeps up, and the WAL arrives slowly or not at all"
 }
 
-// SpanMeter measures how fast a server writes its WAL. The zero value is ready. It is not safe for concurrent use.
-type SpanMeter struct {
-	history string
-	samples []walSample // the oldest first
-}
-
-// Span notes a position of a log. It returns the time in which the log has last grown by more than kept bytes, or 0 if it has not
-// done so within driver.StopTime.
-func (m *SpanMeter) Span(history string, position, kept int64, now time.Time) time.Duration {
-	const sampleEvery = 2 * time.Second
-	m.samples = slices.DeleteFunc(m.samples, func(s walSample) bool { return history != m.history || now.Sub(s.at) > driver.StopTime })
-	m.history = history
-	if len(m.samples) == 0 || now.Sub(m.samples[len(m.samples)-1].at) >= sampleEvery {
-		m.samples = append(m.samples, walSample{position, now})
-	}
-	for _, s := range slices.Backward(m.samples) {
-		if position-s.position > kept {
-			return now.Sub(s.at)
-		}
-	}
-	return 0
-}
-
-// DescribeSpan returns a predicate about the upstream server. It rounds the span up, so that the text seldom changes.
+// DescribeSpan returns a predicate about the upstream server.
 func DescribeSpan(kept int64, span time.Duration) string {
-	within := "5 minutes"
-	if span <= 10*time.Second {
-		within = "10 seconds"
-	} else if span <= time.Minute {
-		within = "a minute"
-	}
-	return fmt.Sprintf("keeps %d MB of WAL for it, and has written more than that within %s", kept>>20, within)
+	return fmt.Sprintf("keeps %d MB of WAL for it, and has written more than that within %s", kept>>20, driver.RoundSpan(span))
 }
 
 // ParseWALSize returns the bytes in the value of a setting such as wal_keep_size, or 0 if the value is invalid.

@@ -4,7 +4,6 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestALoginIsLockedOutOnlyIfNoRuleCanAdmitIt(t *testing.T) {
@@ -40,19 +39,6 @@ func TestALoginIsLockedOutOnlyIfNoRuleCanAdmitIt(t *testing.T) {
 		}
 		if got := locksOut(rules, c.login, c.tls); got != c.locked {
 			t.Errorf("want %+v; got %t", c, got)
-		}
-	}
-}
-
-func TestASpanIsMeasuredAndNeverGuessed(t *testing.T) {
-	var m SpanMeter
-	for _, c := range []struct {
-		history          string
-		second, position int64
-		want             time.Duration
-	}{{"a", 0, 0, 0}, {"a", 3, 90, 0}, {"a", 9, 150, 9 * time.Second}, {"a", 20, 200, 17 * time.Second}, {"a", 400, 290, 0}, {"b", 410, 900, 0}} {
-		if got := m.Span(c.history, c.position, 100, time.Unix(c.second, 0)); got != c.want {
-			t.Errorf("want %+v; got %s", c, got)
 		}
 	}
 }

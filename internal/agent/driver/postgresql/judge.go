@@ -36,7 +36,7 @@ type answers struct {
 	OldestWAL  int64        `json:",omitempty"` // the first position that the upstream server keeps; asked only if isWaitingForWAL() is true
 	// GivenUp is true if the standby has long failed to stream, and LoginRefused if its upstream server refuses its login.
 	GivenUp, LoginRefused bool          `json:",omitempty"`
-	Span                  time.Duration `json:",omitempty"` // see pg.SpanMeter
+	Span                  time.Duration `json:",omitempty"` // see driver.SpanMeter
 }
 
 func (a *answers) chainError() *reason.Reason {

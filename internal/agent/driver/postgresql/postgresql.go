@@ -65,7 +65,7 @@ type postgresql struct {
 	source     formerSource
 	stopping   int // the PID of the postmaster, cached while it shuts down
 	consumers  pg.Consumers
-	span       pg.SpanMeter
+	span       driver.SpanMeter
 	stall      driver.Stall[string] // of a standby that does not stream
 	loginTried time.Time            // when the driver last tried the login of such a standby
 	refused    bool                 // the result of that

@@ -40,7 +40,7 @@ func (r *redis) ask(ctx context.Context) (*answers, error) {
 	} else {
 		r.askPrimary(ctx, a)
 	}
-	a.GivenUp = r.link.observe(a, time.Now())
+	a.GivenUp, a.BacklogSpan = r.link.observe(a, time.Now()), measureBacklog(&r.backlog, a, time.Now())
 	switch status := judgeReplication(r.config, a).Status; {
 	case own.Info.is("cluster_enabled"):
 		if status != wire.StatusJoining { // a joining server may not answer CLUSTER commands yet

@@ -69,3 +69,29 @@ func TestAReplicaThatMayNotSyncNeedsAPerson(t *testing.T) {
 		return len(f.Reasons) > 0 && f.Reasons[0].Key == record.ReasonReplicationError
 	})
 }
+
+func TestAShortBacklogWarnsOnlyIfAFullSyncIsCostlyAndAvoidable(t *testing.T) {
+	t.Parallel()
+	const dumps = "appendonly no\nsave 3600 1000000"
+	l := replicated(drivertest.NewLab(t), testenv.Redis(t), "", dumps, dumps)
+	seen := statustest.Open(t, Kind, driver.Config{TLS: l.ClientTLS(), MaxLag: time.Minute,
+		Login: driver.Login{Address: l.clients[1].Options().Addr, User: "replicante", Password: drivertest.Password}})
+	await := func(what string, warned bool) {
+		seen.Await(what, func(f driver.Facts) bool {
+			return statustest.Free(f) && strings.Contains(f.Cause(record.ObstacleRisk), "overwrites its backlog") == warned
+		})
+	}
+	await("is idle", false)
+	l.Must(l.clients[0].Set(t.Context(), "busy", strings.Repeat("x", 2<<20), 0).Err())
+	await("has outrun the backlog of a small primary", false)
+	for _, key := range []string{"a", "b", "c", "d"} {
+		l.Must(l.clients[0].SetRange(t.Context(), key, costlyCopy/4, "x").Err())
+	}
+	await("warns of a large primary", true)
+	l.Must(l.clients[1].ConfigSet(t.Context(), "save", "").Err())
+	await("would need a full sync anyway", false)
+	l.Must(l.clients[1].ConfigSet(t.Context(), "save", "3600 1000000").Err())
+	await("warns again", true)
+	l.Must(l.clients[0].ConfigSet(t.Context(), "repl-backlog-size", "64mb").Err())
+	await("has a backlog that is long enough", false)
+}

@@ -22,15 +22,16 @@ type answers struct {
 	Former *driver.FormerReplica `json:",omitempty"` // nil unless a primary in plain replication was last seen as a replica
 
 	// These fields are set only for a replica.
-	Primary        *server      `json:",omitempty"` // nil if the primary is unreachable
-	PrimaryError   string       `json:",omitempty"` // why the primary is unreachable
-	PrimaryDetails reason.Fault `json:",omitzero"`
-	PrimaryGone    bool         `json:",omitempty"` // true if the primary's machine has refused the connection
-	Lag            *agent.Lag   `json:",omitempty"` // nil if the lag is unknown
-	Behind         string       `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
-	LoginRejected  bool         `json:",omitempty"` // true if the primary rejects the replica's login
-	GivenUp        string       `json:",omitempty"` // see linkWatch
-	CutOff         string       `json:",omitempty"` // the address of a replica further up the chain that is not connected to its own source
+	Primary        *server       `json:",omitempty"` // nil if the primary is unreachable
+	PrimaryError   string        `json:",omitempty"` // why the primary is unreachable
+	PrimaryDetails reason.Fault  `json:",omitzero"`
+	PrimaryGone    bool          `json:",omitempty"` // true if the primary's machine has refused the connection
+	Lag            *agent.Lag    `json:",omitempty"` // nil if the lag is unknown
+	Behind         string        `json:",omitempty"` // describes the lag; empty if the lag is within max_lag
+	LoginRejected  bool          `json:",omitempty"` // true if the primary rejects the replica's login
+	GivenUp        string        `json:",omitempty"` // see linkWatch
+	BacklogSpan    time.Duration `json:",omitempty"` // see measureBacklog
+	CutOff         string        `json:",omitempty"` // the address of a replica further up the chain that is not connected to its own source
 
 	Cluster  *cluster         `json:",omitempty"` // nil outside Redis Cluster, and while the server is JOINING
 	Sentinel *sentinelAnswers `json:",omitempty"` // nil if the driver uses no Sentinel
@@ -116,6 +117,7 @@ func judgeReplication(c driver.Config, a *answers) (f driver.Facts) {
 	} else {
 		judgeReplica(a, &f)
 		judgeSeries(a, &f)
+		f.Mark(record.ObstacleRisk, shortBacklog(a))
 	}
 	f.Shards[0].Role = f.Role
 	return f

@@ -69,6 +69,7 @@ type redis struct {
 	heartbeat  heartbeat             // only Status uses it
 	rivalSince time.Time             // only Status uses it; see detectStray
 	link       linkWatch             // only Status uses it
+	backlog    driver.SpanMeter      // only Status uses it
 	listed     listing               // only Status uses it
 	changes    changeCount           // only Status uses it
 	promoted   map[string]time.Time  // when a former replica last answered as a primary; only Finish uses it
