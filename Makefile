@@ -83,7 +83,7 @@ install: build ## install the programs, systemd units, user definitions, man pag
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/replicante deploy/recipes/*.yaml
 	tools/install-manual $(abspath $(DESTDIR)$(PREFIX))/share/doc/replicante
 	install -m 644 deploy/examples/*.yaml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples
-	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*
+	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/probes examples/probes/*-probe
 	install -D -t $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible deploy/ansible/replicante
 	install -m 644 deploy/ansible/inspect.yml $(DESTDIR)$(PREFIX)/share/doc/replicante/examples/ansible
 	for file in $$(cd deploy/ansible && find roles -type f ! -name '*.pyc'); do \

@@ -68,7 +68,7 @@ func TestTheProbeOfPostgreSQLKnowsWhichReplicaIsAheadWithoutAPrimary(t *testing.
 			if two.Shards[0].Lag != nil || three.Shards[0].Lag != nil || two.Status != wire.StatusUnhealthy || three.Status != wire.StatusUnhealthy {
 				t.Errorf("replicas without a primary know their lag: %+v, %+v", two, three)
 			}
-			promote := stage(t, "postgresql", "promote")
+			promote := stage(t, "promote")
 			for _, node := range []map[string]any{one, twoFacts, threeFacts} {
 				taken, err := promote.Targets.Bool(playbook.Vars{"node": node, "nodes": []any{one, twoFacts, threeFacts}})
 				if err != nil || taken != (node["id"] == "pg-3") {

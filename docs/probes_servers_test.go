@@ -37,10 +37,10 @@ func versions(t *testing.T, store, program string, directories ...string) map[st
 	return found
 }
 
-// stage finds the named stage among the YAML blocks on a datastore's page, and parses it.
-func stage(t *testing.T, store, name string) *playbook.Stage {
+// stage finds the named stage among the YAML blocks of the probes' README, and parses it.
+func stage(t *testing.T, name string) *playbook.Stage {
 	t.Helper()
-	for _, b := range blocks(t, "datastores/"+store+".md") {
+	for _, b := range blocks(t, probesPage) {
 		if strings.HasPrefix(b.text, "- name: "+name+"\n") {
 			parsed, err := playbook.Parse(b.String(), []byte(readSample(t).playbook+indented(b.text, 4)))
 			if err != nil {
@@ -50,6 +50,6 @@ func stage(t *testing.T, store, name string) *playbook.Stage {
 			return &stages[len(stages)-1]
 		}
 	}
-	t.Fatalf("the page of %s has no stage %s", store, name)
+	t.Fatalf("%s has no stage %s", probesPage, name)
 	return nil
 }

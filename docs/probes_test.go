@@ -269,7 +269,7 @@ const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
 func TestTheRedisRecipeTakesThePrimaryLastAndWaitsForReplicas(t *testing.T) {
 	const store = "redis"
-	spec := recipe(t, store)
+	spec := recipe(t)
 	params, problems := spec.BindParams(record.Document{})
 	if len(problems) > 0 {
 		t.Fatal(problems)
@@ -310,10 +310,12 @@ func holds(check *playbook.Check, vars playbook.Vars) (bool, error) {
 	return true, nil
 }
 
-// recipe returns the playbook from a datastore's page in the manual.
-func recipe(t *testing.T, store string) *playbook.Spec {
+const probesPage = "../examples/probes/README.md"
+
+// recipe returns the playbook for Redis from the probes' README.
+func recipe(t *testing.T) *playbook.Spec {
 	t.Helper()
-	for _, b := range blocks(t, "datastores/"+store+".md") {
+	for _, b := range blocks(t, probesPage) {
 		if strings.HasPrefix(b.text, "apiVersion:") {
 			parsed, err := playbook.Parse(b.String(), []byte(b.text))
 			if err != nil {
@@ -322,7 +324,7 @@ func recipe(t *testing.T, store string) *playbook.Spec {
 			return parsed[0].Spec
 		}
 	}
-	t.Fatalf("the page of %s has no playbook", store)
+	t.Fatalf("%s has no playbook", probesPage)
 	return nil
 }
 
