@@ -117,3 +117,47 @@ func TestAStartingServerIsToldFromWorkersAndListeners(t *testing.T) {
 		t.Errorf("want only the test to listen; got %t for its child, and %t", Listens(pid), Listens(own))
 	}
 }
+
+func TestTheHolderOfASocketIsFoundAgainWhenItChanges(t *testing.T) {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(t, err)
+	address := listener.Addr().String()
+	wantHolder := func(what string, want int) {
+		t.Helper()
+		wait.Until(t, what, func() bool { // another test's fork may have the socket for a moment
+			pid, _ := SocketHolder(address)
+			return pid == want
+		})
+	}
+	wantHolder("the test holds it", os.Getpid())
+	file, err := listener.File()
+	must(t, err)
+	child := exec.Command("sleep", "60")
+	child.ExtraFiles = []*os.File{file}
+	must(t, child.Start())
+	defer child.Wait()
+	defer child.Process.Kill()
+	wantHolder("the parent is older", os.Getpid())
+	must(t, errors.Join(file.Close(), listener.Close()))
+	wantHolder("only the child has it", child.Process.Pid)
+	must(t, child.Process.Kill())
+	wantHolder("nobody has it", 0)
+}
+
+func BenchmarkSocketHolder(b *testing.B) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer listener.Close()
+	for name, before := range map[string]func(){"first": holders.Clear, "again": func() {}} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				before()
+				if pid, err := SocketHolder(listener.Addr().String()); pid != os.Getpid() {
+					b.Fatal(pid, err)
+				}
+			}
+		})
+	}
+}

@@ -232,46 +232,6 @@ func MayInspect(pid int) bool {
 // ErrNoListener means that nothing on this machine listens at an address.
 var ErrNoListener = errors.New("no process on this machine listens at that address")
 
-// Listener returns the process that serves an address. It is like SocketHolder, but follows Docker's published ports to the container.
-func Listener(address string) (int, error) {
-	pid, err := SocketHolder(address)
-	if err != nil {
-		return 0, err
-	}
-	return behindProxy(pid)
-}
-
-// SocketHolder returns the PID of the oldest process, other than PID 1, that listens at an address. The address is HOST:PORT or a socket
-// path. The result is 0 if this user may not inspect that process. The function scans the open files of all processes, so callers should
-// cache the result.
-func SocketHolder(address string) (int, error) {
-	sockets, err := listening(address)
-	if err != nil {
-		return 0, err
-	}
-	if len(sockets) == 0 {
-		return 0, ErrNoListener
-	}
-	all, err := procfs.AllProcs()
-	if err != nil {
-		return 0, err
-	}
-	return oldestHolder(all, sockets), nil
-}
-
-func oldestHolder(all procfs.Procs, sockets []string) int {
-	var oldest procfs.ProcStat
-	for _, p := range all {
-		if p.PID == 1 || !slices.ContainsFunc(openFiles(p.PID), func(target string) bool { return slices.Contains(sockets, target) }) {
-			continue
-		}
-		if stat, err := p.Stat(); err == nil && (oldest.PID == 0 || stat.Starttime < oldest.Starttime) {
-			oldest = stat
-		}
-	}
-	return oldest.PID
-}
-
 // Named returns the processes that have one of the names.
 func Named(names ...string) (pids []int) {
 	all, _ := procfs.AllProcs()

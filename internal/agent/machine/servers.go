@@ -129,7 +129,7 @@ func nearest(addresses []netip.AddrPort) []netip.AddrPort {
 
 // tcpListeners returns the addresses of the listening sockets, keyed by their names in /proc/PID/fd, such as "socket:[1234]".
 func tcpListeners(fs procfs.FS) (map[string]netip.AddrPort, error) {
-	//lint:ignore SA1019 netlink would be faster, but this is read once for each start of a server
+	//lint:ignore SA1019 netlink would be faster, but only a prediction or a start of the server needs this
 	v4, err := fs.NetTCP()
 	if err != nil {
 		return nil, err
