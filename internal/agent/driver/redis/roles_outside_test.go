@@ -34,6 +34,12 @@ func (l *lab) failOver() {
 		wait.ForText(l, "+switch-master", s.Log)
 	}
 	l.awaitFollows(0, 1)
+	for _, sentinel := range l.sentinels { // one that has missed the demotion would demote the server at its next start, without its usual delay
+		wait.Until(l, "the Sentinels have seen the demotion", func() bool {
+			replicas, err := sentinel.Do(l.Context(), "SENTINEL", "REPLICAS", "orders").Result()
+			return err == nil && !strings.Contains(strings.ReplaceAll(fmt.Sprint(replicas), ":", " "), "role-reported master")
+		})
+	}
 }
 
 func (l *lab) follows(replica, primary int) bool {
