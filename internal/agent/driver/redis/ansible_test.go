@@ -24,7 +24,8 @@ import (
 	"github.com/replicante-io/playbooks/tests/walkthrough"
 )
 
-// plays runs the Ansible play from docs/holds.md on Redis with Sentinel. Every host is this machine, with a separate agent config file.
+// plays runs the Ansible play from docs/holds.md on Redis with Sentinel. Every host is this machine, with a separate agent config file,
+// so a play holds only its host's node.
 type plays struct {
 	*drivertest.Fleet
 	redis    *lab
@@ -58,6 +59,7 @@ func playsOn(t *testing.T, servers *lab) plays {
 redis-[1:3]
 [all:vars]
 replicante_hold_config=%s/agent-test-{{ inventory_hostname }}.yaml
+replicante_hold_machine=False
 ansible_host=127.0.0.1
 ansible_ssh_executable=%s/testdata/ansible/ssh
 ansible_python_interpreter=/usr/bin/python3
