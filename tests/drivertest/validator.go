@@ -63,7 +63,7 @@ func (f *Fleet) JudgeTypo(c Cluster, s *Server, file, typo string) {
 	good, before := f.Lab.read(file), f.Node(s).StartID
 	f.Must(os.WriteFile(file, []byte(good+typo+"hunter2\n"), 0o644))
 	var run record.Run
-	f.Read(&run, "run", "start", Quick, "--yes", "--node", s.Name)
+	f.Read(&run, "run", "start", Quick, "--yes", "--node", s.Name, "--override", "bad_start", "--reason", "the driver finds this typo too")
 	f.AwaitState(run.ID, record.RunFailed)
 	said := oneLine(f.Do("run", "get", run.ID))
 	want := fmt.Sprintf("refuses line %d of %s", strings.Count(good+typo, "\n")+1, file)

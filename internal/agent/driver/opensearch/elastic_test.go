@@ -40,7 +40,11 @@ func TestElasticsearchGoesFrom8To9TierByTier(t *testing.T) {
 	}
 	writer := drivertest.StartWriter(l, 200*time.Millisecond)
 	defer writer.Stop()
-	f.AwaitDone(restart(f, "-p", "batch=4").ID)
+	run := restart(f, "-p", "batch=4")
+	for _, s := range slices.Backward(l.Servers) { // each start gets the whole timeout
+		f.AwaitNode(s, "runs version 9", func(n record.Node) bool { return n.StoreVersion == nine })
+	}
+	f.AwaitDone(run.ID)
 	if order := []string{<-stopped, <-stopped, <-stopped, <-stopped}; !slices.Equal(order, []string{"os-4", "os-3", "os-2", "os-1"}) {
 		t.Errorf("want cold, warm, hot, and then the master; got %v", order)
 	}
