@@ -229,9 +229,6 @@ func MayInspect(pid int) bool {
 	return os.Geteuid() == 0 || err == nil && u.UID == os.Geteuid()
 }
 
-// ErrNoListener means that nothing on this machine listens at an address.
-var ErrNoListener = errors.New("no process on this machine listens at that address")
-
 // Named returns the processes that have one of the names.
 func Named(names ...string) (pids []int) {
 	all, _ := procfs.AllProcs()

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"errors"
 	"net"
 	"path/filepath"
 	"slices"
@@ -56,6 +57,9 @@ func listeningAtPath(fs procfs.FS, path string) (sockets []string) {
 	return sockets
 }
 
+// ErrNoListener means that nothing on this machine listens at an address.
+var ErrNoListener = errors.New("no process on this machine listens at that address")
+
 // Listener returns the process that serves an address. It is like SocketHolder, but follows Docker's published ports to the container.
 func Listener(address string) (int, error) {
 	pid, err := SocketHolder(address)
@@ -88,8 +92,7 @@ func SocketHolder(address string) (int, error) {
 	return pid, nil
 }
 
-// holders has the last holder of each address. A search reads the open files of all processes, which takes seconds beside a PostgreSQL with
-// many sessions.
+// holders has the last holder of each address. A search reads the open files of all processes, which is slow on a busy machine.
 var holders sync.Map
 
 type holder struct {

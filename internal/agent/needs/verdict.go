@@ -239,7 +239,7 @@ func (c *checker) report(verdict Verdict, f failure) {
 }
 
 // mayBeRepaired reports whether the next start runs an unknown command that could end a failure. A script that starts a server may make
-// files, and set rights and limits, but is not taken to correct what somebody has written. A unit's helper may exist just to write the settings.
+// files, and set rights and limits, but is assumed to leave settings and keys alone. A unit's helper may exist just to write the settings.
 func (c *checker) mayBeRepaired(f failure) bool {
 	if container := c.Container(); container != nil { // a user's command has no way into it
 		return container.Prepares && f.mendable
