@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -51,11 +50,7 @@ func FirstAddress(pid int) netip.Addr {
 
 // Listeners returns the TCP addresses on which a process listens, and those on which the other processes of its network namespace do.
 func Listeners(pid int) (own, others []netip.AddrPort, err error) {
-	fs, err := procfs.NewFS(fmt.Sprintf("/proc/%d", pid))
-	if err != nil {
-		return nil, nil, err
-	}
-	sockets, err := tcpListeners(fs)
+	sockets, err := tcpListeners(procOf(pid))
 	open := openFiles(pid)
 	if len(open) == 0 {
 		return nil, nil, ErrNoProcess

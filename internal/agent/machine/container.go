@@ -121,20 +121,16 @@ func proxyTarget(args []string) netip.AddrPort {
 // ListenerBeside is SocketHolder in the network namespace of a process. The address is IP:PORT, where 0.0.0.0 stands for any IP address,
 // or the path of a socket, of which only the name counts.
 func ListenerBeside(pid int, address string) (int, error) {
-	fs, err := procfs.NewFS(fmt.Sprintf("/proc/%d", pid))
-	if err != nil {
-		return 0, ErrNoListener
-	}
 	var sockets []string
 	if wanted, err := netip.ParseAddrPort(address); err == nil {
-		listeners, _ := tcpListeners(fs)
+		listeners, _ := tcpListeners(procOf(pid))
 		for socket, at := range listeners {
 			if at.Port() == wanted.Port() && (at == wanted || at.Addr().IsUnspecified() || wanted.Addr().IsUnspecified()) {
 				sockets = append(sockets, socket)
 			}
 		}
 	} else {
-		for socket, path := range unixListeners(fs) {
+		for socket, path := range unixListeners(procOf(pid)) {
 			if filepath.Base(path) == filepath.Base(address) {
 				sockets = append(sockets, socket)
 			}

@@ -261,11 +261,7 @@ func StartedBetween(from, to time.Time, names ...string) (pids []int) {
 
 // Listens reports whether a process listens on a TCP port.
 func Listens(pid int) bool {
-	fs, err := procfs.NewDefaultFS()
-	if err != nil {
-		return false
-	}
-	all, _ := tcpListeners(fs)
+	all, _ := tcpListeners(ownProc)
 	return slices.ContainsFunc(openFiles(pid), func(target string) bool { return all[target].IsValid() })
 }
 

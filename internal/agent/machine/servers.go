@@ -2,7 +2,6 @@ package machine
 
 import (
 	"cmp"
-	"fmt"
 	"net/netip"
 	"path/filepath"
 	"slices"
@@ -26,19 +25,15 @@ type Server struct {
 // Servers returns the servers that this user may inspect, oldest first. It omits processes that only inherited their sockets. In the
 // networks of containers, it looks only at processes with one of the programs, and their addresses are those inside the container.
 func Servers(programs ...string) ([]Server, error) {
-	fs, err := procfs.NewDefaultFS()
+	sockets, err := tcpListeners(ownProc)
 	if err != nil {
 		return nil, err
 	}
-	sockets, err := tcpListeners(fs)
+	all, err := procfs.AllProcs()
 	if err != nil {
 		return nil, err
 	}
-	all, err := fs.AllProcs()
-	if err != nil {
-		return nil, err
-	}
-	paths := unixListeners(fs)
+	paths := unixListeners(ownProc)
 	started := map[int]uint64{}
 	for _, p := range all {
 		// Ignore the error, because a process that has just ended has no sockets.
@@ -58,7 +53,7 @@ func Servers(programs ...string) ([]Server, error) {
 				continue
 			}
 			network := namespace(p.PID, "net")
-			if theirs, err := procfs.NewFS(fmt.Sprintf("/proc/%d", p.PID)); err == nil && otherSockets[network] == nil {
+			if theirs := procOf(p.PID); otherSockets[network] == nil {
 				otherSockets[network], _ = tcpListeners(theirs) // after an error, the process has no ports
 				otherPaths[network] = unixListeners(theirs)
 			}
@@ -125,36 +120,4 @@ func nearest(addresses []netip.AddrPort) []netip.AddrPort {
 	}
 	slices.SortFunc(addresses, func(a, b netip.AddrPort) int { return cmp.Or(cmp.Compare(a.Port(), b.Port()), distance(a)-distance(b)) })
 	return slices.CompactFunc(addresses, func(a, b netip.AddrPort) bool { return a.Port() == b.Port() })
-}
-
-// tcpListeners returns the addresses of the listening sockets, keyed by their names in /proc/PID/fd, such as "socket:[1234]".
-func tcpListeners(fs procfs.FS) (map[string]netip.AddrPort, error) {
-	//lint:ignore SA1019 netlink would be faster, but only a prediction or a start of the server needs this
-	v4, err := fs.NetTCP()
-	if err != nil {
-		return nil, err
-	}
-	//lint:ignore SA1019 as above
-	v6, _ := fs.NetTCP6() // ignore the error, because IPv6 may be disabled
-	const listens = 0x0a
-	sockets := map[string]netip.AddrPort{}
-	for _, socket := range append(v4, v6...) {
-		if ip, ok := netip.AddrFromSlice(socket.LocalAddr); ok && socket.St == listens {
-			sockets[fmt.Sprintf("socket:[%d]", socket.Inode)] = netip.AddrPortFrom(ip.Unmap(), uint16(socket.LocalPort))
-		}
-	}
-	return sockets, nil
-}
-
-// unixListeners is like tcpListeners, for the sockets that have a path.
-func unixListeners(fs procfs.FS) map[string]string {
-	sockets := map[string]string{}
-	if table, err := fs.NetUNIX(); err == nil {
-		for _, socket := range table.Rows {
-			if socket.Flags != 0 && filepath.IsAbs(socket.Path) {
-				sockets[fmt.Sprintf("socket:[%d]", socket.Inode)] = socket.Path
-			}
-		}
-	}
-	return sockets
 }

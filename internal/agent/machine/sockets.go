@@ -14,12 +14,8 @@ import (
 
 // listening returns the local sockets that listen at an address, by their names in /proc/PID/fd.
 func listening(address string) (sockets []string, err error) {
-	fs, err := procfs.NewDefaultFS()
-	if err != nil {
-		return nil, err
-	}
 	if filepath.IsAbs(address) {
-		return listeningAtPath(fs, address), nil
+		return listeningAtPath(address), nil
 	}
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -30,7 +26,7 @@ func listening(address string) (sockets []string, err error) {
 		return nil, err
 	}
 	ips = slices.DeleteFunc(ips, func(ip net.IP) bool { return !isOwn(ip) })
-	all, err := tcpListeners(fs)
+	all, err := tcpListeners(ownProc)
 	if err != nil {
 		return nil, err
 	}
@@ -43,13 +39,13 @@ func listening(address string) (sockets []string, err error) {
 	return sockets, nil
 }
 
-func listeningAtPath(fs procfs.FS, path string) (sockets []string) {
+func listeningAtPath(path string) (sockets []string) {
 	resolve := func(path string) string { // for example, /var/run is a symlink to /run; a socket in a private /tmp keeps its path
 		resolved, _ := filepath.EvalSymlinks(path)
 		return cmp.Or(resolved, path)
 	}
 	path = resolve(path)
-	for socket, bound := range unixListeners(fs) {
+	for socket, bound := range unixListeners(ownProc) {
 		if filepath.Base(bound) == filepath.Base(path) && resolve(bound) == path {
 			sockets = append(sockets, socket)
 		}
