@@ -39,9 +39,9 @@ func (m *SpanMeter) Span(history string, position, kept int64, now time.Time) ti
 // RoundSpan rounds a span up, so that a text with it seldom changes.
 func RoundSpan(span time.Duration) string {
 	switch {
-	case span <= 10*time.Second:
+	case span < 10*time.Second:
 		return "10 seconds"
-	case span <= time.Minute:
+	case span < time.Minute:
 		return "a minute"
 	}
 	return "5 minutes"

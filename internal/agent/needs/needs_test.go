@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/replicante-io/playbooks/internal/agent/machine"
@@ -143,6 +144,35 @@ func TestAStartScriptCorrectsNoSetting(t *testing.T) {
 		if c.change(s); s.outcome() != c.want {
 			t.Errorf("%s: want %q; got %+v", name, c.want, s.check())
 		}
+	}
+}
+
+func TestAStartScriptCorrectsNoKeyPortOrSize(t *testing.T) {
+	other, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer other.Close()
+	breaks := map[string]func(*server, Place){
+		"a broken key": func(s *server, at Place) {
+			s.Keys = []KeyPair{{Place: at, Key: s.write("key", "", 0o600), Certificate: s.write("crt", "", 0o600), Fatal: true}}
+		},
+		"a taken port": func(s *server, at Place) {
+			s.Addresses = []Address{{Place: at, Host: "127.0.0.1", Port: other.Addr().(*net.TCPAddr).Port, Fatal: true}}
+		},
+	}
+	if kernelSetting("vm.overcommit_memory") != "1" { // or else the kernel grants any size
+		breaks["too much memory"] = func(s *server, at Place) { s.Memory = Memory{Place: at, Bytes: 1 << 50, Fatal: true} }
+	}
+	for name, change := range breaks {
+		s := startServer(t)
+		s.options.OwnRestart = true
+		change(s, Place{Setting: "some_setting", File: s.write("conf", "", 0o600)})
+		renewed := time.Now().Add(2 * renewalTime)
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(renewed))
+			if got := Check(t.Context(), s.options, s.List).Findings; len(got) != 1 || got[0].Verdict != Refuses {
+				t.Errorf("%s: want one refusal; got %+v", name, got)
+			}
+		})
 	}
 }
 

@@ -61,17 +61,12 @@ func oplogIn(serverStatus bson.Raw) (o oplog) {
 	return o
 }
 
-// tooShort returns a risk if a reboot could outlast the oplog. A young oplog is short too, but still grows. The text has no exact span,
-// which would change with each status check.
+// tooShort returns a risk if a reboot could outlast the oplog. A young oplog is short too, but still grows.
 func (o oplog) tooShort() *reason.Reason {
-	span := "5 minutes"
-	switch {
-	case !o.Full || o.Span >= driver.StopTime:
+	if !o.Full || o.Span >= driver.StopTime {
 		return nil
-	case o.Span < time.Minute:
-		span = "a minute"
 	}
-	return reason.New(record.ReasonMayNotCatchUp, "its oplog is full and spans less than %s, so a member that is down for longer cannot catch up from it", span).
+	return reason.New(record.ReasonMayNotCatchUp, "its oplog is full and spans less than %s, so a member that is down for longer cannot catch up from it", driver.RoundSpan(o.Span)).
 		On("oplog").Advise("Enlarge the oplog of each member with replSetResizeOplog, or wait until there are fewer writes.")
 }
 

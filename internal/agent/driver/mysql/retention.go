@@ -76,9 +76,9 @@ func (r *retention) measureLogs(ctx context.Context, source *server, end positio
 	return r.observe(source.id()+" "+source.startID(), now, end.File, newPosition(logs[0]["log_name"], 0, "").File)
 }
 
-// shortLog returns the warning about a log that spans less than a stop, or nil. Its text changes rarely.
+// shortLog returns the warning about a log that spans less than a stop, or nil.
 func shortLog(a answers) *reason.Reason {
-	span := map[bool]string{true: "a minute", false: "5 minutes"}[a.LogSpan < time.Minute]
+	span := driver.RoundSpan(a.LogSpan)
 	switch {
 	case a.LogSpan == 0:
 		return nil
