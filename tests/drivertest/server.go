@@ -145,6 +145,9 @@ func (s *Server) signal(signal syscall.Signal) {
 		}
 	}
 	for i := 0; i < len(pids); i++ {
+		if signal == syscall.SIGSTOP {
+			_ = syscall.Kill(pids[i], signal) // or else it could fork a child that the list lacks
+		}
 		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pids[i]))
 		for _, list := range lists {
 			children, _ := os.ReadFile(list)
