@@ -275,6 +275,7 @@ func TestAnEditThatWouldBreakTheReplicationIsAHarm(t *testing.T) {
 	l := newLab(drivertest.NewLab(t), debian(t), "")
 	primary := l.members[0]
 	standby := l.standby(primary.address, true, "")
+	primary.awaitSQL("SELECT count(replay_lsn) FROM pg_stat_replication", "1") // until its first report, it could be any client
 	const clients = "local all all scram-sha-256\nhostssl all all 127.0.0.0/8 scram-sha-256\n"
 	for _, c := range []struct {
 		on               *member
