@@ -46,11 +46,13 @@ func TestEachOtherPathThatRefusesAStopKillsTheStart(t *testing.T) {
 			try := func(fault, repair string) {
 				m.do("systemctl restart " + c.unit)
 				wait.For(t, "the server is sound", func() error { _, err := m.try(m.server.read + "; repliagent inspect || [ $? = 1 ]"); return err })
-				m.do(fault)
-				if got := outputOf(m.try("repliagent inspect")); got.exit != 2 {
-					t.Errorf("after %s: want a refusal; got %d:\n%s", fault, got.exit, got.text)
+				refused := func() {
+					m.do(fault)
+					if got := outputOf(m.try("repliagent inspect")); got.exit != 2 {
+						t.Errorf("after %s: want a refusal; got %d:\n%s", fault, got.exit, got.text)
+					}
 				}
-				if m.survives(trial{}) {
+				if m.survivesFault(trial{}, refused) {
 					t.Errorf("after %s: want the start to fail", fault)
 				}
 				m.do(repair)

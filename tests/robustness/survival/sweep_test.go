@@ -141,12 +141,16 @@ func (m *machine) control(arguments string) output {
 }
 
 // survives restarts the server, or reboots its machine, and reports whether the server is back as it was.
-func (m *machine) survives(c trial) bool {
+func (m *machine) survives(c trial) bool { return m.survivesFault(c, func() {}) }
+
+// survivesFault is like survives, but makes a fault before the restart. The running server may crash from it.
+func (m *machine) survivesFault(c trial, fault func()) bool {
 	read := m.server.read + "; " + c.state
 	before, err := m.try(read)
 	if err != nil || !strings.Contains(before, "marker") {
 		m.t.Fatalf("want the running server to have its data; got %q, %v", before, err)
 	}
+	fault()
 	if c.reboots {
 		_, _ = m.try("systemctl reboot") // the shutdown may end this command
 		err := m.AwaitReboot(context.WithoutCancel(m.t.Context()))
