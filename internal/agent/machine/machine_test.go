@@ -143,21 +143,3 @@ func TestTheHolderOfASocketIsFoundAgainWhenItChanges(t *testing.T) {
 	must(t, child.Process.Kill())
 	wantHolder("nobody has it", 0)
 }
-
-func BenchmarkSocketHolder(b *testing.B) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer listener.Close()
-	for name, before := range map[string]func(){"first": holders.Clear, "again": func() {}} {
-		b.Run(name, func(b *testing.B) {
-			for b.Loop() {
-				before()
-				if pid, err := SocketHolder(listener.Addr().String()); pid != os.Getpid() {
-					b.Fatal(pid, err)
-				}
-			}
-		})
-	}
-}

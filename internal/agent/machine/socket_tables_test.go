@@ -1,4 +1,4 @@
-package machine_test
+package machine
 
 import (
 	"net"
@@ -6,8 +6,6 @@ import (
 	"os"
 	"slices"
 	"testing"
-
-	"github.com/replicante-io/playbooks/internal/agent/machine"
 )
 
 // listenWithClients opens a listener with some connections, and returns its address.
@@ -41,7 +39,7 @@ func TestEveryListenerIsFoundAmongConnections(t *testing.T) {
 		_ = probe.Close()
 		want = append(want, listenWithClients(t, "tcp6", "[::1]:0", 1))
 	}
-	own, _, err := machine.Listeners(os.Getpid())
+	own, _, err := Listeners(os.Getpid())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,11 +50,16 @@ func TestEveryListenerIsFoundAmongConnections(t *testing.T) {
 	}
 }
 
-func BenchmarkAListenerWithFiveThousandClientsIsFound(b *testing.B) {
-	address := listenWithClients(b, "tcp4", "127.0.0.1:0", 5000)
-	for b.Loop() {
-		if pid, err := machine.SocketHolder(address.String()); pid != os.Getpid() {
-			b.Fatalf("want this process; got %d, %v", pid, err)
-		}
+func BenchmarkSocketHolder(b *testing.B) {
+	address := listenWithClients(b, "tcp4", "127.0.0.1:0", 5000).String()
+	for name, before := range map[string]func(){"first": holders.Clear, "again": func() {}} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				before()
+				if pid, err := SocketHolder(address); pid != os.Getpid() {
+					b.Fatal(pid, err)
+				}
+			}
+		})
 	}
 }
