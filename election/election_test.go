@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -32,16 +31,10 @@ const (
 	waitTimeout = 2 * time.Minute
 	// observed is how long a test waits to confirm that nothing happens.
 	observed = time.Second
+	// shortLease is for tests that wait for a lease to expire. Until then it must outlast any stall of the test's own etcd, which can
+	// take several seconds on a busy machine.
+	shortLease = 12 * time.Second
 )
-
-// shortLease is for tests that wait for a lease to expire. Until then it must outlast any stall of the test's own etcd, which can
-// take seconds on a busy machine under the race detector.
-var shortLease = func() time.Duration {
-	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		return 12 * time.Second
-	}
-	return 3 * time.Second
-}()
 
 // TestElection runs the cases that kill no etcd member. They share one cluster, and each has its own prefix.
 func TestElection(t *testing.T) {

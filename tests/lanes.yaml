@@ -45,18 +45,14 @@
       cores: 1
       needs: [programs]
       tags: [integration]
-      flags: [-parallel=4]
-      tests:
-        - tests/robustness/failover/leader_test.go
-        - tests/robustness/failover/kills_test.go
-        - tests/robustness/failover/takeover_test.go
-        - tests/robustness/failover/agent_test.go
+      flags: [-parallel=3]
+      tests: [tests/robustness/failover/leader_test.go, tests/robustness/failover/kills_test.go]
 
     - part: unit-slow # tests that need only Go, but start etcd or a program, or take long to compile
       budget: 4m
       cores: 1
       env: {RAPID_CHECKS: "50", GOGC: "400"}
-      flags: [-short, -p=4, -parallel=6]
+      flags: [-short, -p=3, -parallel=4]
       tests:
         - membership
         - election
@@ -78,12 +74,12 @@
         - tests/...
 
     - part: redis-basics
-      budget: 4m
+      budget: 2m
       cores: 1
       needs: [programs]
       tags: [integration]
-      flags: [-parallel=8]
-      tests: [internal/agent/driver/redis]
+      flags: [-parallel=4]
+      tests: [internal/agent/driver/redis/suite_test.go, internal/agent/driver/redis/hooks_test.go, internal/agent/driver/redis/holds_test.go]
 
     - part: store-mongo
       budget: 3m
@@ -229,7 +225,7 @@
 
     # A driver's part starts more clusters while the processors have time to spare. One of the parts with 0.4 always fits beside two
     # parts with 0.8, and so uses the time in which they wait.
-    - {part: redis, budget: 26m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=12], tests: [internal/agent/driver/redis]}
+    - {part: redis, budget: 28m, cores: 0.4, needs: [programs], tags: [integration, outside], flags: [-parallel=12], tests: [internal/agent/driver/redis]}
     - {part: patroni, budget: 22m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/patroni]}
     - {part: mysql, budget: 15m, cores: 0.4, needs: [programs], tags: [outside], flags: [-parallel=6], tests: [internal/agent/driver/mysql]}
     - {part: mysql-group, budget: 14m, cores: 1.2, needs: [programs], tags: [outside], flags: [-parallel=2], tests: [internal/agent/driver/mysql/group_test.go]}

@@ -54,16 +54,17 @@ func TestEachActionStartsOnceThoughTheOnlyReplicaIsKilled(t *testing.T) {
 	const nodes, steps, kills = 3, 8, 5 // enough steps for the run to outlast all kills
 	in := start(t, cluster.Config{Store: testenv.SQLite, Agents: nodes})
 	id := in.startSteps(2, steps, "0.2").ID
+	var term int64 // may skip a number, because a stalled replica loses its lease
 	for i := range kills {
-		in.AwaitRun(id, "the next leader has claimed the run", func(run record.Run) bool { return run.Term == int64(i+1) })
+		term = in.AwaitRun(id, "the next leader has claimed the run", func(run record.Run) bool { return run.Term > term }).Term
 		seen := len(in.StartedOnce(in.file))
 		wait.Until(t, "another action starts", func() bool { return len(in.StartedOnce(in.file)) > seen })
 		time.Sleep(time.Duration(i) * 60 * time.Millisecond) // vary the moment of the kill, from the action's start until after its end
 		in.Replicas[0].Kill()
 		in.Must(in.Replicas[0].Launch())
 	}
-	if run := in.AwaitState(id, record.RunDone); run.Term != kills+1 {
-		t.Errorf("the run ended in term %d, want %d", run.Term, kills+1)
+	if run := in.AwaitState(id, record.RunDone); run.Term <= term {
+		t.Errorf("the run ended in term %d, before the last kill", run.Term)
 	}
 	in.checkSteps(id, steps)
 }
