@@ -40,7 +40,7 @@ func TestFromNothingToARestartWithoutRootOrSystemd(t *testing.T) {
 
 	printed = u.answers(line+" --node db-1", `(\d+)  --driver redis --address `+primary.address+`.*Which one`, "${1}",
 		"NOAUTH.*User in redis", "", "Password:", "wrong", "WRONGPASS.*User in redis", "", "Password:", strings.ReplaceAll(password, "$", "$$"),
-		`found Redis .* on `+primary.address+`.*Allow restarts\?`, "y", "Restart command:", strings.ReplaceAll(primary.restart, "$", "$$"), `in place\?`, "yes")
+		`found Redis .* on `+primary.address+`.*Allow restarts\?`, "y", "Restart command:", strings.ReplaceAll(primary.restart, "$", "$$"), `with the primary\?`, "in_place")
 	if strings.Contains(printed, password) {
 		t.Fatalf("want no password shown; got:\n%s", printed)
 	}

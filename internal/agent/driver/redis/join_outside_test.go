@@ -19,7 +19,7 @@ func TestJoinAsksAReplicaAboutStoppingInPlaceUnlessSentinelWatches(t *testing.T)
 	l.watch()
 	printed, ok := invitation.Join(l.servers[2], Kind.Name, l.clients[2].Options().Addr,
 		"--sentinel", l.sentinels[2].Options().Addr, "--sentinel-user", "watcher", "--sentinel-password-file", l.Dir+"/sentinel.pw")
-	if !ok || strings.Contains(printed, "in place?") {
+	if !ok || strings.Contains(printed, "with the primary?") {
 		t.Errorf("want a join without that question; got:\n%s", printed)
 	}
 	if file := invitation.File(l.servers[2]); !strings.Contains(file, "log_file: "+l.Dir) || !strings.Contains(file, "show_log: true") {
