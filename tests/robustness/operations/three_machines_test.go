@@ -119,7 +119,7 @@ func TestAReinstalledMachineMakesNoMajorityWithAStaleOne(t *testing.T) {
 	c.kill(3, "mongod", "etcd")
 	c.await(true, "removed the lost member", "%s --replace", c.apply(3))
 	c.start(3, wholeMachine...)
-	c.await(true, "", "%s", c.apply(3))
+	c.await(true, "", "%s >applied && ! grep 'Start mongod' applied", c.apply(3)) // until mongod listens, apply asks to be repeated
 	c.await(true, "no problems found", "replictl doctor")
 	c.kill(2, wholeMachine...)
 	c.await(true, "acknowledged", "replictl freeze create later -c orders --for 1h --reason test && replictl freeze list")
