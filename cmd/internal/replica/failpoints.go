@@ -43,6 +43,7 @@ func outlasting(ctx context.Context) context.Context {
 type unfenced struct{ store.Store }
 
 func (s unfenced) Commit(ctx context.Context, term int64, commit record.Commit) error {
+	ctx = context.WithoutCancel(ctx) // other writes are still fenced, and their refusal ends the term
 	err := s.Store.Commit(ctx, term, commit)
 	for errors.Is(err, store.ErrStaleTerm) || errors.Is(err, store.ErrConflict) {
 		run, readErr := s.Store.Run(ctx, commit.Run.ID)
