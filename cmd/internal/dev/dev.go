@@ -139,7 +139,13 @@ func Run(ctx context.Context, c Config) (err error) {
 	work.Go(func() error {
 		defer stop()
 		serving := make(chan string, 1)
-		work.Go(func() error { return c.await(leading, serving) })
+		work.Go(func() error {
+			err := c.await(leading, serving)
+			if err == nil {
+				fleet.failOver(leading)
+			}
+			return err
+		})
 		return replica.New(replica.Config{Core: core, Credentials: credentials, Agents: agents, Alone: stores.alone(token, c.Data), Version: c.Version, Log: c.Log,
 			Serving: func(url string) { serving <- url }}).Run(leading)
 	})

@@ -151,12 +151,16 @@ func (f *fleet) Run(ctx context.Context) error {
 		work.Go(func() error { return node.Serve(ctx, a.listener, a, 1, nil, a.tls, f.log) })
 		work.Go(func() error { return a.run(ctx) })
 	}
+	return work.Wait()
+}
+
+// failOver crashes the primaries that are meant to fail over. Call it once the control plane knows them, or its history would miss that.
+func (f *fleet) failOver(ctx context.Context) {
 	for _, d := range f.simulated {
 		if d.failsOver && retry.Sleep(ctx, crashAfter) {
 			d.crash()
 		}
 	}
-	return work.Wait()
 }
 
 func (f *fleet) Close() {

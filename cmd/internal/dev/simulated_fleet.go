@@ -16,8 +16,8 @@ var products = map[string]string{"redis": "Redis", "patroni": "PostgreSQL", "mon
 var settings = map[string][2]string{"redis": {"maxmemory", "8gb"}, "patroni": {"work_mem", "16MB"},
 	"mongodb": {"net.maxIncomingConnections", "4000"}, "kafka": {"num.io.threads", "8"}}
 
-// crashAfter is when the primary of a cluster that is meant to fail over goes down, counted from the start of the agents.
-const crashAfter = 8 * time.Second
+// crashAfter is when the primary of a cluster that is meant to fail over goes down, counted from when the control plane is ready.
+const crashAfter = 6 * time.Second
 
 // simulated returns the simulated clusters in their initial state, or nil if c.Fleet is false.
 func (c Config) simulated() []*datastore {
