@@ -50,7 +50,7 @@ func TestThePageShowsWhatARestartChangesAndWhatTheRunLeftOut(t *testing.T) {
 
 	const conclusion = "left out db-1 (no restart needed); the primary is db-1"
 	tab.awaitIn(".sentence", conclusion)
-	tab.awaitText("The redis driver cannot see changes")
+	tab.awaitText("The redis driver does not see an edit")
 	tab.move(eval[string](tab, "location.pathname") + "?node=db-2")
 	tab.awaitIn("aside .setting-changes", "4mb")
 	tab.checkRunScreen("settings-node")
