@@ -126,6 +126,7 @@ func TestOneMachineGrowsLosesNothingSurvivesPowerCutsAndGoesBack(t *testing.T) {
 	must(t, c.machines[2].PowerOn(t.Context()))
 	c.same("the services after a power cut", "enabled\nenabled\nenabled\n", c.run(3, "systemctl is-enabled replicore replicore-etcd replicore-mongodb || true"))
 	c.run(2, "test -d /var/lib/replicante-etcd/member.old-1/wal")
+	c.await(1, "replicore apply control-plane/machines.yaml --dry-run") // until the third machine's services listen again
 	c.follow(grow, "3.")
 	c.countCommands()
 	c.await(1, survives)
