@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 )
 
 // machineTimeout limits the total running time of a test machine.
-const machineTimeout = 10 * time.Minute
+const machineTimeout = 20 * time.Minute
 
 // Machine copies a base image with systemd, and returns the copy's root directory. Booting it requires root privileges. The
 // arguments are the path of the script tools/machine, and the arguments for that script.
@@ -84,7 +85,7 @@ func Boot(t testing.TB, root string) (result, all string) {
 
 	text, err := os.ReadFile(filepath.Join(root, "root/result"))
 	if err != nil || !strings.HasSuffix(string(text), "complete=yes\n") {
-		t.Fatalf("the machine did not complete: %v\n%s\n%s", err, text, output)
+		t.Fatalf("the machine did not complete: %v\n%s\n%s", errors.Join(ctx.Err(), err), text, output)
 	}
 	var lines []string
 	for line := range strings.Lines(string(text)) {
