@@ -73,6 +73,11 @@ func TestPackagesOfAnEarlierVersionAreInstalledAndUpgradedDuringRuns(t *testing.
 		if err := os.CopyFS(earlier, os.DirFS(previous)); err != nil {
 			return err
 		}
+		for _, m := range s.Nodes { // the earlier release refuses the example's new key
+			if _, err := m.Run(ctx, `sed -i 's/, secrets: \[admin\]//' /etc/replicante/repliagent.yaml`); err != nil {
+				return err
+			}
+		}
 		back := func(name string) string {
 			return "apt-get install -y --allow-downgrades " + earlier + "/" + name + "_*.deb"
 		}
