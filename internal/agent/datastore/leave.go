@@ -171,8 +171,11 @@ func (d *stopPreparation) checkNotPromoted(context.Context) error {
 
 func (d *stopPreparation) prepareDriver(ctx context.Context) error {
 	d.saveHistory() // after a reboot, the next agent has to know in which role the server has stopped
-	if err := d.pending.change(func(p *pendingWork) { p.Finish, p.FinishFor = true, d.call.RunID() }); err != nil || !d.status.answers() {
+	if err := d.pending.change(func(p *pendingWork) { p.Finish, p.FinishFor = true, d.call.RunID() }); err != nil {
 		return err
+	}
+	if !d.status.answers() {
+		return d.pending.Set(driver.NoteUnprepared, "true")
 	}
 	return d.server.with(func(dr driver.Driver) error { return dr.Prepare(ctx, d.pending) })
 }

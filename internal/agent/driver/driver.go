@@ -126,6 +126,9 @@ type Notes interface {
 	Set(key, value string) error
 }
 
+// NoteUnprepared is the key of a note that the agent sets in place of calling Prepare, if the server does not answer before its stop.
+const NoteUnprepared = "unprepared"
+
 // PersistentPrefix begins the key of a note that is kept after Finish, because a later stop depends on it.
 const PersistentPrefix = "lasting."
 

@@ -162,7 +162,7 @@ func (m *mysql) askGroup(ctx context.Context, a *answers, now time.Time) (err er
 		return removed
 	})
 	m.roster.Store(&known)
-	a.Restoring = m.config.Notes != nil && m.config.Notes.Get(noteMember) != ""
+	a.Restoring = m.config.Notes != nil && m.stoppedMember(own, m.config.Notes) != ""
 	peers := a.onlinePeers()
 	if own.self().State != online || len(peers) == 0 {
 		return nil

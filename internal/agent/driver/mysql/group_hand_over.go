@@ -179,8 +179,8 @@ func (m *mysql) prepareMember(ctx context.Context, own *server, notes driver.Not
 	asking, cancel := context.WithTimeout(ctx, 4*time.Second)
 	defer cancel()
 	a := answers{Own: own, Nodes: m.askMembers(asking, own)}
-	switch rival := a.rivalGroup(); {
-	case own.self().State == offline, rival != nil:
+	switch {
+	case !a.inOwnGroup():
 		return nil
 	case own.hasMajority() && len(own.view()) == 1:
 		return reason.New(record.ReasonLastCopy, lastMember)
@@ -208,13 +208,26 @@ func (m *mysql) rejoin(ctx context.Context, notes driver.Notes) error {
 		return err
 	}
 	tries, _ := strconv.Atoi(strings.TrimPrefix(notes.Get(noteJoins), own.startID()+" ")) // 0 if they are those of another process
-	switch restarted := own.startID() != notes.Get(noteMember); {
-	case !own.isGroup(), own.self().State != offline, restarted && own.is(groupAtStart), tries >= maxJoins:
+	stopped := m.stoppedMember(own, notes)
+	if stopped != notes.Get(noteMember) { // so that it also joins after a further restart
+		if err := notes.Set(noteMember, stopped); err != nil {
+			return err
+		}
+	}
+	switch {
+	case stopped == "", !own.isGroup(), own.self().State != offline, own.startID() != stopped && own.is(groupAtStart), tries >= maxJoins:
 		return nil // status checks tell the rest
 	case own.is(groupBootstrap):
 		return driver.Harmless(reason.New(record.ReasonNotMember, "%s is on, so the agent does not start Group Replication", groupBootstrap).Advise("turn it off"))
-	case !anyMajority(own.Variables[groupName], m.askMembers(ctx, own)):
+	}
+	stillLists := func(r reply) bool {
+		return r.Server != nil && r.Server.hasMajority() && r.Server.sees(own.uuid()).State == unreachable
+	}
+	switch others := m.askMembers(ctx, own); {
+	case !anyMajority(own.Variables[groupName], others):
 		return driver.Harmless(reason.New(record.ReasonNoQuorum, "no other member is known to be in a group that it could join"))
+	case slices.ContainsFunc(others, stillLists):
+		return driver.Harmless(reason.New(record.ReasonUnfinished, "it can join only after the group has expelled its former process"))
 	}
 	const underWay, running = 3663, 3093
 	err = own.exec(ctx, "START GROUP_REPLICATION")

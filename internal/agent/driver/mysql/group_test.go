@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/agent/wire"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/wait"
@@ -214,6 +215,34 @@ func TestAMemberComesBackToItsGroupExactlyIfTheDriverIsSilent(t *testing.T) {
 			n.join()
 		}
 	}
+}
+
+func TestARunBringsBackACrashedMemberButNoneThatHadLeft(t *testing.T) {
+	t.Parallel()
+	l := grouped(drivertest.NewLab(t), mySQL(t, "8.4"), "", "", notAtStart)
+	f := l.Attach()
+	defer f.ShowIfFailed()
+	f.AwaitHealthy()
+	n := l.nodes[2]
+	crashAndRestart := func() string {
+		n.Kill()
+		wait.Until(t, "the crash shows", func() bool { return f.Node(n.Server).Status == wire.StatusUnavailable })
+		var run record.Run
+		f.Read(&run, "run", "start", drivertest.Quick, "--node", n.Name, "--yes")
+		return run.ID
+	}
+	f.AwaitDone(crashAndRestart())
+	if state := n.memberState(t.Context()); state != online {
+		t.Fatalf("want the crashed member back in its group; it is %s", state)
+	}
+
+	isOutside := func() bool {
+		return strings.Contains(f.Try("", nil, "node", "get", n.Name).Stdout, "it is not in its group")
+	}
+	n.do("STOP GROUP_REPLICATION")
+	wait.Until(t, "the agent sees that it has left", isOutside)
+	crashAndRestart()
+	wait.Until(t, "it runs again, outside its group", isOutside)
 }
 
 func TestAMemberWithoutAStoredRecoveryLoginIsRefused(t *testing.T) {

@@ -16,9 +16,10 @@ type memory struct {
 	Source   string                 `json:"source,omitempty"`
 	Siblings map[string]pastSibling `json:"siblings,omitempty"`
 	// OwnEntry and Peers are those of the type component. Without them, a node that copies its data would count as down.
-	OwnEntry string      `json:"own_entry,omitempty"`
-	Peers    []string    `json:"peers,omitempty"`
-	Roster   savedRoster `json:"roster,omitempty"`
+	OwnEntry   string      `json:"own_entry,omitempty"`
+	Peers      []string    `json:"peers,omitempty"`
+	Roster     savedRoster `json:"roster,omitempty"`
+	Attendance attendance  `json:"attendance,omitzero"`
 	// Dump is the connection that was last seen dumping, on the process with StartID.
 	StartID string `json:"start_id,omitempty"`
 	Dump    int64  `json:"dump,omitempty"`
@@ -59,7 +60,8 @@ func (m *mysql) memory(checked time.Time) memory {
 	h := &m.history
 	next := memory{relatives: *m.relatives.Load(), Replicas: driver.SeenAt(h.hadReplicas, checked), Primary: h.writes.primary, Follows: h.source,
 		Source: h.siblings.source, Siblings: map[string]pastSibling{}, OwnEntry: m.component.own, Peers: m.component.peers,
-		StartID: m.activity.startID, Dump: m.activity.lastDump, Missed: m.missed.gap, Roster: m.roster.Load().saved(checked)}
+		StartID: m.activity.startID, Dump: m.activity.lastDump, Missed: m.missed.gap, Roster: m.roster.Load().saved(checked),
+		Attendance: *m.attendance.Load()}
 	for id, s := range h.siblings.byID {
 		next.Siblings[id] = pastSibling{s.member, driver.SeenAt(s.received, checked), driver.SeenAt(s.acknowledged, checked)}
 	}
@@ -71,6 +73,7 @@ func (m *mysql) recall(earlier memory) {
 	m.relatives.Store(&earlier.relatives)
 	m.missed.gap = earlier.Missed
 	m.roster.Store(new(earlier.Roster.recalled()))
+	m.attendance.Store(&earlier.Attendance)
 	m.component = component{earlier.OwnEntry, earlier.Peers}
 	m.activity = activityReader{startID: earlier.StartID, refused: map[string]time.Time{}, lastDump: earlier.Dump, dumpSeen: time.Now()}
 	m.history = history{hadReplicas: earlier.Replicas.Time(), source: earlier.Follows, siblings: siblings{earlier.Source, map[string]sibling{}},

@@ -79,8 +79,9 @@ type mysql struct {
 	clients driver.Pool[*sql.DB]
 	mover   mover
 
-	relatives      atomic.Pointer[relatives] // only Status replaces the value
-	roster         atomic.Pointer[roster]    // likewise
+	relatives      atomic.Pointer[relatives]  // only Status replaces the value
+	roster         atomic.Pointer[roster]     // likewise
+	attendance     atomic.Pointer[attendance] // likewise
 	listener       atomic.Pointer[listener]
 	unverifiedCert atomic.Pointer[x509.Certificate] // see Certificates
 
@@ -147,6 +148,7 @@ func (m *mysql) Status(ctx context.Context) (driver.Facts, error) {
 	f := judge(a, m.options(), &m.history, now)
 	known := m.relatives.Load().with(a, m.size)
 	m.relatives.Store(&known)
+	m.attendance.Store(new(m.attendance.Load().with(&a)))
 	f.Revision = a.Own.revision()
 	f.Remember(m.memory(now))
 	return f, nil

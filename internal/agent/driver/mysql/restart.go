@@ -98,7 +98,7 @@ func (m *mysql) fenced() bool { return m.config.Fenced != nil && m.config.Fenced
 // Finish restores the state that Prepare saved, once the server has restarted. It leaves a fenced server to the hand-over, which gives
 // that server all settings of its next role.
 func (m *mysql) Finish(ctx context.Context, notes driver.Notes) error {
-	if notes.Get(noteMember) != "" {
+	if notes.Get(noteMember) != "" || notes.Get(driver.NoteUnprepared) != "" && *m.attendance.Load() != (attendance{}) {
 		return m.rejoin(ctx, notes)
 	}
 	was, err := notedState(notes)
