@@ -179,7 +179,8 @@ lint: check-go check-others ## run 'make check-go' and 'make check-others'
 audit: $(GOVULNCHECK) ## look for known vulnerabilities, run vet on the failpoints, and check that the nightly tests compile
 	$(COMPILING) tools/vulncheck
 	$(VET),failpoints,manpages $(TAGGED)
-	$(COMPILING) go list -test -export -tags integration,soak $$(grep -rlE '^//go:build .*soak' --include='*.go' . | xargs dirname | sort -u) >/dev/null
+	for folder in $$(grep -rlE '^//go:build .*soak' --include='*.go' . | xargs dirname | sort -u); do \
+		$(COMPILING) go -C $$folder list -test -export -tags integration,soak . >/dev/null || exit; done
 
 check-others: ## check the generated files; also lint units, alerts, scripts and workflows if their linters are installed
 	tools/check-deploy
