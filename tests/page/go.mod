@@ -62,8 +62,8 @@ require (
 )
 
 require (
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.11
+	github.com/chromedp/chromedp v0.25.3
 	github.com/replicante-io/playbooks v0.0.0
 	go.etcd.io/etcd/client/v3 v3.7.5
 )
