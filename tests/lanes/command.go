@@ -40,7 +40,9 @@ func (p *part) command(ctx context.Context, all []test) (*exec.Cmd, error) {
 		dir = p.chosen[0].dir() // selects the module
 	}
 	if p.Race {
-		env = append(env, "CGO_ENABLED=1") // -race needs cgo
+		// -race needs cgo. The packages that raceFlags leaves without instrumentation would call Go's allocators for small sizes, which
+		// do not tell the detector that memory is used anew, and so cause false reports.
+		env = append(env, "CGO_ENABLED=1", "GOEXPERIMENT=nosizespecializedmalloc")
 	}
 	if p.Cores == 0 {
 		args = append([]string{"nice", "-n", "19"}, args...)
@@ -72,7 +74,7 @@ func (p *part) goTest(root string, all []test) ([]string, error) {
 		args = append(args, "-count=1")
 	}
 	if p.Race {
-		args = append(append(args, raceFlags()...), "-exec=env CGO_ENABLED=0") // for the programs that the tests build
+		args = append(append(args, raceFlags()...), "-exec=env CGO_ENABLED=0 GOEXPERIMENT=") // for the programs that the tests build
 	}
 	filter, err := nameFilter(p.chosen, all)
 	args = append(args, filter...)
