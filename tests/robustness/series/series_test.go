@@ -243,7 +243,7 @@ func TestElasticsearchGoesFrom7To8AndNotTo9(t *testing.T) {
 	s := boot(t, 3, "elasticsearch", "elasticsearch-7.17.29", "elasticsearch-8.19.2", "elasticsearch-8.19.21", "elasticsearch-9.1.3")
 	s.publish("elasticsearch", "7.17.29", "8.19.2", "8.19.21", "9.1.3")
 	s.everywhere("install_series elasticsearch 7.17.29; start_elasticsearch")
-	s.join("orders", "--packages elasticsearch"+allowed, s.nodes...)
+	s.join("orders", "--packages elasticsearch"+allowed+",upgrade", s.nodes...)
 	const plan, file = "replictl plan builtin.upgrade-series -c orders ", "/etc/store/elasticsearch.yml"
 	m := s.nodes[2]
 	s.whileWriting(s.searchClient(), func() {
