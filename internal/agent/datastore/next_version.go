@@ -47,8 +47,8 @@ func (d *Datastore) checkNextVersion(ctx context.Context, status *serverStatus, 
 	p.NextProduct, p.NextVersion = next.Product, next.Version
 	change := fmt.Sprintf("it runs %s, and its next start would run %s", now, next)
 	err := d.startsAs(ctx, status, next)
-	if err == nil && p.Program != nil {
-		err = p.Program.WontStart
+	if p.Program != nil {
+		err = errors.Join(err, p.Program.WontStart)
 	}
 	if certain, is := errors.AsType[*driver.WontStartError](err); is {
 		why := certain.Why.Value()

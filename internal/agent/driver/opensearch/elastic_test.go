@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/replicante-io/playbooks/internal/agent/driver"
+	"github.com/replicante-io/playbooks/internal/agent/machine"
 	"github.com/replicante-io/playbooks/record"
 	"github.com/replicante-io/playbooks/tests/drivertest"
 	"github.com/replicante-io/playbooks/tests/testenv"
@@ -85,5 +87,18 @@ func TestWhatKeepsElasticsearchFromStartingIsNamed(t *testing.T) {
 				t.Errorf("want a refusal of a transport without TLS; got %d:\n%s", code, printed)
 			}
 		})
+	}
+}
+
+func TestTheLeastPrivilegesTellWhenElasticsearchWasBuilt(t *testing.T) {
+	t.Parallel()
+	l := elastic(drivertest.NewLab(t), eight).start(both, dataOnly)
+	d, err := open(driver.Config{Login: driver.Login{Address: l.addresses[0], User: "replicante", Password: drivertest.Password}, TLS: l.ClientTLS()})
+	l.Must(err)
+	defer d.Close()
+	const release = "elasticsearch-" + eight
+	built := buildDate(machine.System(), "/usr/local/lib/datastores/"+release+"/lib/"+release+".jar")
+	if o := d.(*opensearch); built.IsZero() || o.isBuiltAfter(t.Context(), built) || !o.isBuiltAfter(t.Context(), built.AddDate(0, -1, 0)) {
+		t.Errorf("want the server to be later than a build of the month before, but not than its own jar of %s", built)
 	}
 }

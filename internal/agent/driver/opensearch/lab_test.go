@@ -30,8 +30,8 @@ func TestMain(m *testing.M) { drivertest.Main(m) }
 // The versions that tools/test-deps installs. Only version 2 has the security plugin.
 const two, three = "2.19", "3.5"
 
-// The versions of Elasticsearch, which all have security. laterEight was released after nine.
-const seven, eight, laterEight, nine = "7.17.29", "8.19.2", "8.19.21", "9.1.3"
+// The versions of Elasticsearch, which all have security.
+const seven, eight, nine = "7.17.29", "8.19.2", "9.1.3"
 
 // The roles of a node.
 const both, dataOnly = "cluster_manager, data", "data"

@@ -58,7 +58,7 @@ type security struct {
 // The permissions that the driver needs.
 const (
 	permissions        = `"cluster:monitor/state", "cluster:monitor/nodes/info", "cluster:monitor/allocation/explain", "cluster:admin/settings/update"`
-	elasticPermissions = permissions + `, "cluster:monitor/settings", "cluster:monitor/main"`
+	elasticPermissions = permissions + `, "cluster:monitor/settings", "cluster:monitor/xpack/info"`
 )
 
 var openSearch = &product{id: "opensearch", name: "OpenSearch", mainClass: "org.opensearch.bootstrap.OpenSearch", property: "opensearch", variable: "OPENSEARCH",

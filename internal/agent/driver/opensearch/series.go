@@ -170,12 +170,9 @@ func (o *opensearch) noteProgram(ctx context.Context, p *driver.Prediction, l *n
 // isBuiltAfter reports whether the running server is of a later release day than another build, whose date may be zero.
 func (o *opensearch) isBuiltAfter(ctx context.Context, other time.Time) bool {
 	const sameRelease = 7 * 24 * time.Hour // the versions of one day are built some days apart
-	var own struct {
-		Version struct {
-			Built time.Time `json:"build_date"`
-		}
-	}
-	return !other.IsZero() && o.get(ctx, "/", &own) == nil && own.Version.Built.Sub(other) > sameRelease
+	// GET / has the date too, but it needs a module that Elastic's archives for tests lack.
+	var own struct{ Build struct{ Date time.Time } }
+	return !other.IsZero() && o.get(ctx, "/_xpack?categories=build", &own) == nil && own.Build.Date.Sub(other) > sameRelease
 }
 
 var builtOn = regexp.MustCompile(`(?m)^Build-Date: (\d{4}-\d\d-\d\d)`)
