@@ -15,11 +15,12 @@ type memory struct {
 	// Siblings are the other replicas of the server whose ID is Source.
 	Source   string                 `json:"source,omitempty"`
 	Siblings map[string]pastSibling `json:"siblings,omitempty"`
+	// Attendance lets the next agent bring a crashed member back to its group.
+	Attendance attendance `json:"attendance,omitzero"`
 	// OwnEntry and Peers are those of the type component. Without them, a node that copies its data would count as down.
-	OwnEntry   string      `json:"own_entry,omitempty"`
-	Peers      []string    `json:"peers,omitempty"`
-	Roster     savedRoster `json:"roster,omitempty"`
-	Attendance attendance  `json:"attendance,omitzero"`
+	OwnEntry string      `json:"own_entry,omitempty"`
+	Peers    []string    `json:"peers,omitempty"`
+	Roster   savedRoster `json:"roster,omitempty"`
 	// Dump is the connection that was last seen dumping, on the process with StartID.
 	StartID string `json:"start_id,omitempty"`
 	Dump    int64  `json:"dump,omitempty"`
