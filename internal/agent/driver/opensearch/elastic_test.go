@@ -98,7 +98,12 @@ func TestTheLeastPrivilegesTellWhenElasticsearchWasBuilt(t *testing.T) {
 	defer d.Close()
 	const release = "elasticsearch-" + eight
 	built := buildDate(machine.System(), "/usr/local/lib/datastores/"+release+"/lib/"+release+".jar")
-	if o := d.(*opensearch); built.IsZero() || o.isBuiltAfter(t.Context(), built) || !o.isBuiltAfter(t.Context(), built.AddDate(0, -1, 0)) {
+	o, p, earlier := d.(*opensearch), &driver.Prediction{}, built.AddDate(0, -1, 0)
+	if built.IsZero() || o.isBuiltAfter(t.Context(), p, built) || !o.isBuiltAfter(t.Context(), p, earlier) || p.NotChecked != "" {
 		t.Errorf("want the server to be later than a build of the month before, but not than its own jar of %s", built)
+	}
+	l.Servers[0].Kill()
+	if o.isBuiltAfter(t.Context(), p, earlier) || !strings.Contains(p.NotChecked, "/_xpack") {
+		t.Errorf("want a failed query reported as not checked; got %q", p.NotChecked)
 	}
 }

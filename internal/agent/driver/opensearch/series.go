@@ -157,7 +157,7 @@ func (o *opensearch) noteProgram(ctx context.Context, p *driver.Prediction, l *n
 	case len(names) > 0:
 		why = reason.Errorf("these plugins fit only another version: %s", machine.Some(names)).
 			Advise("or else remove and install each of them with %s-plugin", s.product.id)
-	case s.product.byDate && otherMinor && o.isBuiltAfter(ctx, buildDate(l.View, filepath.Join(lib, s.product.id+"-"+next+".jar"))):
+	case s.product.byDate && otherMinor && o.isBuiltAfter(ctx, p, buildDate(l.View, filepath.Join(lib, s.product.id+"-"+next+".jar"))):
 		why = reason.Errorf("%s was released before %s, and cannot open its data", next, s.version).Advise("or else install a version that was released later")
 	case s.values != nil && major(next) > major(s.version):
 		why = s.rejectedBy(next)
@@ -168,11 +168,19 @@ func (o *opensearch) noteProgram(ctx context.Context, p *driver.Prediction, l *n
 }
 
 // isBuiltAfter reports whether the running server is of a later release day than another build, whose date may be zero.
-func (o *opensearch) isBuiltAfter(ctx context.Context, other time.Time) bool {
+// If the server does not tell, it says so in p.
+func (o *opensearch) isBuiltAfter(ctx context.Context, p *driver.Prediction, other time.Time) bool {
 	const sameRelease = 7 * 24 * time.Hour // the versions of one day are built some days apart
 	// GET / has the date too, but it needs a module that Elastic's archives for tests lack.
 	var own struct{ Build struct{ Date time.Time } }
-	return !other.IsZero() && o.get(ctx, "/_xpack?categories=build", &own) == nil && own.Build.Date.Sub(other) > sameRelease
+	if other.IsZero() {
+		return false
+	}
+	if err := o.get(ctx, "/_xpack?categories=build", &own); err != nil {
+		p.AddNotChecked("the agent cannot tell whether the installed version was released before the running one, because GET /_xpack has failed")
+		return false
+	}
+	return own.Build.Date.Sub(other) > sameRelease
 }
 
 var builtOn = regexp.MustCompile(`(?m)^Build-Date: (\d{4}-\d\d-\d\d)`)
