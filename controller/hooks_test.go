@@ -63,10 +63,15 @@ func (h *hooked) leadWith(hooks ...notify.Hook) {
 	h.lead()
 }
 
+// report returns once the store has the node. Its condition is stored first, and a next leader would end the outage of a shard without nodes.
 func (h *hooked) report(writes record.WritesReport) {
 	change := h.key("db")
 	change.Node.Status, change.Node.Shards, change.Node.Upkeep = "HEALTHY", []membership.Shard{{ID: "data"}}, &record.Upkeep{Driver: "redis", Writes: &writes}
 	h.join <- membership.Update{Changes: []membership.Change{change}}
+	wait.For(h.t, "the node is stored", func() error {
+		_, err := h.store.Node(h.t.Context(), record.NodeKey{Cluster: "c", Node: "db"})
+		return err
+	})
 }
 
 // unheard counts the messages that hooks have yet to take.
