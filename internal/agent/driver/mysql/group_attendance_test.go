@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -41,6 +43,33 @@ func TestOnlyAMemberThatWentDownInItsGroupIsToJoinAgain(t *testing.T) {
 			}
 			if got := m.stoppedMember(a.Own, statustest.Notes{}); got != "" {
 				t.Errorf("want the word of Prepare to count if the server has answered; got the start ID %q", got)
+			}
+		})
+	}
+}
+
+func TestAMemberJoinsOnlyAMajorityThatHasExpelledItsFormerProcess(t *testing.T) {
+	expelled := func(a *answers) {
+		for _, r := range a.Nodes {
+			r.Server.Group.View = r.Server.Group.View[1:]
+		}
+	}
+	for _, c := range []struct {
+		name    string
+		changes changes
+		want    string
+	}{
+		{"it is expelled", changes{expelled}, "<nil>"},
+		{"it is still listed", nil, "expelled its former process"},
+		{"the majority has gone with it", changes{crashed(2)}, "no other member"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			a := groupOf(3)
+			for _, change := range slices.Concat(changes{inState(0, unreachable)}, c.changes, changes{outside(offline)}) {
+				change(&a)
+			}
+			if got := fmt.Sprint(a.Own.mayJoin(a.Nodes)); !strings.Contains(got, c.want) {
+				t.Errorf("want %q; got %q", c.want, got)
 			}
 		})
 	}

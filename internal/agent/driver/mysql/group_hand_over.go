@@ -220,22 +220,30 @@ func (m *mysql) rejoin(ctx context.Context, notes driver.Notes) error {
 	case own.is(groupBootstrap):
 		return driver.Harmless(reason.New(record.ReasonNotMember, "%s is on, so the agent does not start Group Replication", groupBootstrap).Advise("turn it off"))
 	}
-	stillLists := func(r reply) bool {
-		return r.Server != nil && r.Server.hasMajority() && r.Server.sees(own.uuid()).State == unreachable
-	}
-	switch others := m.askMembers(ctx, own); {
-	case !anyMajority(own.Variables[groupName], others):
-		return driver.Harmless(reason.New(record.ReasonNoQuorum, "no other member is known to be in a group that it could join"))
-	case slices.ContainsFunc(others, stillLists):
-		return driver.Harmless(reason.New(record.ReasonUnfinished, "it can join only after the group has expelled its former process"))
+	if err := own.mayJoin(m.askMembers(ctx, own)); err != nil {
+		return driver.Harmless(err)
 	}
 	const underWay, running = 3663, 3093
-	err = own.exec(ctx, "START GROUP_REPLICATION")
-	if err == nil {
+	switch err = own.exec(ctx, "START GROUP_REPLICATION"); {
+	case err == nil:
 		return nil
+	case hasNumber(err, underWay, running):
+		return driver.Harmless(reason.New(record.ReasonUnfinished, "START GROUP_REPLICATION is under way"))
 	}
-	if !hasNumber(err, underWay, running) {
-		err = errors.Join(err, notes.Set(noteJoins, fmt.Sprint(own.startID(), " ", tries+1)))
+	err = errors.Join(err, notes.Set(noteJoins, fmt.Sprint(own.startID(), " ", tries+1)))
+	return driver.Harmless(reason.New(record.ReasonUnfinished, "START GROUP_REPLICATION has not succeeded: %w", err))
+}
+
+// mayJoin fails while the group would turn this server away, so that it spends none of its attempts.
+func (s *server) mayJoin(others []reply) error {
+	stillLists := func(r reply) bool {
+		return r.Server != nil && r.Server.hasMajority() && r.Server.sees(s.uuid()).State == unreachable
 	}
-	return driver.Harmless(reason.New(record.ReasonUnfinished, "it has not joined its group again yet: %w", err))
+	switch {
+	case !anyMajority(s.Variables[groupName], others):
+		return reason.New(record.ReasonNoQuorum, "no other member is known to be in a group that it could join")
+	case slices.ContainsFunc(others, stillLists):
+		return reason.New(record.ReasonUnfinished, "it can join only after the group has expelled its former process")
+	}
+	return nil
 }
