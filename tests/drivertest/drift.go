@@ -153,9 +153,19 @@ func (d *driftTrial) followAdvice() {
 	})
 }
 
+// answeredPlan runs replictl plan. It asks twice more at most if an agent was too slow, because that plan tells nothing of the prediction.
+func (f *Fleet) answeredPlan(args ...string) (plan testenv.Printed) {
+	for range 3 {
+		if plan = f.Try("", nil, args...); !strings.Contains(oneLine(plan.Stdout), "the agent did not answer within") {
+			break
+		}
+	}
+	return plan
+}
+
 func (d *driftTrial) checkPlan() {
 	t := d.f.T
-	plan := d.f.Try("", nil, d.plan()...)
+	plan := d.f.answeredPlan(d.plan()...)
 	printed := oneLine(plan.Stdout + plan.Stderr)
 	t.Logf("$ replictl plan\n%s%s", plan.Stdout, plan.Stderr)
 	if (plan.Exit != 0) != (d.Harm != "") {

@@ -33,8 +33,8 @@ func EditedFile(start func(*Lab) Copies, extension, line, shown string) Drift {
 				f.T.Errorf("want no change before the edit; got:\n%s", plan)
 			}
 			f.Lab.WriteFile(last.Name+extension, string(content)+line+"\n")
-			if plan := f.Do(append([]string{"plan", Quick}, args...)...); !strings.Contains(plan, shown) {
-				f.T.Errorf("want the edit seen at once, although the agent has just cached its facts; got:\n%s", plan)
+			if plan := f.answeredPlan(append([]string{"plan", Quick}, args...)...); plan.Exit != 0 || !strings.Contains(plan.Stdout, shown) {
+				f.T.Errorf("want the edit seen at once, although the agent has just cached its facts; got:\n%s%s", plan.Stdout, plan.Stderr)
 			}
 		},
 		Then: func(f *Fleet, _ Copies, run record.Run) {
