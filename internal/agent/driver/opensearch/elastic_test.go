@@ -33,6 +33,7 @@ func TestElasticsearchGoesFrom8To9TierByTier(t *testing.T) {
 	const hot = "data_hot, data_content"
 	l := elastic(drivertest.NewLab(t), eight).start("cluster_manager, "+hot, hot, "data_warm", "data_cold")
 	f := l.Attach()
+	f.Timeout *= 2 // on busy processors, one start of version 9 can take three minutes
 	defer f.ShowIfFailed()
 	f.AwaitHealthy()
 	stopped := make(chan string, len(l.Servers))
