@@ -50,14 +50,20 @@ func (b *brokers) Write(ctx context.Context, n int) error {
 	return err
 }
 
+// Written empties the queue in pages, because a broker closes a request that takes a minute.
 func (b *brokers) Written(ctx context.Context) (map[int]bool, error) {
-	text, err := b.call(ctx, "POST", "queues/%2F/numbers/get", `{"count": 1000000, "ackmode": "ack_requeue_false", "encoding": "auto"}`)
-	stored := map[int]bool{}
-	for _, match := range regexp.MustCompile(`"payload":"(\d+)"`).FindAllStringSubmatch(text, -1) {
-		n, _ := strconv.Atoi(match[1])
-		stored[n] = true
+	stored, payload := map[int]bool{}, regexp.MustCompile(`"payload":"(\d+)"`)
+	for {
+		text, err := b.call(ctx, "POST", "queues/%2F/numbers/get", `{"count": 100, "ackmode": "ack_requeue_false", "encoding": "auto"}`)
+		page := payload.FindAllStringSubmatch(text, -1)
+		if err != nil || page == nil {
+			return stored, err
+		}
+		for _, match := range page {
+			n, _ := strconv.Atoi(match[1])
+			stored[n] = true
+		}
 	}
-	return stored, err
 }
 
 func TestRabbitMQIsRestartedWithTheConfigurationOfItsPage(t *testing.T) {
