@@ -47,7 +47,9 @@ var redisTrials = group{"redis", redis, []trial{
 	{name: "a forbidden family of addresses", twin: "dropin redis-server RestrictAddressFamilies=AF_NETLINK", fault: "dropin redis-server RestrictAddressFamilies= RestrictAddressFamilies=AF_UNIX",
 		names: "RestrictAddressFamilies"},
 	{name: "a daemon under a unit that expects none", setUp: "dropin redis-server Type=simple ExecStart= \"ExecStart=/usr/bin/redis-server $RF\"; add $RF 'daemonize no'",
-		twin: "add $RF 'daemonize NO'", fault: "add $RF 'daemonize yes'", names: "to the background", certain: true},
+		twin: "add $RF 'daemonize NO'", fault: "add $RF 'daemonize yes'", names: "to the background", certain: true,
+		// The daemon may answer before its unit ends it, so only an answer of the unit's main process counts.
+		state: `redis-cli info server | grep -qw "process_id:$(systemctl show --value -p MainPID redis-server)"; echo main`},
 	{name: "an unsaved user", twin: "redis-cli acl setuser one on nopass; redis-cli config rewrite", fault: "redis-cli acl setuser two on nopass", names: "ACL users", state: "redis-cli acl users"},
 	{name: "a disabled unit", twin: "systemctl reenable -q redis-server", fault: "systemctl disable -q redis-server", names: "would not start at boot", reboots: true, refusesReboot: true},
 	{name: "an unread drop-in", twin: "dropin redis-server Nice=1 ExecStartPre=-/srv/none Environment=A=b; add /etc/systemd/system/redis-server.service.d/local.conf '# why'", fault: "printf '[Service]\\nUser=nobody\\n' >/etc/systemd/system/redis-server.service.d/user.conf",
